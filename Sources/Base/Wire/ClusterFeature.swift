@@ -62,6 +62,11 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case reopenedSessions = "the reopening of an image"
     /// The trash lists the images that are in groups.
     case groupsInTrash = "a mark of a grouped image"
+    /// Backups name their pool's run and their origins, and schedules can verify them and expire those of removed images.
+    case poolBackups = "this option of a backup schedule"
+    case crashReports = "a crash report"
+    case networkProbes = "a probe of the network"
+    case s3GatewayRecords = "the record of an S3 gateway"
 
     /// The level that introduces the feature.
     package var level: FormatLevel { FormatLevel(rawValue: levelNumber) }
@@ -82,7 +87,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
         case .bucketSettings, .objectExtensions, .restrictedS3Keys, .swiftAPI: 9
         case .fileSystems: 10
         case .deltaTransfers, .writeRefusals, .primaryHandover, .lostBlocks, .shardsPerDomain, .autoscaleFlag,
-            .attachments, .numberedConnections, .reopenedSessions, .groupsInTrash:
+            .attachments, .numberedConnections, .reopenedSessions, .groupsInTrash, .crashReports, .networkProbes,
+            .s3GatewayRecords, .poolBackups:
             11
         }
     }

@@ -23,19 +23,23 @@ package final class BackupService: Sendable {
     /// Returns when the task is cancelled. Another service repeats the backups that were running then.
     package func run() async {
         var sent: (problems: [ServiceReport.Problem], time: ContinuousClock.Instant)?
-        repeat {
+        await cluster.jobs.run("backup schedules", every: Self.period) {
+            var failure: (any Error)?
             do {
                 let records = try await cluster.backupScheduleRecords()
                 for round in state.withLock({ $0.follow(records) }) { round.cancel() }
                 if !Task.isCancelled { startWork() }
             } catch {
                 if !Task.isCancelled { log("cannot read the schedules of backups: \(error)") }
+                failure = error
             }
             let report = state.withLock { $0.report(as: name, at: now) }
-            if let sent, sent.problems == report.problems, .now < sent.time + ServiceReport.period { continue }
-            sent = (report.problems, .now)
-            await send(report)
-        } while (try? await Task.sleep(for: Self.period)) != nil
+            if sent.map({ $0.problems != report.problems || .now >= $0.time + ServiceReport.period }) ?? true {
+                sent = (report.problems, .now)
+                await send(report)
+            }
+            if let failure { throw failure }
+        }
         let tasks = state.withLock { $0.tasks }
         for task in tasks { task.cancel() }
         var last = ServiceReport(.backup, name: name)

@@ -21,16 +21,15 @@ public struct SlowRequest: Hashable, Sendable {
     /// The OSD times of the slowest part; unknown if the OSDs were fast.
     public var osds = RequestTimes()
 
-    /// Time spent in the network, plus any time that is not accounted for.
+    /// The time that nobody has measured: in the network, in a stalled OSD, or before the request was sent again.
     public var network: UInt64 {
         total - min(total, limits + gateway + UInt64(osds.waited) + UInt64(osds.disks))
     }
 
-    /// The stages of the request in order, with their microseconds. `primary` is the OSD that it was sent to, if known.
-    /// A stalled OSD cannot measure how long a request has waited for it.
+    /// The stages of the request in order, with their microseconds. `primary` is not used.
     public func parts(by primary: OSDID? = nil) -> [(what: String, time: UInt64)] {
         let disks = kind == .read ? "disk of \(osds.last)" : "disks, \(osds.last) last"
-        let networkStage = isUnderWay ? [] : [(primary.map { "network to \($0)" } ?? "network", network)]
+        let networkStage = isUnderWay ? [] : [("not measured", network)]
         return [("limits", limits), ("gateway", gateway)] + networkStage
             + [("waiting for \(osds.cause.text)", UInt64(osds.waited)), (disks, UInt64(osds.disks))]
     }

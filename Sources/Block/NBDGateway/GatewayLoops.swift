@@ -17,6 +17,9 @@ public actor GatewayLoops {
     /// The clients of all loops.
     public nonisolated let use = GatewayUse()
 
+    /// The connections of the loops other than the first.
+    package private(set) var furtherConnections: [Cluster] = []
+
     private let first: GatewayLoop
     private var choice: LoopChoice
     private var others: [Int: Task<GatewayLoop, any Error>] = [:]
@@ -55,7 +58,11 @@ public actor GatewayLoops {
             return GatewayLoop(number: number, cluster: cluster, use: use.begin(number, on: cluster.loop))
         }
         others[number] = beginning
-        do { return try await beginning.value } catch {
+        do {
+            let loop = try await beginning.value
+            furtherConnections.append(loop.cluster)
+            return loop
+        } catch {
             // The next image that is opened tries to connect again.
             if others[number] == beginning { others[number] = nil }
             throw error

@@ -75,6 +75,11 @@ public final class GatewayUse: Sendable {
         await each(\.statistics).flatMap { $0 } + state.withLock(\.ceph.statistics)
     }
 
+    /// The request to an image that has waited longest, and what it waits for.
+    package func longestWait() async -> (seconds: UInt64, reason: String)? {
+        await each(\.longestWait).compactMap(\.self).max { $0.seconds < $1.seconds }
+    }
+
     /// The number of each loop, and the percentage of time that it was recently busy.
     func busy() async -> [(number: Int, busy: Int)] { await each { ($0.number, $0.busy) } }
 

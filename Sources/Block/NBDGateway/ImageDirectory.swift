@@ -188,7 +188,7 @@ public final class ImageDirectory: ExportDirectory {
         return switch errno {
         case Errno.noEntry: OpenFailure(.notFound, text)
         case Errno.invalid: OpenFailure(.invalid, text)
-        case Errno.busy, Errno.exists: OpenFailure(.refused, text)
+        case Errno.busy, Errno.exists, Errno.notPermitted, Errno.accessDenied: OpenFailure(.refused, text)
         default: OpenFailure(.unavailable, text)
         }
     }

@@ -42,6 +42,21 @@ final class LoopUse: @unchecked Sendable {
         exports.values.map { ($0.spec, $0.image.statistics) }
     }
 
+    /// The request that has waited longest, and what it waits for.
+    var longestWait: (seconds: UInt64, reason: String)? {
+        let waits = exports.values.compactMap { export in export.image.longestWait.map { (export.spec, $0) } }
+        guard let (spec, wait) = waits.max(by: { $0.1.nanoseconds < $1.1.nanoseconds }) else { return nil }
+        let reason =
+            switch wait.cause {
+            case .owner: "\(spec) waits until its former writer has stopped: see `nacre rbd status \(spec)`"
+            case .vote:
+                "\(spec) waits until the other site or the witness confirms that this site may write. Without a witness, "
+                    + "run `nacre rbd mirror pool resume \(spec.pool)` if the other site was not promoted"
+            case .other: "it is for \(spec): see `nacre slow \(spec)`"
+            }
+        return (wait.nanoseconds / 1_000_000_000, reason)
+    }
+
     func sample() -> Report {
         let (now, images) = (NIODeadline.now(), Dictionary(grouping: exports.values, by: \.spec))
         let seconds = Double((now - lastSample.time).nanoseconds) / 1e9

@@ -33,6 +33,10 @@ package struct ClusterView {
     package let schedules: [PoolID: ScheduleReport]
     /// The reports of backup and mirror services.
     package let services: ServiceTracker
+    /// What gateways and services get from the cluster.
+    package let daemons: DaemonTracker
+    /// Whether this process of an OSD has a session with the monitors.
+    package let isConnected: (OSDIncarnation) -> Bool
     package let metadataServers: MetadataServerTracker
     package let usage: UsageHistory
     /// The monitor's monotonic clock.
@@ -55,6 +59,7 @@ package struct ClusterView {
         lines: [LogLine], gateways: GatewayTracker, duplicateOSDs: [OSDID: Endpoint], started: [String: String],
         leaderSince: UInt64,
         lockSilence: UInt64, schedules: [PoolID: ScheduleReport], services: ServiceTracker,
+        daemons: DaemonTracker, isConnected: @escaping (OSDIncarnation) -> Bool,
         metadataServers: MetadataServerTracker, usage: UsageHistory,
         nowMilliseconds: UInt64
     ) {
@@ -78,6 +83,8 @@ package struct ClusterView {
         self.lockSilence = lockSilence
         self.schedules = schedules
         self.services = services
+        self.daemons = daemons
+        self.isConnected = isConnected
         self.metadataServers = metadataServers
         self.usage = usage
         self.nowMilliseconds = nowMilliseconds

@@ -22,8 +22,9 @@ package struct DomainsForCopies {
     /// too.
     var hasCapacity: Bool
 
-    /// True when copies can be spread over these domains now.
-    var areSufficient: Bool { names.count >= copies && hasCapacity }
+    /// True when copies can be spread over these domains now. One domain never is: its pools could not get more copies
+    /// again.
+    var areSufficient: Bool { names.count >= max(2, copies) && hasCapacity }
 }
 
 extension ClusterView {

@@ -52,6 +52,8 @@ package enum MonitorBounds {
     package static let mutes = 256
     /// The maximum number of gateways in the records.
     package static let gateways = 16384
+    /// The number of crash reports that are kept.
+    package static let crashes = 100
     /// The maximum number of backup and mirror services whose reports are kept.
     static let services = 1024
     /// The maximum numbers of backup targets and of backup schedules.

@@ -187,7 +187,8 @@ struct MonitorCommand: AsyncParsableCommand {
             var words = KeyChoice.Words()
             words.keyring = keyring
             let key = join == nil ? .none : KeyChoice(words.or(Calling.current.identity))
-            try await ProcessRunner.run(metrics: metrics.listener(), announce: announce) { [configuration] serving in
+            try await ProcessRunner.run(as: "mon.\(name)", metrics: metrics.listener(), announce: announce) {
+                [configuration] serving in
                 serving(try await RunningDaemon.monitor(configuration, key: key))
             }
         }
@@ -278,7 +279,7 @@ struct OSDRunCommand: AsyncParsableCommand {
         configuration.journalSize = try journal.bytes
         configuration.key = identity.key(of: cluster.cluster).entry
         let (polling, classes) = (waiting.polling, try classes.load())
-        try await ProcessRunner.run(announce: announce) { [configuration] serving in
+        try await ProcessRunner.run(as: "osd", announce: announce) { [configuration] serving in
             serving(try await RunningDaemon.osd(configuration, classes: classes, polling: polling))
         }
     }
@@ -376,7 +377,9 @@ struct NBDCommand: AsyncParsableCommand {
         try encryption.apply(to: &configuration)
         let start = try daemon(configuration)
         let listener = try metrics.listener(port: MetricsServer.gatewayPort)
-        try await ProcessRunner.run(metrics: listener, announce: announce) { serving in serving(try await start()) }
+        try await ProcessRunner.run(as: "nbd", metrics: listener, announce: announce) { serving in
+            serving(try await start())
+        }
     }
 
     private func daemon(

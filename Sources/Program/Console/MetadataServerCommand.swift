@@ -51,7 +51,7 @@ struct MetadataServerCommand: AsyncParsableCommand {
             var words = KeyChoice.Words()
             (words.id, words.keyring, words.cluster) = (id, keyring, cluster.cluster)
             let (monitors, key) = (try cluster.monitors, KeyChoice(words.or(Calling.current.identity)))
-            try await ProcessRunner.run(announce: announce) { [server] serving in
+            try await ProcessRunner.run(as: "mds", announce: announce) { [server] serving in
                 serving(try await .metadataServer(server, monitors: monitors, key: key))
             }
         }

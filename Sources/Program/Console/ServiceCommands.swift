@@ -39,7 +39,7 @@ struct ServiceOptions: ParsableArguments {
         let (name, monitors, key) = (
             instance ?? HostName.current, try cluster.monitors, identity.key(of: cluster.cluster)
         )
-        try await ProcessRunner.run(announce: announce) { serving in
+        try await ProcessRunner.run(as: service.rawValue, announce: announce) { serving in
             serving(try await .service(service, name: name, monitors: monitors, key: key))
         }
     }

@@ -164,20 +164,39 @@ struct UpCommand: AsyncParsableCommand {
         up.printMessage = announce
         up.isSetup = setup
         (up.encrypts, up.clusterNetwork, up.ports) = (encryption.encrypt, clusterNetwork, ports)
+        if setup, up.isService { try refuseForgottenOptions() }
         if startServices { return try await up.startServices() }
         if let only {
             let address = try MetricsServer.ListenAddress(metrics.metricsListen, port: MetricsServer.port)
             return try await ProcessRunner.run(
-                metrics: MetricsServer(up.metricsAddress(of: only, given: address)), announce: announce
+                as: only.name, metrics: MetricsServer(up.metricsAddress(of: only, given: address)), announce: announce
             ) { [up] in
                 try await up.start(only: only, $0)
             }
         }
         try await ProcessRunner.run(
-            last: "ready", endsWhenReady: setup, metrics: metrics.listener(), announce: announce
+            as: "up", last: "ready", endsWhenReady: setup, metrics: metrics.listener(), announce: announce
         ) { [up] in
             try await up.start($0)
         }
+    }
+
+    /// The services get these options only from their file of settings.
+    private func refuseForgottenOptions() throws(CommandError) {
+        let given = [
+            "--s3-listen": s3Listen != nil, "--nbd-listen": nbdListen != NBDListenOptions.standard,
+            "--nbd-socket": nbdSocket != nil, "--allow-remote": nbd.allowRemote, "--wait-for-space": nbd.waitForSpace,
+            "--no-mds": noMds, "--class-dir": classes.classDir != nil, "--metrics-listen": metrics.metricsListen != nil,
+            "--busy-poll": waiting.busyPoll != BusyPolling.standard.microseconds,
+            "--s3-tls-certificates": s3TlsCertificates != nil, "--s3-domain": !s3Domain.isEmpty,
+            "--s3-trusted-proxy": !s3TrustedProxy.isEmpty, "--s3-master-keys": s3MasterKeys != nil,
+            "--s3-access-log": s3AccessLog != nil,
+        ]
+        let file = "/etc/default/nacre", text = (try? LocalFile.text(file, atMost: 1 << 20, what: "settings")) ?? ""
+        let settings = text.split(separator: "\n").filter { !$0.drop(while: \.isWhitespace).hasPrefix("#") }.joined()
+        guard let option = given.filter({ $1 && !settings.contains($0) }).keys.min() else { return }
+        throw CommandError(
+            errno: EINVAL, "--setup does not remember \(option): put it into NACRE_UP_OPTIONS in \(file)")
     }
 }
 

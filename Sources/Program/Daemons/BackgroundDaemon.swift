@@ -52,10 +52,12 @@ extension RunningDaemon {
 extension ServiceReport.Service {
     /// Does the service's work until the task is cancelled, and then ends the connection.
     func run(on cluster: Cluster, name: String, _ logger: Logger) async {
-        switch self {
-        case .backup: await FurtherServices.runBackups(on: cluster, name: name, logger)
-        case .mds: preconditionFailure("a metadata server needs an address")
-        case .mirror: await MirrorService(cluster, name: name) { logger.notice("\($0)") }.run()
+        await DaemonReporter.during(cluster, kind: rawValue, name: name) {
+            switch self {
+            case .backup: await FurtherServices.runBackups(on: cluster, name: name, logger)
+            case .mds: preconditionFailure("a metadata server needs an address")
+            case .mirror: await MirrorService(cluster, name: name) { logger.notice("\($0)") }.run()
+            }
         }
         await cluster.shutdown()
     }

@@ -112,6 +112,7 @@ extension RunningDaemon {
         let monitor = MonitorDaemon(configuration)
         do {
             let serving = try await monitor.start()
+            CrashReporter.use([serving.endpoint]) { await monitor.clientKey() }
             let daemon = RunningDaemon(
                 ready: "mon \(serving.endpoint)",
                 failed: { await monitor.ended().map { CommandError(errno: $0.errno, $0.description) } },
@@ -160,7 +161,9 @@ extension RunningDaemon {
         configuration.withoutRing = Environment.disablesRing
         configuration.classes = classes
         configuration.makeLookups = { [monitors = configuration.monitors] osd, key in
-            OSDLookups(for: osd, monitors: monitors, key: key)
+            CrashReporter.identify(osd)
+            CrashReporter.use(monitors, key: key)
+            return OSDLookups(for: osd, monitors: monitors, key: key)
         }
         do {
             let osd = try await OSDDaemon.start(configuration, on: group.next(), logger: DaemonLog.logger("osd"))

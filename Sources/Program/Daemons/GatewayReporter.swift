@@ -1,3 +1,4 @@
+import ClusterMap
 import NBD
 import NBDGateway
 import NIOCore
@@ -10,7 +11,8 @@ import Wire
 package final class GatewayReporter: Sendable {
     private let cluster: Cluster
     private let baseReport: GatewayReport
-    private let use: GatewayUse
+    /// Nil for an S3 gateway.
+    private let use: GatewayUse?
     private let reporting = Mutex<Task<Void, Never>?>(nil)
     /// True once the monitors may know the gateway.
     private let isKnown = Atomic(false)
@@ -25,7 +27,7 @@ package final class GatewayReporter: Sendable {
     private static let (requestTimeout, finalTimeout): (Duration, Duration) = (.seconds(10), .seconds(2))
 
     /// Starts reporting. `baseReport` holds the gateway's name and addresses.
-    init(_ cluster: Cluster, _ place: GatewayReport, _ use: GatewayUse) {
+    init(_ cluster: Cluster, _ place: GatewayReport, _ use: GatewayUse? = nil) {
         (self.cluster, self.baseReport, self.use) = (cluster, place, use)
         reporting.withLock { $0 = Task { await self.run() } }
     }
@@ -38,21 +40,29 @@ package final class GatewayReporter: Sendable {
             wakeup.yield()
         }
         defer { timer.cancel() }
-        use.onChange { wakeup.yield() }
+        use?.onChange { wakeup.yield() }
         for await _ in wakeups {
+            guard await isWanted else { continue }
             var report = baseReport
-            await use.fillReport(&report)
+            await use?.fillReport(&report)
             isKnown.store(true, ordering: .relaxed)
-            if await send(report, Self.requestTimeout) { use.reported(report) }
+            if await send(report, Self.requestTimeout) { use?.reported(report) }
             do { try await Task.sleep(for: Self.pause) } catch { return }
         }
+    }
+
+    /// Earlier releases would take an S3 gateway for one that serves images.
+    private var isWanted: Bool {
+        get async { use != nil ? true : (try? await cluster.map().supports(.s3GatewayRecords)) == true }
     }
 
     /// Fetches the image activity of Ceph's clients. This reads image names, which can take a minute while a PG is
     /// inactive, so reports do not wait for it.
     private func followCephClients() async {
-        while (try? await Task.sleep(for: Self.period)) != nil {
-            if let uses = try? await cluster.namedImageUses(for: baseReport.name) { use.update(uses) }
+        guard let use else { return }
+        // Without it, only statistics are missing, so health does not show it.
+        await PeriodicJobs().run("statistics of Ceph's clients", every: Self.period) {
+            use.update(try await cluster.namedImageUses(for: baseReport.name))
         }
     }
 
@@ -65,7 +75,7 @@ package final class GatewayReporter: Sendable {
     func end() async {
         reporting.withLock { $0?.cancel() }
         var last = baseReport
-        use.addLog(to: &last)
+        use?.addLog(to: &last)
         guard isKnown.load(ordering: .relaxed) || !last.takeovers.isEmpty || !last.events.isEmpty else { return }
         last.isLeaving = true
         _ = await send(last, Self.finalTimeout)

@@ -199,6 +199,11 @@ extension RunningDaemon {
         let server = await images.server(on: cluster.loop, options: configuration.options(logger))
         let schedules = Task { await cluster.keepSchedules { logger.warning("\($0)") } }
         let reporter = GatewayReporter(cluster, configuration.baseReport, images.use)
+        let troubleReporter = DaemonReporter(cluster, kind: "nbd", name: configuration.baseReport.name) {
+            let wait = await images.use.longestWait()
+            return .init(
+                connections: await loops.furtherConnections, wait: wait.map { .init(seconds: $0, reason: $1) })
+        }
         @Sendable func willStop() {
             schedules.cancel()
             images.willStop()
@@ -209,6 +214,7 @@ extension RunningDaemon {
         ) {
             await server.stop(within: shutdownTimeout)
             await reporter.end()
+            await troubleReporter.end()
             await loops.shutdown()
         }
     }
@@ -219,6 +225,7 @@ extension RunningDaemon {
         to monitors: [Endpoint], _ key: KeyChoice, _ logger: Logger, as kind: String = "nbd"
     ) async throws(CommandError) -> Cluster {
         let name = ClientName.own(kind)
+        CrashReporter.use(monitors) { key.again?() ?? key.entry }
         let end = ContinuousClock.now + .seconds(30)
         while true {
             do throws(RADOSError) {

@@ -26,9 +26,10 @@ package enum ProcessRunner {
     ///
     /// After SIGTERM or SIGINT, or when the terminal closes, this stops all daemons and returns. With `endsWhenReady`,
     /// it does the same once all daemons are ready. If a daemon fails, this throws its error. In each case, the process
-    /// exits within `endingSeconds` seconds. `metrics` is the server for Prometheus.
+    /// exits within `endingSeconds` seconds. `metrics` is the server for Prometheus. Crash reports have `name`.
     package static func run(
-        last: String? = nil, endsWhenReady: Bool = false, endingSeconds: Int = 60, metrics: MetricsServer? = nil,
+        as name: String, last: String? = nil, endsWhenReady: Bool = false, endingSeconds: Int = 60,
+        metrics: MetricsServer? = nil,
         announce: @Sendable (String) -> Void,
         start: @escaping Start
     ) async throws(CommandError) {
@@ -38,6 +39,7 @@ package enum ProcessRunner {
         #endif
         // If a peer disconnects, a write must fail, and the process must not end.
         signal(SIGPIPE, SIG_IGN)
+        CrashReporter.install(for: name)
         allowOpenFiles()
         let terminal = Terminal(), successor = Successor(ignoresHangup: terminal.isIgnored)
         let sources = [SIGTERM, SIGINT, SIGHUP, LocalServices.renewal].map { number in

@@ -100,7 +100,7 @@ import Testing
 
     @Test func refusedGoOptionGivesReasonAndKeepsNegotiating() {
         let kinds: [(OpenFailure.Kind, OptionReply)] = [
-            (.notFound, .unknown), (.refused, .policy), (.invalid, .invalid), (.unavailable, .unknown),
+            (.notFound, .unknown), (.refused, .policy), (.invalid, .invalid), (.unavailable, .shutdown),
             (.shutdown, .shutdown),
         ]
         var handshake = Handshake()
@@ -141,7 +141,7 @@ import Testing
         #expect(handshake.drain() == expected, "a name that kills nbd-client is left out")
         #expect(handshake.send(ClientBytes.option(OptionCode.list)) == .list)
         #expect(handshake.machine.refused(OpenFailure(.unavailable, "down"), &handshake.output) == .wait)
-        #expect(handshake.replies() == [.unknown])
+        #expect(handshake.replies() == [.shutdown])
         #expect(handshake.send(ClientBytes.option(OptionCode.list)) == .list)
         let many = [String](repeating: "x", count: Limits.listedNames + 1)
         #expect(handshake.machine.listed(many, &handshake.output) == .wait)

@@ -39,7 +39,9 @@ def test_writes_continue_when_space_is_freed(images, workspace, gateway_options,
 
 
 def test_option_does_not_make_another_writer(images, workspace):
-    plain, waiting = (Connection(workspace, images.cluster.gateways["nbd"], f"disk{each}") for each in ("", "@@wait-for-space"))
+    plain, waiting = (
+        Connection(workspace, images.cluster.gateways["nbd"], f"disk{each}") for each in ("", "@@wait-for-space")
+    )
     assert [plain.write(1), waiting.write(2), plain.write(3)] == ["ok"] * 3
 
 

@@ -7,6 +7,8 @@ import threading
 
 import nbd
 
+from .truth import Request
+
 BLOCK = 4096
 
 
@@ -23,6 +25,7 @@ class Connection:
 
     def __init__(self, workspace, address, export, source="127.0.0.1"):
         self.socket = workspace.enter_context(connect_from(source, address))
+        self.address, self.requests = address, {}
         self.handle = nbd.NBD()
         self.handle.set_export_name(export)
         self.handle.set_strict_mode(0)
@@ -32,6 +35,7 @@ class Connection:
     def start_write(self, byte, offset=0, length=BLOCK):
         """Returns the request, once all of it is sent."""
         request = self.handle.aio_pwrite(nbd.Buffer.from_bytearray(bytearray([byte]) * length), offset)
+        self.requests[request] = Request(self.address)
         while self.handle.aio_get_direction() & nbd.AIO_DIRECTION_WRITE:
             self.handle.poll(-1)
         return request
@@ -43,8 +47,9 @@ class Connection:
     def finish(self, request):
         """Returns "ok", or the name of the error."""
         try:
-            while not self.handle.aio_command_completed(request):
-                self.handle.poll(-1)
+            with self.requests.pop(request).awaited(is_write=True):
+                while not self.handle.aio_command_completed(request):
+                    self.handle.poll(-1)
         except nbd.Error as error:
             return error.errno
         return "ok"

@@ -65,7 +65,7 @@ def build_package(workspace, program=NACRE):
     directory.mkdir()
     sources = TOP if program == NACRE else next(path for path in program.parents if (path / "tools/package").exists())
     Command(workspace, sources / "tools/package", env={"NACRE": program, "DPKG_DEB_COMPRESSOR_LEVEL": 1})(directory)
-    return next(directory.glob("*.deb"))
+    return next(directory.glob("nacre_*.deb"))
 
 
 def new_root(workspace, name, package):

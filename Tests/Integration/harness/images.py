@@ -2,12 +2,14 @@
 
 import contextlib
 import subprocess
+import urllib.parse
 
 import nbd
 
 from .commands import Command
 from .disks import KIB, Fio, assert_same, qemu_io
 from .processes import TIMEOUT, wait_until
+from .truth import CheckedHandle
 from .workspace import NACRE
 
 
@@ -92,7 +94,7 @@ def connect(uri):
     """A connection of libnbd."""
     handle = nbd.NBD()
     handle.connect_uri(uri)
-    yield handle
+    yield CheckedHandle(handle, urllib.parse.urlsplit(uri).netloc)
     handle.shutdown()
 
 

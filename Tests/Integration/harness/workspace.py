@@ -40,6 +40,7 @@ class Workspace(contextlib.ExitStack):
         self.is_closed = False
         self.processes = []
         self.environment = {k: v for k, v in os.environ.items() if not k.upper().startswith(FOREIGN_SETTINGS)}
+        self.environment["NACRE_CRASH_DIR"] = str(self.logs / "crash")
         self.with_logs.append(self)
         self.callback(self._remove)
 

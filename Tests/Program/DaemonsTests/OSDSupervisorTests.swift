@@ -30,7 +30,7 @@ import Wire
     /// The service manager restarts the process only after it has exited.
     @Test func hungDaemonDoesNotPreventExit() async {
         await #expect(processExitsWith: .exitCode(5)) {
-            try await ProcessRunner.run(endingSeconds: 1, announce: { _ in }) { serving in
+            try await ProcessRunner.run(as: "test", endingSeconds: 1, announce: { _ in }) { serving in
                 let hanging = RunningDaemon(
                     ready: "osd.0", failed: { CommandError(errno: 5, "a write failed") },
                     stop: { await withUnsafeContinuation { (_: UnsafeContinuation<Void, Never>) in } })

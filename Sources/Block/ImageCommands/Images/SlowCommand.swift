@@ -18,9 +18,18 @@ struct SlowCommand: AsyncParsableCommand {
     @OptionGroup var target: ImageOptionsGroup
     @OptionGroup var clientOptions: ClientOptions
 
+    /// The health checks that explain slow requests.
+    private static let causes = [
+        "CLIENT_REQUESTS_WAIT", "OSD_NETWORK_FAULT", "OSD_DISK_FAILED", "OSD_TOO_MANY_REPAIRS", "OSD_SLOW",
+    ]
+
     func run() async throws {
         let spec = try target.imageSpec
         try await clientOptions.rbd { cluster in
+            // These come first, because the image's clients may be unreachable for the same reason.
+            let health = (try? await cluster.command(["health"])).flatMap { try? HealthReport(json: $0.output) }
+            func details(_ check: String) -> [String] { health?.checks[check]?.detail.map(\.message) ?? [] }
+            for line in Self.causes.flatMap(details) { clientOptions.output.printMessage(line) }
             let images = try await cluster.images(in: spec.place)
             let users = try await images.slowRequests(of: spec.image)
             let info = try await images.info(spec.image)
@@ -35,16 +44,11 @@ struct SlowCommand: AsyncParsableCommand {
             rows.sort {
                 ($0.request.isUnderWay ? 1 : 0, $0.request.total) > ($1.request.isUnderWay ? 1 : 0, $1.request.total)
             }
-            let health = (try? await cluster.command(["health"])).flatMap { try? HealthReport(json: $0.output) }
-            func details(_ check: String) -> [String] { health?.checks[check]?.detail.map(\.message) ?? [] }
             if !rows.isEmpty { try await Self.locate(&rows, info, cluster, writes: details("SLOW_OPS")) }
             clientOptions.output.show(SlowOperations(rows), as: XMLNames("historic_ops")) { _ in Self.text(rows) }
             if rows.isEmpty, clientOptions.output.format == .plain {
                 let replies = users.map { (user: $0.user, hasReported: $0.requests != nil) }
                 clientOptions.output.printMessage(NoSlowRequestReason.reason(spec, replies, gap: known.gap))
-            }
-            for line in ["OSD_DISK_FAILED", "OSD_TOO_MANY_REPAIRS", "OSD_SLOW"].flatMap(details) {
-                clientOptions.output.printMessage(line)
             }
         }
     }
@@ -75,7 +79,7 @@ struct SlowCommand: AsyncParsableCommand {
         }
     }
 
-    /// Adds the primary OSD to each request, and the current location to those still in flight.
+    /// Adds the current location to the requests that are still in flight.
     private static func locate(
         _ rows: inout [SlowOperation], _ info: ImageInfo, _ cluster: Cluster, writes: [String]
     ) async throws {
@@ -86,15 +90,13 @@ struct SlowCommand: AsyncParsableCommand {
         }
         for index in rows.indices {
             let object = info.object(at: rows[index].request.offset)
-            guard let group = pool.group(of: object, in: place.namespace) else { continue }
-            guard let primary = map.placement(of: group).primary else {
-                if rows[index].request.isUnderWay { rows[index].waitingAt = "no OSD serves pg \(group)" }
+            guard rows[index].request.isUnderWay, let group = pool.group(of: object, in: place.namespace) else {
                 continue
             }
-            rows[index].primary = primary
-            guard rows[index].request.isUnderWay else { continue }
-            let reason = writes.first { $0.hasPrefix("pg \(group) on") }
-            rows[index].waitingAt = reason ?? "with \(primary) for pg \(group)"
+            let osds = map.placement(of: group).acting.filter { $0 != .none }.map(\.description)
+            rows[index].waitingAt =
+                writes.first { $0.hasPrefix("pg \(group) on") }
+                ?? (osds.isEmpty ? "no OSD serves pg \(group)" : "in pg \(group) on \(osds.joined(separator: ", "))")
         }
     }
 
@@ -117,8 +119,6 @@ private struct SlowOperation {
     var spec: ImageSpec
     /// Where the request is waiting, if it is still in flight.
     var waitingAt = ""
-    /// The OSD that the request was sent to, according to the current map.
-    var primary: OSDID?
     /// The start time, in nanoseconds since 1970.
     private let startTime: UInt64
 
@@ -147,7 +147,7 @@ private struct SlowOperation {
 
     /// The latency breakdown as text: the longest stage first, and without negligible stages.
     var stages: String {
-        let parts = request.parts(by: primary).filter { $0.time * 50 >= request.total && $0.time >= 100 }.sorted {
+        let parts = request.parts().filter { $0.time * 50 >= request.total && $0.time >= 100 }.sorted {
             $0.time > $1.time
         }
         let words = parts.map { "\($0.what) \(Self.milliseconds($0.time))" }
@@ -164,7 +164,7 @@ private struct SlowOperation {
         var (time, events) = (
             startTime, [SlowOperations.Event(time: Layout.preciseTime(startTime), event: "initiated", duration: 0)]
         )
-        for (what, microseconds) in request.parts(by: primary) where microseconds > 0 {
+        for (what, microseconds) in request.parts() where microseconds > 0 {
             time += microseconds * 1000
             events.append(
                 .init(time: Layout.preciseTime(time), event: what, duration: Double(microseconds) / 1e6))

@@ -46,6 +46,8 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     var mayReopen = false
     /// When a change last failed because this client may not write, on the clock `ImageObjects.now`.
     var lastRefusal: UInt64?
+    /// Since when acknowledgements have waited for a vote, if any do.
+    var firstWithheldReply: UInt64 = 0
     var comparisons = Slots<ObjectComparison>()
 
     var requests: ContiguousArray<Request> = []

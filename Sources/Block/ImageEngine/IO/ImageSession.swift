@@ -236,6 +236,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     public var isOnlyWriter: Bool { image.isOnlyWriter }
     /// For how many nanoseconds no change has failed because this session may not write; nil if none ever has.
     package var timeSinceRefusal: UInt64? { image.lastRefusal.map { now &- $0 } }
+    package var longestWait: ImageWait? { image.longestWait }
     /// The I/O statistics since the image was opened.
     public var statistics: ImageStatistics { image.statistics }
     /// The slowest request of the last minutes.

@@ -31,6 +31,7 @@ extension Image {
         case .refused: reply.finish(.failed(errno: Errno.readOnly))
         case .waits:
             let isFirst = !permit.isAwaited
+            if !permit.withholdsReplies { firstWithheldReply = objects.now }
             permit.withhold(reply)
             if isFirst { askVoters() }
         }

@@ -49,6 +49,8 @@ struct WritePermit<Change, Reply> {
     /// True while anything waits for a vote.
     var isAwaited: Bool { !changes.isEmpty || !replies.isEmpty }
 
+    var withholdsReplies: Bool { !replies.isEmpty }
+
     /// The image and the term that a vote is about; nil if none is needed.
     var term: (image: UniqueID, number: UInt64)? {
         if case .primary(let image, let term, _)? = question?.standing { (image, term) } else { nil }

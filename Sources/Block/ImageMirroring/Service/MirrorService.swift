@@ -41,18 +41,15 @@ package struct MirrorService: Sendable {
     package func run() async {
         var running: [Place: Running] = [:]
         var lastReport: ContinuousClock.Instant?
-        repeat {
-            if let places = try? await mirroredPlaces() {
-                for (place, pool) in places where running[place] == nil { running[place] = start(pool) }
-                for place in running.keys where places[place] == nil {
-                    await running.removeValue(forKey: place)?.stop()
-                }
-            }
+        await cluster.jobs.run("mirrored pools", every: .seconds(2)) {
             if lastReport.map({ .now - $0 >= ServiceReport.period }) ?? true {
                 lastReport = .now
                 await report(running.values.map(\.worker))
             }
-        } while (try? await Task.sleep(for: .seconds(2))) != nil
+            let places = try await mirroredPlaces()
+            for (place, pool) in places where running[place] == nil { running[place] = start(pool) }
+            for place in running.keys where places[place] == nil { await running.removeValue(forKey: place)?.stop() }
+        }
         for one in running.values { await one.stop() }
         var last = ServiceReport(.mirror, name: name)
         last.isLeaving = true

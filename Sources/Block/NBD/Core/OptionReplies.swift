@@ -80,11 +80,12 @@ extension OptionReply {
     /// The reply type for `failure`.
     init(_ failure: OpenFailure.Kind) {
         switch failure {
-        case .notFound, .unavailable: self = .unknown
+        case .notFound: self = .unknown
         case .refused: self = .policy
         case .needsEncryption: self = .encryptionRequired
         case .invalid: self = .invalid
-        case .shutdown: self = .shutdown
+        // The protocol has no other way to say "try again later".
+        case .shutdown, .unavailable: self = .shutdown
         }
     }
 }

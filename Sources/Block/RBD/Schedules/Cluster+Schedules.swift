@@ -8,14 +8,14 @@ extension Cluster {
     /// task is cancelled. `report` receives the failures.
     public func keepSchedules(report: @escaping @Sendable (String) -> Void) async {
         // Use separate loops, because removing a large image takes longer than snapshots can wait.
-        async let purges: Void = forEachPoolEveryMinute { pool in
+        async let purges: Void = forEachPoolEveryMinute("trash purges") { pool in
             for images in try await poolAndNamespaces(in: pool) {
                 for failure in (try? await images.purgeIfDue()) ?? [] {
                     report("purging the trash of '\(images.pool.name)': \(failure)")
                 }
             }
         }
-        async let snapshots: Void = forEachPoolEveryMinute { pool in
+        async let snapshots: Void = forEachPoolEveryMinute("snapshot schedules") { pool in
             for images in try await poolAndNamespaces(in: pool) {
                 for failure in (try? await SnapshotSchedules(images).workOff()) ?? [] {
                     report("scheduled snapshot: \(failure)")
@@ -46,14 +46,15 @@ extension Cluster {
     }
 
     /// Calls `body` for every pool once a minute. A pool that this client may not access is left to other gateways.
-    private func forEachPoolEveryMinute(_ body: @Sendable (Name) async throws -> Void) async {
-        while true {
-            // Sleep until the next full minute, so that the duration of one round does not delay the next.
+    private func forEachPoolEveryMinute(_ job: String, _ body: @Sendable (Name) async throws -> Void) async {
+        // Runs begin at full minutes, so that the duration of one does not delay the next.
+        func restOfMinute() -> Duration {
             let minute = UInt64(ImageLimits.scheduleCheckSeconds)
-            do { try await Task.sleep(for: .seconds(minute - UInt64(Images.systemTime().seconds) % minute)) } catch {
-                return
-            }
-            for pool in (try? await pools()) ?? [] { try? await body(pool.name) }
+            return .seconds(minute - UInt64(Images.systemTime().seconds) % minute)
+        }
+        guard (try? await Task.sleep(for: restOfMinute())) != nil else { return }
+        await jobs.run(job, every: restOfMinute()) {
+            for pool in try await pools() { try? await body(pool.name) }
         }
     }
 }

@@ -218,6 +218,8 @@ public struct OSDStatistics: Sendable {
     public var conversion: ConversionState?
     /// The object classes that the OSD has loaded; monitors of earlier releases skip them.
     package var classes: [LoadedClass] = []
+    /// The addresses of other OSDs at which its probes fail.
+    public var linkFaults: [LinkFault] = []
 
     /// The traffic of clients in a pool.
     public struct PoolTraffic: Hashable, Sendable {
@@ -252,7 +254,7 @@ public struct OSDStatistics: Sendable {
     }
 
     public init(from reader: inout ByteReader) throws(WireError) {
-        self = try reader.versioned("OSD statistics", supported: 20) { r, version throws(WireError) in
+        self = try reader.versioned("OSD statistics", supported: 21) { r, version throws(WireError) in
             var statistics = OSDStatistics(
                 id: OSDID(try r.readI32()), incarnation: try r.readU64(), epoch: Epoch(try r.readU32()),
                 capacity: try r.readU64(), used: try r.readU64(),
@@ -326,13 +328,19 @@ public struct OSDStatistics: Sendable {
                     }
                 }
             }
+            if version >= 21 {
+                statistics.linkFaults = try r.readArray(atMost: MonitorLimits.slowPeers) { r throws(WireError) in
+                    try LinkFault(from: &r)
+                }
+            }
             return statistics
         }
     }
 
     public func encode(into writer: inout ByteWriter) {
         let hasErasureCounts = groups.contains { $0.counts.replicatedBytes > 0 || $0.counts.codedBytes != nil }
-        writer.versioned(!takesKey ? 6 : !changesKey ? 8 : hasErasureCounts ? 20 : 18, compatible: 3) { w in
+        let newest: UInt8 = !linkFaults.isEmpty ? 21 : hasErasureCounts ? 20 : 18
+        writer.versioned(!takesKey ? 6 : !changesKey ? 8 : newest, compatible: 3) { w in
             w.writeI32(id.rawValue)
             w.writeU64(incarnation)
             w.writeU32(epoch.rawValue)
@@ -367,9 +375,10 @@ public struct OSDStatistics: Sendable {
             w.writeString(diskFault?.text ?? "")
             w.writeOptional(conversion) { $0.writeU8($1.code) }
             w.writeArray(classes) { $1.encode(into: &$0) }
-            guard hasErasureCounts else { return }
+            guard newest >= 20 else { return }
             for group in groups { w.writeU64(group.counts.replicatedBytes) }
             for group in groups { w.writeOptional(group.counts.codedBytes) { $0.writeU64($1) } }
+            if newest >= 21 { w.writeArray(linkFaults) { $1.encode(into: &$0) } }
         }
     }
 }

@@ -13,6 +13,8 @@ public struct Heartbeat: Hashable, Sendable {
     public var lease: UInt32
     /// True when the replying OSD accepts no more data from clients.
     public var isFull: Bool
+    /// Set for a probe of the network, which grants no lease: the number of zeros that it and its reply carry.
+    public var probeBytes: UInt16?
 
     public init(isReply: Bool, stamp: UInt64, epoch: Epoch, lease: UInt32, isFull: Bool = false) {
         self.isReply = isReply
@@ -28,6 +30,7 @@ public struct Heartbeat: Hashable, Sendable {
         epoch = Epoch(try reader.readU32())
         lease = try reader.readU32()
         isFull = reader.remaining > 0 ? try reader.readBool() : false
+        if reader.remaining > 0 { probeBytes = UInt16(try reader.readBytes(atMost: Int(UInt16.max)).count) }
     }
 
     public func encode(into writer: inout ByteWriter) {
@@ -36,7 +39,8 @@ public struct Heartbeat: Hashable, Sendable {
         writer.writeU32(epoch.rawValue)
         writer.writeU32(lease)
         // Written only when it is true: a receiver that does not know this byte ends the session.
-        if isFull { writer.writeBool(true) }
+        if isFull || probeBytes != nil { writer.writeBool(isFull) }
+        if let probeBytes { writer.writeBytes(Bytes([UInt8](repeating: 0, count: Int(probeBytes)))) }
     }
 }
 

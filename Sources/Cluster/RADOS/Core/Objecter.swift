@@ -45,7 +45,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     var requests: ContiguousArray<Request> = []
     private var freeRequests: ContiguousArray<Int32> = []
     private var slots = NumberTable<Int32>()
-    private var nextRequestID: UInt64 = 1
+    private(set) var nextRequestID: UInt64 = 1
     /// The total over all pools.
     private var bytesInFlight = 0
     /// Client instances that a map, or an OSD, has reported as blocklisted. They stay here permanently, even after the
@@ -141,6 +141,13 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     /// False while requests on the pool are queued: a caller with more than one request to submit should pause.
     public func hasCapacity(in slot: PoolSlot) -> Bool {
         pools[slot.index].backlog.isEmpty && isWithinLimits(0, in: slot.index)
+    }
+
+    /// Notifications do not count, because they wait for other clients.
+    var oldestRequest: Request? {
+        slots.values.lazy.map { self.requests[Int($0)] }
+            .filter { !$0.steps.contains { if case .notify = $0 { true } else { false } } }
+            .min { $0.number < $1.number }
     }
 
     /// The slot of a pool; nil when the current map has no such pool. Only after the first map has arrived.

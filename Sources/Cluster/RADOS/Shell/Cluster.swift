@@ -15,6 +15,8 @@ public final class Cluster: Sendable {
     /// The event loop of the connection: code that uses channels runs there.
     public let loop: any EventLoop
     let state: NIOLoopBound<ClusterLoop>
+    /// The background jobs that use this connection.
+    package let jobs = PeriodicJobs()
     /// The event loop group, if the connection owns one.
     private let ownGroup: MultiThreadedEventLoopGroup?
 

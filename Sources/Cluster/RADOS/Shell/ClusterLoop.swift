@@ -30,6 +30,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         var id: SessionID
         var endpoint: Endpoint
         var incarnation: UInt64
+        /// Nil while it is connected.
+        var error: String? = "no answer yet"
     }
 
     let loop: any EventLoop
@@ -60,6 +62,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     private var followers: [SettingsFollower] = []
     private var firstMap: EventLoopPromise<Void>?
     private var isRetryScheduled = false
+    private var ages = RequestAges()
+    private var failures = RecentFailures()
     private var isStopped = false
     /// The last report of the monitor client, for the error message when no monitor was found.
     private(set) var lastReport: String?
@@ -113,6 +117,14 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     var map: OSDMap? { objecter.map }
 
+    func trouble() -> ClientTrouble {
+        var oldest = ages.sample(objecter, now: NIODeadline.now().uptimeNanoseconds / 1_000_000)
+        if let index = oldest?.osd.map({ Int($0.rawValue) }), sessions.indices.contains(index) {
+            oldest?.connectionError = sessions[index]?.error
+        }
+        return ClientTrouble(oldest: oldest, failures: failures.texts)
+    }
+
     // MARK: Requests
 
     func addReceiver(_ receiver: any ReplyReceiver) -> UInt32 {
@@ -139,6 +151,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         let limit = loop.assumeIsolated().scheduleTask(in: .seconds(seconds)) { [self] in
             guard let promise = promises.removeValue(forKey: number) else { return }
             objecter.withdraw(RequestToken(owner: 0, value: number))
+            failures.note(Errno.timedOut)
             promise.fail(
                 RADOSError(
                     errno: Errno.timedOut,
@@ -188,6 +201,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     }
 
     func completed(_ token: RequestToken, _ reply: OperationReply) {
+        if case .done(let errno) = reply.outcome, errno != 0 { failures.note(errno) }
         if token.owner == 0 {
             promises.removeValue(forKey: token.value)?.succeed(reply)
         } else if Int(token.owner) < receivers.count {
@@ -251,12 +265,15 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     }
 
     func opened(_ session: SessionID, peer: PeerIdentity, resumed: Bool) {
-        if monitors.owns(session) { monitors.opened(session, peer: peer, resumed: resumed) }
+        if monitors.owns(session) { return monitors.opened(session, peer: peer, resumed: resumed) }
+        if let osd = osd(of: session) { sessions[Int(osd.rawValue)]?.error = nil }
     }
 
     func interrupted(_ session: SessionID, why: Interruption) {
         if monitors.owns(session) { return monitors.interrupted(session, why: why) }
-        if let osd = osd(of: session) { logger.debug("\(osd): \(why)") }
+        guard let osd = osd(of: session) else { return }
+        sessions[Int(osd.rawValue)]?.error = "\(why)"
+        logger.debug("\(osd): \(why)")
     }
 
     func reset(_ session: SessionID) {

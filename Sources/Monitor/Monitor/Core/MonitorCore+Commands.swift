@@ -13,6 +13,8 @@ extension MonitorCore {
             reply = CommandReply(number: request.number, errno: refusal.errno, message: Text.cut(refusal.message))
         } else if request.words == ServiceReport.words {
             reply = recordServiceReport(request)
+        } else if request.words == DaemonReport.words {
+            reply = recordDaemonReport(request)
         } else if request.words == MetadataBeacon.words {
             return recordBeacon(request, from: session)
         } else if [FileSystemCommands.authorizeWords, MetadataBeacon.callWords].contains(request.words) {

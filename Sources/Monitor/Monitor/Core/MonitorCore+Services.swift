@@ -11,6 +11,14 @@ extension MonitorCore {
         return CommandReply(number: request.number, errno: 0, message: "")
     }
 
+    func recordDaemonReport(_ request: CommandRequest) -> CommandReply {
+        guard let report = try? DaemonReport(json: request.input) else {
+            return CommandReply(number: request.number, errno: Errno.invalid, message: "the report cannot be read")
+        }
+        daemons.record(report, now: process.nowMilliseconds)
+        return CommandReply(number: request.number, errno: 0, message: "")
+    }
+
     func watchServices() {
         let records = records
         services.tick(now: process.nowMilliseconds) { records.neededServices }

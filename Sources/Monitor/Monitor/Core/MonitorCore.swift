@@ -41,6 +41,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     /// The newest report of each pool's schedules.
     var schedules: [PoolID: ScheduleReport] = [:]
     var services = ServiceTracker()
+    var daemons = DaemonTracker()
     var metadataServers: MetadataServerTracker
     var metadataRelay = MetadataRelay()
     var lockTracker = MaintenanceLockTracker()
@@ -604,7 +605,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             duplicateOSDs: duplicateOSDs.endpoints(now: process.nowMilliseconds),
             started: [DaemonOption.downOutInterval.name: "\(times.downOut / 1000)"], leaderSince: leaderSince,
             lockSilence: lockTracker.timeSinceReport(of: records.maintenanceLock, now: process.nowMilliseconds),
-            schedules: schedules, services: services, metadataServers: metadataServers, usage: usage,
+            schedules: schedules, services: services, daemons: daemons,
+            isConnected: { [sessions] in sessions.isConnected($0) }, metadataServers: metadataServers, usage: usage,
             nowMilliseconds: process.nowMilliseconds)
     }
 }

@@ -141,6 +141,12 @@ package final class MonitorDaemon: Sendable {
         return (try? await group.next().submit { running.value?.shell.setting(option) }.get()) ?? nil
     }
 
+    /// A key with which this process can be a client of its cluster; nil if there is none.
+    package func clientKey() async -> Keyring.Entry? {
+        let running = running
+        return (try? await group.next().submit { running.value?.shell.clientKey }.get()) ?? nil
+    }
+
     /// Waits until the monitor cannot continue, and returns the reason; nil when it was stopped.
     package func ended() async -> MonitorError? {
         do { return try await failure.futureResult.get() } catch {

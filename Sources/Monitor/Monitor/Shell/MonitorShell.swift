@@ -97,6 +97,8 @@ final class MonitorShell {
     /// A setting for the whole cluster, as far as this monitor knows.
     func setting(_ option: DaemonOption) -> String? { monitor?.records.value(option) ?? option.standard }
 
+    var clientKey: Keyring.Entry? { monitor?.records.keyOfAnyOSD }
+
     /// Ends all sessions. Changes that were proposed but not stored have not been announced to anyone.
     func stop() -> EventLoopFuture<Void> {
         guard !isStopped else { return disk?.finish() ?? loop.makeSucceededVoidFuture() }

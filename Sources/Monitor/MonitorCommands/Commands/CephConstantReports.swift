@@ -14,27 +14,6 @@ enum CephConstantReports {
     private static let none = [JSONFields]()
     private static let emptyObject: JSONFields = [:]
 
-    struct Crashes: ClusterCommand {
-        typealias Answer = CephReport
-        static let entry = CommandEntry(
-            "crash ls", "Daemons log their crashes themselves.", aliases: ["ls-new"], isShown: false, answer(none)
-        )
-    }
-
-    struct CrashCount: ClusterCommand {
-        typealias Answer = CephReport
-        static let entry = CommandEntry(
-            "crash stat", "Daemons log their crashes themselves.", isShown: false,
-            answer(["count": 0] as JSONFields, "0 crashes recorded"))
-    }
-
-    struct ForgetCrashes: ClusterCommand {
-        static let entry = CommandEntry(
-            "crash archive-all", "There is nothing to forget.", aliases: ["archive", "prune"], isShown: false,
-            .read { _, _ in CommandResult("") })
-        @Argument(help: "Which.") var id: String?
-    }
-
     struct Devices: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry(
@@ -45,14 +24,15 @@ enum CephConstantReports {
     struct Services: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry(
-            "service dump", "No services register with the monitors.", isShown: false,
+            "service dump", "For scripts written for Ceph: see `service ls`.", isShown: false,
             answer(["epoch": 1, "modified": CephFields.never, "services": emptyObject] as JSONFields, nil))
     }
 
     struct ServiceStatus: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry(
-            "service status", "No services register with the monitors.", isShown: false, answer(emptyObject, nil))
+            "service status", "For scripts written for Ceph: see `service ls`.", isShown: false,
+            answer(emptyObject, nil))
     }
 
     struct ManagerServices: ClusterCommand {

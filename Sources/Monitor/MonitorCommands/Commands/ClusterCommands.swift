@@ -15,7 +15,10 @@ package enum ClusterCommands {
             MonCommands.Remove.self, CephDaemonReports.OkToStop.self, CephDaemonReports.TimeSync.self,
             SpaceCommands.Free.self, InventoryCommands.Versions.self, InventoryCommands.ClusterID.self,
 
-            GatewayCommands.List.self, GatewayCommands.Remove.self,
+            CrashCommands.List.self, CrashCommands.ListNew.self, CrashCommands.Count.self, CrashCommands.Archive.self,
+            CrashCommands.ArchiveAll.self, CrashCommands.Remove.self, CrashCommands.Prune.self,
+
+            GatewayCommands.List.self, GatewayCommands.Remove.self, DaemonCommands.List.self,
             HostCommands.List.self, DiskCommands.List.self,
             DiskKeyCommands.List.self, DiskKeyCommands.Export.self, DiskKeyCommands.Import.self,
             DiskKeyCommands.Remove.self,
@@ -94,7 +97,6 @@ package enum ClusterCommands {
         CephDaemonReports.ManagerDump.self, CephDaemonReports.Modules.self, CephDaemonReports.EnableModule.self,
         CephDaemonReports.DisableModule.self, CephDaemonReports.ManagerVersions.self, CephDaemonReports.Features.self,
 
-        CephConstantReports.Crashes.self, CephConstantReports.CrashCount.self, CephConstantReports.ForgetCrashes.self,
         CephConstantReports.Devices.self,
         CephConstantReports.Services.self, CephConstantReports.ServiceStatus.self,
         CephConstantReports.ManagerServices.self, CephDaemonReports.ManagerMetadata.self,
@@ -106,7 +108,7 @@ package enum ClusterCommands {
     /// Commands that Ceph's tools send to monitors, and that `nacre` composes itself.
     static let ofPeers: [any ClusterCommand.Type] = [
         CephPGReports.List.self, CephPGReports.ListByPool.self, CephPGReports.ListByOSD.self,
-        CephPGReports.ListByPrimary.self,
+        CephPGReports.ListByPrimary.self, CrashCommands.Info.self,
     ]
 
     /// Commands that only programs send, or that take several requests. They have no text output here.
@@ -117,6 +119,8 @@ package enum ClusterCommands {
         "auth monitor": .change(MonCommands.prime),
         "gateway report": .change(GatewayCommands.report),
         "schedule report": .change(ScheduleCommands.report),
+        CrashReport.postCommand: .change(CrashCommands.post),
+        "daemon report": .read(ServiceCommands.report),
         "mds beacon": .read(ServiceCommands.report),
         "mds call": .read(ServiceCommands.report),
         "service report": .read(ServiceCommands.report),

@@ -152,7 +152,9 @@ extension HostCommands {
     private static func checkKeys(besides host: HostTable.Host, _ view: ClusterView) throws(CommandFailure) {
         let end = ", or copy the new key there afterwards and give --yes-i-really-mean-it now"
         for (name, gateway) in view.records.gateways
-        where gateway.entity == EntityName.administrator.text && gateway.silentSince == 0 && name != host.name {
+        where gateway.entity == EntityName.administrator.text && gateway.silentSince == 0
+            && name.prefix(while: { $0 != ":" }) != host.name
+        {
             throw CommandFailure(
                 EBUSY,
                 """

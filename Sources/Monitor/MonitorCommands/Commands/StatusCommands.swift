@@ -14,7 +14,8 @@ enum StatusCommands {
         CommandResult(
             ClusterStatus(
                 fsid: view.map.cluster.description, health: view.health, monmap: view.monitors,
-                osdmap: view.osdCounts, pgmap: view.groupCounts, gateways: view.gatewayCounts))
+                osdmap: view.osdCounts, pgmap: view.groupCounts, gateways: view.gatewayCounts,
+                services: view.runningServices))
     }
 
     struct Monitors: ClusterCommand {

@@ -20,6 +20,8 @@ package struct ClusterStatus: Report, Hashable, Sendable {
     package var pgmap: PGCounts
     /// The gateways; absent from monitors of earlier releases.
     package var gateways: GatewayCounts?
+    /// The names of the other running services, by kind; absent from monitors of earlier releases.
+    package var services: [String: [String]]?
 }
 
 /// A monitor.

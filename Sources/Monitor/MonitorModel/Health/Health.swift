@@ -52,6 +52,10 @@ extension ClusterView {
         checkMachines(add)
         checkGroups(add)
         checkGateways(add)
+        checkDaemons(add)
+        checkLinks(add)
+        checkCrashes(add)
+        checkRedundancy(add)
         checkSchedules(add)
         checkServices(add)
         checkFileSystems(add)
@@ -76,14 +80,22 @@ extension ClusterView {
         add("POOL_NEAR_FULL", .warning, "\(near.count) pool(s) near their quota", near.count, near)
     }
 
+    private func checkRedundancy(_ add: AddCheck) {
+        let single = map.poolsInOrder.filter { $0.size == 1 }
+        add(
+            "POOL_NO_REDUNDANCY", .warning, "\(single.count) pool(s) have no replicas configured", single.count,
+            single.map { "pool '\($0.name)' has no replicas configured" })
+    }
+
     private func checkOSDs(_ add: AddCheck) {
         let osds = map.osdsInOrder
         let down = osds.filter { !$0.record.isUp && $0.record.isIn }
         add(
             "OSD_DOWN", .warning, "\(down.count) osds down", down.count,
             down.map { id, record in
-                (record.downAt == .none ? "\(id) was never up" : "\(id) is down since epoch \(record.downAt)")
-                    + locationText(of: id) + (records.diskProblem(of: id).map { ": \($0)" } ?? "")
+                let problem = records.diskProblem(of: id) ?? networkProblem(of: id, record)
+                return (record.downAt == .none ? "\(id) was never up" : "\(id) is down since epoch \(record.downAt)")
+                    + locationText(of: id) + (problem.map { ": \($0)" } ?? "")
             })
         let size = map.pools.values.map(\.size).max() ?? 0
         if osds.count < Int(size) {
@@ -92,8 +104,7 @@ extension ClusterView {
         checkSpeed(add)
     }
 
-    /// Reports OSDs with slow heartbeats, according to their peers. There is only one network, which Ceph calls the
-    /// back network.
+    /// Reports OSDs with slow heartbeats, according to their peers. Ceph calls their network the back network.
     private func checkSpeed(_ add: AddCheck) {
         var slow: [(delay: UInt32, line: String)] = []
         for (id, record) in map.osdsInOrder where record.isUp {

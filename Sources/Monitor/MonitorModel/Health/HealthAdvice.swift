@@ -12,7 +12,8 @@ package enum HealthAdvice {
             "PG_NOT_DEEP_SCRUBBED": "widen the hours for scrubs, unset nodeep-scrub, or run `nacre pg deep-scrub PGID`",
             "POOL_FULL": quota, "POOL_NEAR_FULL": quota,
             "OSD_DISK_FAILED":
-                "on its host, run `nacre disk replace`; `nacre disk eject` and `add` check the disk and try it again",
+                "on its host, run `nacre disk replace OSD NEW-DISK`. To check the disk and try it again first, run "
+                + "`nacre disk eject OSD` and `nacre disk add DISK`",
             "OSD_TOO_MANY_REPAIRS": "replace the disk; `nacre osd clear-repairs ID` ends this warning",
             "OSD_CLASSES_DIFFER": "give all OSDs the same libraries in their --class-dir, and restart them",
             "MDS_ALL_DOWN": "start `nacre up` or `nacre mds` on a host; each file system needs a server of its own",
@@ -34,7 +35,7 @@ package enum HealthAdvice {
             "BACKUP_DAMAGED": "run `nacre backup verify`, and remove the damaged backups with `nacre backup rm`",
             "MIRROR_LAG": "see `nacre rbd mirror pool status`; check the link and its rate limit",
             "MIRROR_PEER_AWAY": "check the link, and the monitors of the other site",
-            "MIRROR_SPLIT": "run `nacre rbd mirror image resync` at the site that gives way; it keeps its writes",
+            "MIRROR_SPLIT": "run `nacre rbd mirror pool resync POOL` at the site that gives way; it keeps its writes",
             "MIRROR_SPACE": "snapshots wait for the other site: restore the link, or " + space,
             "MIRROR_NO_WITNESS":
                 "name a monitor at a third place with `nacre rbd mirror pool witness`, or mute this check",
@@ -58,6 +59,14 @@ package enum HealthAdvice {
             "CLIENT_DISPLACED":
                 "stop these clients, or unmount and disconnect their disks; `nacre rbd status IMAGE` shows the writer",
             "CLIENT_AWAITS_SPACE": "remove images or snapshots, raise the quota, or add OSDs; see `nacre df`",
+            "CLIENT_REQUESTS_WAIT": "remove the cause that each line names; the requests then continue",
+            "CLIENT_REQUESTS_FAIL": "see the other checks, and `nacre df`; this ends 20 s after the last failure",
+            "JOB_FAILING": "remove the cause that each line names; the jobs retry by themselves",
+            "OSD_NETWORK_FAULT": "clients on other hosts may hang: repair the link, or stop these OSDs until then",
+            "RECENT_CRASH":
+                "see `nacre crash ls` and `nacre crash info ID`; `nacre crash archive-all` ends this warning",
+            "POOL_NO_REDUNDANCY":
+                "one failed disk loses data: run `nacre osd pool set POOL size 3`, or mute this check",
             "GATEWAY_DOWN": "start them; `nacre gateway rm NAME` forgets one that is gone for good",
             "GATEWAY_REFUSED": "give them their new keys: `nacre auth get ENTITY -o KEYRING`",
             "HOST_TURN_SILENT":
@@ -66,7 +75,9 @@ package enum HealthAdvice {
             "DEVICE_HEALTH": "run `nacre disk replace` on its host soon",
             "DEVICE_WORN": "run `nacre disk replace` on its host before the wear reaches 100 %",
             "DEVICE_ERRORS": "replace the disk if `nacre disk ls` shows a growing number; otherwise mute this check",
-            "OSD_DOWN": "start the host or the OSD; `journalctl -u 'nacre*'` there shows why it has stopped",
+            "OSD_DOWN":
+                "start the host or the OSD; `journalctl -u 'nacre*'` there shows why it has stopped. If it runs, check "
+                + "its network",
             "MON_DOWN": "start the host or the monitor; `nacre mon rm NAME` removes one that is gone for good",
             "MON_COPY": "stop the copy of the monitor",
             "OSD_COPY": "stop the copy of the OSD",

@@ -60,3 +60,8 @@ extension EntityName {
     /// True for OSDs and monitors, which receive a new key without help from an administrator.
     package var isOfDaemon: Bool { ["osd.", HostTable.monitorPrefix].contains { text.hasPrefix($0) } }
 }
+
+extension MonitorRecords {
+    /// Monitors act as clients with it.
+    package var keyOfAnyOSD: Keyring.Entry? { entities.first { $0.name.text.hasPrefix("osd.") } }
+}

@@ -473,7 +473,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
             id: id, incarnation: incarnation, epoch: map?.epoch ?? .none, capacity: usage.total, used: usage.used,
             groups: hosted.all.filter(\.isPrimary).map(\.statistics))
         (result.recoveredObjects, result.recoveredBytes) = recovered
-        result.slowPeers = heartbeats.slowPeers
+        (result.slowPeers, result.linkFaults) = (heartbeats.slowPeers, environment.linkFaults)
         result.isFull = isFull
         result.machine = machine
         result.storeLocation = storeLocation

@@ -33,6 +33,8 @@ public protocol OSDEnvironment: AnyObject {
 
     /// Image statistics of Ceph clients. See `OSDStatistics.images`.
     var imageUse: Bytes { get }
+    /// What `LinkProbes` has found.
+    var linkFaults: [LinkFault] { get }
 
     /// Sends a message; it is dropped if the session is gone.
     func send(_ message: Message, to session: SessionID)
@@ -69,6 +71,7 @@ extension OSDEnvironment {
     /// For simulations.
     public var hostMemory: UInt64? { nil }
     public var utcOffset: Int { 0 }
+    public var linkFaults: [LinkFault] { [] }
     /// For environments that Ceph clients do not reach.
     public var imageUse: Bytes { .empty }
     /// For environments that do not encode messages.

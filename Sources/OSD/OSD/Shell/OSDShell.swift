@@ -40,13 +40,15 @@ final class OSDShell {
     var whenServing: (() -> Void)?
     /// Called when the OSD cannot continue.
     var whenStopped: ((String) -> Void)?
-    private var isStopped = false
+    private(set) var isStopped = false
+    var probes: LinkProbes
     let hostMemory: UInt64? = HostMemory.read()
 
     /// Throws when the OSD's key cannot be read.
     init(loop: any EventLoop, store: DiskStore, directory: StoreDirectory, logger: Logger) throws(OSDError) {
         keyring = OSDKeyring(directory: directory.path)
         gatekeeper = TicketGatekeeper(try keyring.entry(of: .osd(store.identity.osd.rawValue)))
+        probes = LinkProbes(of: store.identity.osd)
         self.loop = loop
         self.store = store
         self.directory = directory
@@ -92,6 +94,7 @@ final class OSDShell {
                 storeLocation: StoreLocation(of: directory.path), environment: self)
             monitor.start()
             tick()
+            probeLinks()
             return core.endpoint
         }.nonisolated()
     }
@@ -228,6 +231,8 @@ extension OSDShell: MessengerHandler {
         guard !isStopped else { return }
         if case .monitor(let message) = message, monitor.owns(session) {
             monitor.received(message, from: session)
+        } else if case .heartbeat(let heartbeat) = message, let bytes = heartbeat.probeBytes {
+            receivedProbe(bytes: bytes, isReply: heartbeat.isReply, on: session)
         } else {
             core.received(message, from: session)
         }
@@ -235,6 +240,7 @@ extension OSDShell: MessengerHandler {
 
     func opened(_ session: SessionID, peer: PeerIdentity, resumed: Bool) {
         if monitor.owns(session) { return monitor.opened(session, peer: peer, resumed: resumed) }
+        if probes.owns(session) { return }
         // One address already accepts sessions while the next is being opened. A peer that connects that early has to
         // reconnect.
         guard core != nil else { return messenger.close(session) }

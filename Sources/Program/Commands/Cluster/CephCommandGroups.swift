@@ -35,7 +35,7 @@ enum CephCommandGroups {
     ]
 
     enum Gateways: CommandPrefix {
-        static let (words, help, isShown) = ("gateway", "Show the gateways, which serve images over NBD.", true)
+        static let (words, help, isShown) = ("gateway", "Show the gateways, which serve images over NBD, or S3.", true)
     }
     enum Keys: CommandPrefix {
         static let (words, help, isShown) = ("config-key", "Store values of other programs with the monitors.", true)
@@ -54,13 +54,14 @@ enum CephCommandGroups {
         static let (words, help, isShown) = ("balancer", "Keep the data evenly distributed over the OSDs.", true)
     }
     enum Crashes: CommandPrefix {
-        static let (words, help) = ("crash", "For scripts written for Ceph: daemons have their own logs.")
+        static let (words, help, isShown) = ("crash", "Show the reports of daemons that have crashed.", true)
+        static var families: [any ParsableCommand.Type] { [CrashInfoCommand.self] }
     }
     enum Devices: CommandPrefix {
         static let (words, help) = ("device", "For scripts written for Ceph: see `disk ls`.")
     }
     enum Services: CommandPrefix {
-        static let (words, help) = ("service", "For scripts written for Ceph: no services register.")
+        static let (words, help, isShown) = ("service", "Show the running gateways and services.", true)
     }
     enum Telemetry: CommandPrefix {
         static let (words, help) = ("telemetry", "For scripts written for Ceph: nothing is reported to anybody.")

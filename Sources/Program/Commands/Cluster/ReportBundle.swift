@@ -17,7 +17,8 @@ struct ReportBundle {
     private static let commands = [
         "status", "health detail", "versions", "df", "disk ls", "host ls", "gateway ls", "quorum_status", "osd dump",
         "osd tree", "osd metadata", "osd perf", "osd crush dump", "pg dump", "balancer status",
-        "osd pool autoscale-status", "backup target ls", "backup schedule ls",
+        "osd pool autoscale-status", "backup target ls", "backup schedule ls", "crash ls", "service ls", "fs status",
+        "fs dump",
     ]
     private static let programs: [(name: String, words: [String])] = [
         ("uname", ["uname", "-a"]), ("mounts", ["findmnt", "--list"]), ("addresses", ["ip", "-brief", "address"]),
@@ -80,6 +81,9 @@ struct ReportBundle {
                 noteMissing("`\(words[0])` for host/\(name).txt", end?.lastLine ?? "it cannot be started")
             }
             files["host/\(name).txt"] = end?.text
+        }
+        for directory in [CrashDirectory.ofServices] + [CrashDirectory.current].compactMap(\.self) {
+            for (name, text) in directory.reports { files["host/\(name)"] = text }
         }
         for path in Self.hostFiles where access(path, F_OK) == 0 {
             do throws(CommandError) {

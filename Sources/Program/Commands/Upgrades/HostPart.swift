@@ -27,6 +27,17 @@ package enum HostPart: Hashable, Sendable {
         }
     }
 
+    /// The value of `--only`.
+    package var name: String {
+        switch self {
+        case .monitor: "mon"
+        case .osd(let id): "\(id)"
+        case .nbd: "nbd"
+        case .s3: "s3"
+        case .service(let service): service.rawValue
+        }
+    }
+
     /// The name of its systemd service.
     package var unit: String {
         switch self {

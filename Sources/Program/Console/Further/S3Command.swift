@@ -33,7 +33,9 @@ struct S3Command: AsyncParsableCommand {
             let configuration = try options.configuration(listen, waiting)
             let monitors = try cluster.monitors
             let key = identity.key(of: cluster.cluster)
-            try await ProcessRunner.run(metrics: metrics.listener(port: MetricsServer.s3Port), announce: announce) {
+            try await ProcessRunner.run(
+                as: "s3", metrics: metrics.listener(port: MetricsServer.s3Port), announce: announce
+            ) {
                 serving in
                 serving(try await .s3(configuration, monitors: monitors, key: key))
             }

@@ -24,7 +24,7 @@ extension FurtherServices {
                 name: configuration.name, on: cluster, host: host,
                 ports: port == 0 ? anyPort : port...port, cacheBytes: configuration.cacheMiB << 20, logger: logger)
             return {
-                await server.run()
+                await DaemonReporter.during(cluster, kind: "mds", name: configuration.name) { await server.run() }
                 await cluster.shutdown()
             }
         } catch {

@@ -75,10 +75,14 @@ private actor S3Daemon {
         var server: S3Server
         var watches: [ObjectWatch]
         var sweeping: Task<Void, Never>
+        var reporter: GatewayReporter
+        var troubleReporter: DaemonReporter
 
         func stop(within bound: Duration) async {
             sweeping.cancel()
             await server.stop(within: bound)
+            await reporter.end()
+            await troubleReporter.end()
             await store.endInstance()
             for watch in watches { await watch.close() }
             await cluster.shutdown()
@@ -157,10 +161,16 @@ private actor S3Daemon {
         if let encryption { await server.use(encryption) }
         do throws(S3ListenFailure) {
             let endpoint = try await server.listen(at: configuration.listen)
-            let sweeping = Task { await store.keepSweeping() }
-            return (
-                Instance(cluster: cluster, store: store, server: server, watches: watches, sweeping: sweeping), endpoint
-            )
+            let sweeping = Task { await store.keepSweeping(among: cluster.jobs) }
+            var place = GatewayReport(
+                name: "\(HostName.current):\(endpoint.port)",
+                addresses: ["\(encryption == nil ? "http" : "https")://\(endpoint)"])
+            place.followsCephClients = false
+            let instance = Instance(
+                cluster: cluster, store: store, server: server, watches: watches, sweeping: sweeping,
+                reporter: GatewayReporter(cluster, place),
+                troubleReporter: DaemonReporter(cluster, kind: "s3", name: place.name))
+            return (instance, endpoint)
         } catch {
             await server.stop(within: .zero)
             await store.endInstance()

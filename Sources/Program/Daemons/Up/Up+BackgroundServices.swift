@@ -57,6 +57,13 @@ extension Up {
         } while (try? await Task.sleep(for: Self.servicePeriod)) != nil
     }
 
+    /// The jobs that keep the host's files up to date. They end before the connection, and nothing waits for a request that
+    /// has no quorum.
+    func upkeep(through cluster: Cluster, _ clusterContext: ClusterContext) -> RunningDaemon {
+        let tasks = [Task { await keepMonitors(of: cluster) }, Task { await keepKeys(of: cluster, clusterContext) }]
+        return RunningDaemon(ready: nil, failed: { nil }, stop: { for task in tasks { task.cancel() } })
+    }
+
     /// It listens at the address of this host's OSDs, in their range of ports.
     private func metadataServer(_ clusterContext: ClusterContext) throws(CommandError) -> MetadataServerConfiguration {
         var configuration = MetadataServerConfiguration(name: Self.machine)

@@ -279,16 +279,12 @@ extension Up {
         }
     }
 
-    /// Updates the monitors' addresses in `cluster.conf` while the connection lasts, because the next start may find
+    /// Updates the monitors' addresses in `cluster.conf` until the task is cancelled, because the next start may find
     /// only some of them.
-    func keepMonitors(of cluster: Cluster) {
-        Task { [directory] in
-            while let monitors = try? await cluster.map().monitors {
-                do throws(CommandError) { try Membership.change(in: directory) { $0.follow(monitors) } } catch {
-                    DaemonLog.logger("up").warning("cannot save the monitors' addresses: \(error)")
-                }
-                do { try await Task.sleep(for: Self.refreshPeriod) } catch { return }
-            }
+    func keepMonitors(of cluster: Cluster) async {
+        await cluster.jobs.run("addresses of monitors", every: Self.refreshPeriod) {
+            let monitors = try await cluster.map().monitors
+            try Membership.change(in: directory) { $0.follow(monitors) }
         }
     }
 

@@ -40,23 +40,21 @@ extension Up {
     /// The time between two requests for new keys.
     private static let renewalPeriod: Duration = .seconds(3)
 
-    /// Updates the host's keyring from the monitors while the connection lasts.
-    func keepKeys(of cluster: Cluster, _ clusterContext: ClusterContext) {
+    /// Updates the host's keyring from the monitors until the task is cancelled.
+    func keepKeys(of cluster: Cluster, _ clusterContext: ClusterContext) async {
         guard clusterContext.isOfSeveral, Membership.key(of: Self.serverEntity, in: directory).entry != nil else {
             return
         }
-        Task {
-            var isAllowed = false
-            while (try? await cluster.map()) != nil {
-                do throws(CommandError) {
-                    try await renewKeys(cluster)
-                    isAllowed = true
-                } catch {
-                    // A host set up by an earlier release has a key only for images. Monitors of that release know no
-                    // other kind.
-                    if error.errno == EACCES, !isAllowed { isAllowed = await allowRenewal(clusterContext) }
-                }
-                do { try await Task.sleep(for: Self.renewalPeriod) } catch { return }
+        var isAllowed = false
+        await cluster.jobs.run("keys of the host", every: Self.renewalPeriod) {
+            do throws(CommandError) {
+                try await renewKeys(cluster)
+                isAllowed = true
+            } catch {
+                // A host set up by an earlier release has a key only for images. Monitors of that release know no other
+                // kind.
+                guard error.errno == EACCES, !isAllowed else { throw error }
+                isAllowed = await allowRenewal(clusterContext)
             }
         }
     }

@@ -33,8 +33,7 @@ extension Up {
             let (server, cluster) = try await startNBD(clusterContext)
             serving(server)
             guard let cluster else { return }
-            keepMonitors(of: cluster)
-            keepKeys(of: cluster, clusterContext)
+            serving(upkeep(through: cluster, clusterContext))
         case .service(let service):
             let clusterContext = try await existingCluster(member)
             serving(.background(ready: "\(service.rawValue) \(Self.machine)") { await run(service, clusterContext) })

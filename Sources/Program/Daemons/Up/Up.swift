@@ -99,6 +99,16 @@ package struct Up: Sendable {
     /// (perhaps on its disk), this is logged, and the others continue. An OSD that becomes ready late is passed on
     /// after this function has returned.
     package func start(_ serving: @escaping @Sendable (RunningDaemon) -> Void) async throws(CommandError) {
+        var up = self
+        let used = try usedDisks()
+        up.disks.removeAll(where: used.contains)
+        if !used.isEmpty { up.osds = osds ?? 0 }
+        try await up.start(adopting: used, serving)
+    }
+
+    private func start(adopting used: [String], _ serving: @escaping @Sendable (RunningDaemon) -> Void)
+        async throws(CommandError)
+    {
         try checkNetworks()
         var plan = try prepare()
         let clusterContext = try await findCluster(plan, serving)
@@ -116,13 +126,15 @@ package struct Up: Sendable {
         MountPoints.writeMarker(for: directory)
         try await clusterContext.settled()
         // The process ends now, and with it the connection that the tasks below would use.
-        if isSetup { return try finishSetup() }
+        if isSetup {
+            try finishSetup()
+            return try await adopt(used, clusterContext)
+        }
         if let cluster {
             for service in ServiceReport.Service.allCases {
                 serving(.background(ready: nil) { await run(service, clusterContext, askingThrough: cluster) })
             }
-            keepMonitors(of: cluster)
-            keepKeys(of: cluster, clusterContext)
+            serving(upkeep(through: cluster, clusterContext))
         }
     }
 

@@ -18,18 +18,19 @@ extension S3Store {
     private static let startTimeAttribute: Name = "begun"
 
     /// Sweeps periodically until the task is cancelled.
-    public func keepSweeping() async {
-        var last: ContinuousClock.Instant?
-        while !Task.isCancelled {
+    package func keepSweeping(among jobs: PeriodicJobs) async {
+        var last: (time: ContinuousClock.Instant, failure: S3Error?)?
+        await jobs.run("sweep", every: .seconds(1)) {
             let period = min(S3Limits.sweepPeriod, await lifecycleDay / 2)
             // Another gateway may or may not sweep meanwhile. Each checks often enough that no sweep is long overdue.
-            if last.map({ $0.duration(to: .now) >= .milliseconds(period / 4) }) ?? true {
+            if last.map({ $0.time.duration(to: .now) >= .milliseconds(period / 4) }) ?? true {
                 await settleUncertain()
                 await reclaimForCluster()
-                if let reason = await sweepIfDue(every: period) { report("the sweep is incomplete: \(reason)") }
-                last = .now
+                let failure = await sweepIfDue(every: period)
+                if let failure { report("the sweep is incomplete: \(failure)") }
+                last = (.now, failure)
             }
-            do { try await Task.sleep(for: .seconds(1)) } catch { return }
+            if let failure = last?.failure { throw failure }
         }
     }
 

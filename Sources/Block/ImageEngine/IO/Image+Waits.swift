@@ -1,0 +1,27 @@
+/// The request to an image that has waited longest, other than for the image's limits.
+package struct ImageWait: Sendable {
+    package enum Cause: Sendable {
+        /// The takeover of the image, or its reopening.
+        case owner
+        /// The other site of the mirror, or the witness.
+        case vote
+        /// The request has started.
+        case other
+    }
+
+    package var nanoseconds: UInt64
+    package var cause: Cause
+}
+
+extension Image {
+    var longestWait: ImageWait? {
+        let now = objects.now
+        let starts: [(UInt64?, ImageWait.Cause)] = [
+            (follower.held.first?.since, .owner), (permit.changes.first?.since, .vote),
+            (permit.withholdsReplies ? firstWithheldReply : nil, .vote),
+            (requests.lazy.filter { $0.reply != nil }.map(\.start).min(), .other),
+        ]
+        return starts.compactMap { start, cause in start.map { ImageWait(nanoseconds: now &- $0, cause: cause) } }
+            .max { $0.nanoseconds < $1.nanoseconds }
+    }
+}

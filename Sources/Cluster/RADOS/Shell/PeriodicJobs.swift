@@ -1,0 +1,33 @@
+import Synchronization
+
+/// The background jobs of a daemon, and how they are doing.
+package final class PeriodicJobs: Sendable {
+    package struct Status: Sendable {
+        package var name: String
+        /// When the current run began; nil between runs.
+        package var runningSince: ContinuousClock.Instant?
+        /// The last error, and since when all runs have failed.
+        package var failure: (text: String, since: ContinuousClock.Instant)?
+    }
+
+    private let jobs = Mutex<[String: Status]>([:])
+
+    package init() {}
+
+    package var all: [Status] { jobs.withLock { $0.values.sorted { $0.name < $1.name } } }
+
+    /// Runs `body` until the task is cancelled, with a pause after each run. `pause` is evaluated each time.
+    package func run(_ name: String, every pause: @autoclosure () -> Duration, _ body: () async throws -> Void) async {
+        jobs.withLock { $0[name] = Status(name: name) }
+        defer { jobs.withLock { $0[name] = nil } }
+        repeat {
+            jobs.withLock { $0[name]?.runningSince = .now }
+            var failure: String?
+            do { try await body() } catch { failure = "\(error)" }
+            jobs.withLock { jobs in
+                let since = jobs[name]?.failure?.since ?? .now
+                jobs[name] = Status(name: name, failure: failure.map { ($0, since) })
+            }
+        } while (try? await Task.sleep(for: pause())) != nil
+    }
+}

@@ -1,0 +1,33 @@
+import Wire
+
+/// `service ls`: the gateways and services that report to the monitors.
+enum DaemonCommands {
+    struct List: ClusterCommand {
+        typealias Answer = CephReport
+        static let entry = CommandEntry(
+            "service ls", "Show the running gateways and services, their oldest requests and their jobs.", .read(list))
+    }
+
+    static func list(_ view: ClusterView, _ arguments: CommandArguments) -> CommandResult {
+        let reports = view.daemonReports
+        let table = Layout.table(
+            [("KIND", .left), ("NAME", .left), ("WAITS", .right), ("JOBS", .left)],
+            reports.map { report in
+                let jobs = report.jobs.map { job in
+                    job.name + (job.failure != nil ? " (fails)" : (job.runningSeconds ?? 0) > 0 ? " (runs)" : "")
+                }
+                return [
+                    report.kind, report.name, report.wait.map { "\($0.seconds) s" } ?? "-",
+                    jobs.joined(separator: ", "),
+                ]
+            })
+        return CommandResult(CephReport(reports.map { JSONText($0) }, text: table))
+    }
+}
+
+extension ClusterView {
+    /// The names of the running services, by kind. NBD gateways have their own counts.
+    var runningServices: [String: [String]] {
+        Dictionary(grouping: daemonReports.filter { $0.kind != "nbd" }, by: \.kind).mapValues { $0.map(\.name) }
+    }
+}

@@ -1,0 +1,110 @@
+import ClusterMap
+import ClusterState
+import Protocol
+import Wire
+
+/// What gateways and services get from the cluster, and the paths to the OSDs.
+extension ClusterView {
+    /// Longer than the failover of an OSD. With the delays of measuring and reporting, health warns within 40 s.
+    private static let slowRequestSeconds: UInt64 = 25
+    /// A job that has failed for less than this is retried without a warning.
+    private static let failingJobSeconds: UInt64 = 120
+
+    package var daemonReports: [DaemonReport] { daemons.reports(now: nowMilliseconds) }
+
+    func checkDaemons(_ add: AddCheck) {
+        let reports = daemonReports
+        let waits = reports.compactMap { report in report.wait.map { (report, $0) } }
+            .filter { $0.1.seconds >= Self.slowRequestSeconds }.sorted { $0.1.seconds > $1.1.seconds }
+        add(
+            "CLIENT_REQUESTS_WAIT", .warning,
+            "requests of \(waits.count) gateway(s) or service(s) wait, the oldest for \(waits.first?.1.seconds ?? 0) s",
+            waits.count,
+            waits.prefix(MonitorBounds.healthDetails).map {
+                "\($0.kind) \($0.name): a request has waited for \($1.seconds) s: \(cause(of: $1))"
+            })
+        let failing = reports.filter { !$0.failures.isEmpty }
+        add(
+            "CLIENT_REQUESTS_FAIL", .warning, "requests of \(failing.count) gateway(s) or service(s) fail",
+            failing.count, failing.map { "\($0.kind) \($0.name): \($0.failures.joined(separator: "; "))" })
+        let jobs = reports.flatMap { report in
+            report.jobs.filter { $0.failingSeconds ?? 0 >= Self.failingJobSeconds }.map {
+                "\(report.kind) \(report.name): the job '\($0.name)' has failed for \($0.failingSeconds ?? 0) s: "
+                    + ($0.failure ?? "")
+            }
+        }
+        add("JOB_FAILING", .warning, "\(jobs.count) background job(s) keep failing", jobs.count, jobs)
+    }
+
+    /// What a request waits for, as far as the daemon and the OSDs have reported it.
+    package func cause(of wait: DaemonReport.Wait) -> String {
+        if let reason = wait.reason { return reason }
+        let name = "pg \(wait.pgid ?? "")"
+        let state = map.poolsInOrder.first { wait.pgid?.hasPrefix("\($0.id).") == true }
+            .flatMap { states(of: $0).first { $0.id.description == wait.pgid } }
+        if map.flags.words.contains(where: { $0.hasPrefix("pause") }) {
+            return "the OSDs are paused: run `nacre osd unpause`"
+        }
+        guard let osd = wait.osd.map({ OSDID($0) }), let record = map.osds[osd], record.isUp else {
+            return "\(name) \(state?.reason ?? "has no primary"): start the OSDs that are down"
+        }
+        let address = record.endpoint.map { " at \($0)" } ?? ""
+        if let error = wait.connectionError {
+            return "it cannot reach \(osd)\(address) (\(error)): check the link, and this port in the firewalls"
+        }
+        if let state, let cause = cause(in: state, at: osd) { return cause }
+        return "\(osd)\(address) has not answered for \(name), and reports no cause: check the link, also with large "
+            + "packets, and the load of its host"
+    }
+
+    private func cause(in state: PGState, at osd: OSDID) -> String? {
+        let name = "pg \(state.id)", members = state.group.placement.members
+        for member in members {
+            if let problem = records.diskProblem(of: member) { return "\(name) needs \(member), and \(problem)" }
+        }
+        let write = watch.reports[osd]?.statistics.performance?.slowWrites.first { $0.group == state.id }
+        if let others = write?.waitingFor, !others.isEmpty {
+            return "a write to \(name) waits for "
+                + others.map { "\($0) (\(records.disk(of: $0)))" }.joined(separator: ", ")
+        }
+        guard state.isServing else { return "\(name) \(state.reason ?? "is \(state.name)")" }
+        if state.reported?.contains(.recoveryUnfound) == true {
+            return "\(name) has unfound objects: see `nacre pg list-unfound \(state.id)`"
+        }
+        if let full = members.first(where: { watch.reports[$0]?.statistics.isFull == true }) {
+            return "\(name) needs \(full), which is full"
+        }
+        return nil
+    }
+
+    /// Reports the addresses of running OSDs at which the probes of other OSDs fail.
+    func checkLinks(_ add: AddCheck) {
+        var probers: [LinkFault: [OSDID]] = [:]
+        for (id, record) in map.osdsInOrder where record.isUp {
+            for fault in watch.reports[id]?.statistics.linkFaults ?? [] where map.isUp(fault.osd) {
+                probers[fault, default: []].append(id)
+            }
+        }
+        let lines = probers.map { fault, probers in
+            let record = map.osds[fault.osd]
+            let address = (fault.isOnClusterNetwork ? record?.clusterEndpoint : record?.endpoint).map { "\($0)" } ?? ""
+            let place = "\(fault.osd) at \(address) (\(fault.isOnClusterNetwork ? "cluster" : "public") network)"
+            let names = probers.prefix(3).map(\.description).joined(separator: ", ")
+            return fault.passesSmallPackets
+                ? "\(place) exchanges no large packets with \(names): give all hosts and switches the same MTU"
+                : "\(place) cannot be reached from \(names): check the link, and this port in the firewalls"
+        }
+        let count = Set(probers.keys.map(\.osd)).count
+        add("OSD_NETWORK_FAULT", .warning, "the network to \(count) osd(s) is faulty", count, lines.sorted())
+    }
+
+    /// Why an OSD is down although the monitors have its session; nil if they do not.
+    func networkProblem(of osd: OSDID, _ record: OSDRecord) -> String? {
+        guard !record.isKnownDead, let address = record.clusterEndpoint ?? record.endpoint,
+            isConnected(OSDIncarnation(id: osd, incarnation: record.incarnation))
+        else { return nil }
+        let network = record.clusterEndpoint == nil ? "public" : "cluster"
+        return "it is connected to the monitors, and rejoins when it and its peers get heartbeats over the \(network) "
+            + "network (\(address))"
+    }
+}

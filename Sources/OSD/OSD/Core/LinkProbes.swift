@@ -1,0 +1,74 @@
+import ClusterMap
+import Protocol
+import Wire
+
+/// Tests the paths to the OSDs of other hosts, on both networks. A state machine without I/O.
+///
+/// Heartbeats are small, and use an old connection of one network. So each round opens new connections to one more OSD,
+/// and exchanges a small and then a large message on each. An address that fails is tried again in every round.
+package struct LinkProbes {
+    package struct Target: Hashable {
+        package var osd: OSDID
+        package var endpoint: Endpoint
+        package var isOnClusterNetwork: Bool
+    }
+
+    /// The duration of a round, and so the timeout of a probe.
+    package static let roundMilliseconds: Int64 = 5000
+    /// More than a jumbo frame.
+    package static let largeBytes: UInt16 = 20_000
+    /// One failure may be that of an OSD that is just stopping.
+    private static let failuresOfFault = 2
+
+    private let own: OSDID
+    private var running: [SessionID: (target: Target, hasAnswered: Bool)] = [:]
+    private var failures: [Target: (count: Int, passesSmallPackets: Bool)] = [:]
+    private var round = 0
+
+    package init(of osd: OSDID) { own = osd }
+
+    package func owns(_ session: SessionID) -> Bool { running[session] != nil }
+
+    package var faults: [LinkFault] {
+        failures.filter { $0.value.count >= Self.failuresOfFault }.map {
+            LinkFault(osd: $0.osd, isOnClusterNetwork: $0.isOnClusterNetwork, passesSmallPackets: $1.passesSmallPackets)
+        }
+    }
+
+    /// Begins a round. Returns the sessions to close, whose probes have failed, and the addresses to probe.
+    package mutating func nextRound(in map: OSDMap) -> (expired: [SessionID], targets: [Target]) {
+        let expired = running.keys.sorted()
+        for (target, hasAnswered) in running.values
+        where failures[target] != nil || failures.count < MonitorLimits.slowPeers {
+            failures[target] = ((failures[target]?.count ?? 0) + 1, hasAnswered)
+        }
+        running = [:]
+        let peers = map.supports(.networkProbes) ? peers(in: map) : []
+        let current = Set(peers.joined())
+        failures = failures.filter { current.contains($0.key) }
+        guard !peers.isEmpty else { return (expired, []) }
+        round += 1
+        let next = peers[(round + Int(own.rawValue)) % peers.count]
+        return (expired, next + failures.keys.filter { !next.contains($0) })
+    }
+
+    /// The addresses of each running OSD of another host.
+    private func peers(in map: OSDMap) -> [[Target]] {
+        guard map.isUp(own), let host = map.osds[own]?.endpoint?.host else { return [] }
+        return map.osdsInOrder.compactMap { osd, record in
+            guard record.isUp, let endpoint = record.endpoint, endpoint.host != host else { return nil }
+            return [Target(osd: osd, endpoint: endpoint, isOnClusterNetwork: false)]
+                + (record.clusterEndpoint.map { [Target(osd: osd, endpoint: $0, isOnClusterNetwork: true)] } ?? [])
+        }
+    }
+
+    /// A small probe was sent on a new session.
+    package mutating func started(_ session: SessionID, to target: Target) { running[session] = (target, false) }
+
+    /// A probe was answered. True if the large one is to be sent now; otherwise the session is to be closed.
+    package mutating func answered(on session: SessionID) -> Bool {
+        guard let probe = running.removeValue(forKey: session) else { return false }
+        if probe.hasAnswered { failures[probe.target] = nil } else { running[session] = (probe.target, true) }
+        return !probe.hasAnswered
+    }
+}

@@ -1,0 +1,65 @@
+import RADOS
+import Reports
+import Wire
+
+/// Tells the monitors what a gateway or a service waits for, what has failed, and how its jobs are doing.
+struct DaemonReporter: Sendable {
+    /// What a gateway knows beyond its first connection.
+    struct More: Sendable {
+        var connections: [Cluster] = []
+        /// The oldest request that may not have been sent to the cluster.
+        var wait: DaemonReport.Wait?
+    }
+
+    private let task: Task<Void, Never>
+
+    /// A request of a gateway is a little older than the one that it has caused, whose age is also rounded down.
+    private static let marginSeconds: UInt64 = 10
+
+    init(_ cluster: Cluster, kind: String, name: String, more: @escaping @Sendable () async -> More = { More() }) {
+        task = Task {
+            var report = DaemonReport(kind: kind, name: name)
+            await PeriodicJobs().run("report", every: DaemonReport.period) {
+                // Without a quorum, the answer takes long, and the ages of requests must still be measured.
+                let input = await Self.fill(report, cluster, await more()).json()
+                Task { try? await cluster.command(DaemonReport.words, input: input, timeout: DaemonReport.period) }
+            }
+            report.isLeaving = true
+            _ = try? await cluster.command(DaemonReport.words, input: report.json(), timeout: .milliseconds(500))
+        }
+    }
+
+    /// Call this before the connection ends.
+    func end() async {
+        task.cancel()
+        await task.value
+    }
+
+    /// Reports while `body` runs.
+    static func during(_ cluster: Cluster, kind: String, name: String, _ body: () async -> Void) async {
+        let reporter = DaemonReporter(cluster, kind: kind, name: name)
+        await body()
+        await reporter.end()
+    }
+
+    private static func fill(_ report: DaemonReport, _ cluster: Cluster, _ more: More) async -> DaemonReport {
+        var report = report, troubles: [ClientTrouble] = []
+        for connection in [cluster] + more.connections { troubles.append(await connection.trouble()) }
+        report.failures = Set(troubles.flatMap(\.failures)).sorted()
+        report.wait = troubles.compactMap(\.oldest).max { $0.milliseconds < $1.milliseconds }.map {
+            .init(
+                seconds: $0.milliseconds / 1000, pgid: "\($0.group)", osd: $0.osd?.rawValue,
+                connectionError: $0.connectionError)
+        }
+        if let own = more.wait, own.seconds > (report.wait?.seconds ?? 0) + marginSeconds { report.wait = own }
+        func seconds(since start: ContinuousClock.Instant?) -> UInt64? {
+            start.map { UInt64(clamping: $0.duration(to: .now).components.seconds) }
+        }
+        report.jobs = cluster.jobs.all.map {
+            .init(
+                name: $0.name, runningSeconds: seconds(since: $0.runningSince), failure: $0.failure?.text,
+                failingSeconds: seconds(since: $0.failure?.since))
+        }
+        return report
+    }
+}
