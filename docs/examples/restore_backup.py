@@ -9,6 +9,7 @@ DIRECTORY is a directory target, or a copy of a bucket. Needs the packages zstd 
 import hashlib
 import hmac
 import json
+import re
 import struct
 import subprocess
 import sys
@@ -17,7 +18,7 @@ from pathlib import Path
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 directory, image, backup, output, *key_file = sys.argv[1:]
-key = bytes.fromhex(Path(key_file[0]).read_text()) if key_file else b""
+key = bytes.fromhex(re.findall("[0-9a-fA-F]{64}", Path(key_file[0]).read_text())[0]) if key_file else b""
 
 
 def derived(purpose: str) -> bytes:

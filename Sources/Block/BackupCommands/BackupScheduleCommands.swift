@@ -33,6 +33,16 @@ struct BackupScheduleCommand: AsyncParsableCommand {
                 one; h and y are hours and years. A number alone keeps so many of the newest.
                 """, valueName: "periods"))
         var keep: String
+        @Option(
+            help: ArgumentHelp(
+                "For a pool: remove the backups of an image this long after it was removed, as in 90d. Default: never.",
+                valueName: "interval"))
+        var keepRemoved: String?
+        @Option(
+            help: ArgumentHelp(
+                "Read and check all backups this often, as in 4w. After damage, the next backup is a full one.",
+                valueName: "interval"))
+        var verify: String?
         @OptionGroup var subject: ScheduleTargetOptions
         @OptionGroup var clientOptions: ClientOptions
 
@@ -43,12 +53,21 @@ struct BackupScheduleCommand: AsyncParsableCommand {
                 let images = try await cluster.images(in: scope.poolSpec)
                 // A schedule that has followed its image to a new id still has the old one.
                 let known = try await cluster.backupSchedules(of: scope, to: to).first { $0.scope == scope }
-                let record = BackupScheduleRecord(
+                var record = BackupScheduleRecord(
                     target: to, poolId: images.poolID.rawValue, pool: scope.poolSpec.pool,
                     namespace: scope.poolSpec.namespace,
                     subject: known == nil ? try await images.subject(scope.subject) : known?.schedule.record.subject,
                     interval: times.intervalText, startTime: times.start == nil ? nil : times.startText,
                     keep: keep.description)
+                record.keepRemovedSeconds = try keepRemoved.map { try Schedule(typed: $0, nil).interval }
+                record.verifySeconds = try verify.map { try Schedule(typed: $0, nil).interval }
+                guard keepRemoved == nil || record.subject == nil else {
+                    throw CommandError(errno: EINVAL, "--keep-removed is for the schedule of a pool: leave it out")
+                }
+                // Monitors of earlier releases would drop these fields.
+                if keepRemoved ?? verify != nil, let refusal = try await cluster.map().level.refusal(of: .poolBackups) {
+                    throw CommandError(errno: EOPNOTSUPP, refusal)
+                }
                 try await ClusterConnection(cluster: cluster).silent.send(
                     "backup schedule add",
                     ["for": scope.label, "to": to, "interval": record.interval, "keep": record.keep],

@@ -11,8 +11,8 @@ import Wire
 struct BackupTargetCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "target", abstract: "The S3 buckets and directories that hold backups.",
-        discussion: "The monitors keep their credentials and keys. No command shows these again.",
-        subcommands: [Add.self, List.self, Change.self, Remove.self])
+        discussion: "The monitors keep their credentials and keys.",
+        subcommands: [Add.self, List.self, Key.self, Change.self, Remove.self])
 
     /// What can change after a target was added.
     struct Access: ParsableArguments {
@@ -84,9 +84,13 @@ struct BackupTargetCommand: AsyncParsableCommand {
         @Argument(help: "A name for the target.") var name: String
         @Argument(help: "s3://BUCKET, s3://BUCKET/PREFIX, or a directory.") var location: String
         @OptionGroup var access: Access
-        @Flag(help: "Encrypt the backups with a new key, which is printed once. Without it, nobody can restore them.")
+        @Flag(
+            help: """
+                Encrypt the backups. A new key goes to --key-file, unless that exists, or else it is printed. Without it, \
+                nobody can restore them.
+                """)
         var encrypt = false
-        @Option(help: ArgumentHelp("The key of a target that is encrypted already.", valueName: "file"))
+        @Option(help: ArgumentHelp("The file with the key. It is never overwritten.", valueName: "file"))
         var keyFile: String?
         @Flag(help: "Only list and restore; never write to the target.") var readOnly = false
         @OptionGroup var clientOptions: ClientOptions
@@ -104,7 +108,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
         }
 
         func run() async throws {
-            let isNewKey = encrypt && keyFile == nil
+            let isNewKey = encrypt && !readOnly && keyFile.map { Glibc.access($0, F_OK) != 0 } ?? true
             try await clientOptions.rbd { cluster in
                 var target = BackupTargetRecord(name: name, location: try normalLocation())
                 try access.apply(to: &target)
@@ -115,12 +119,20 @@ struct BackupTargetCommand: AsyncParsableCommand {
                 // The probe ties the location to the key, so it comes after the monitors' checks.
                 try await monitors.send(
                     "backup target add", arguments.merging(["dry-run": "true"]) { $1 }, input: target.json())
-                try await target.probe()
+                if isNewKey, let keyFile, let key = target.encryptionKey {
+                    try BackupKeyFile.create(keyFile, with: key)
+                }
+                do { try await target.probe() } catch let error as BackupError
+                    where !readOnly && [EROFS, EACCES].contains(error.errno)
+                {
+                    throw BackupError(errno: error.errno, "\(error). If you only want to restore, add --read-only")
+                }
                 // The key is shown first, in case the monitors' answer is lost.
-                let added = Added(target: BackupTargetReport(target), key: isNewKey ? target.encryptionKey : nil)
+                let added = Added(
+                    target: BackupTargetReport(target), key: isNewKey && keyFile == nil ? target.encryptionKey : nil)
                 clientOptions.output.show(added, as: XMLNames("target")) { added in
                     added.key.map {
-                        "The key of '\(name)' is not shown again. Keep it outside the cluster: a restore needs it.\n\($0)"
+                        "This is the key of '\(name)'. Keep it outside the cluster: a restore needs it.\n\($0)"
                     } ?? ""
                 }
                 try await monitors.send("backup target add", arguments, input: target.json())
@@ -177,6 +189,22 @@ struct BackupTargetCommand: AsyncParsableCommand {
                 target.rateLimit.map { Layout.bytes($0) + "/s" } ?? "-",
                 flags.compactMap(\.self).joined(separator: ", "),
             ].map(Text.clean)
+        }
+    }
+
+    struct Key: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "key", abstract: "Show the key of an encrypted target, to keep it outside the cluster.")
+        @Argument(help: "The target's name.") var name: String
+        @OptionGroup var clientOptions: ClientOptions
+
+        func run() async throws {
+            try await clientOptions.administrate { monitors in
+                guard let key = try await monitors.backupTarget(named: name).encryptionKey else {
+                    throw CommandError(errno: ENOENT, "the target '\(name)' is not encrypted, so it has no key")
+                }
+                monitors.output.show(Bare(["key": key])) { _ in key }
+            }
         }
     }
 

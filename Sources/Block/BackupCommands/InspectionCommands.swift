@@ -41,6 +41,8 @@ struct VerifyCommand: BackupSubcommand {
         let target = try await source.open(clientOptions)
         let catalog = try await target.catalog()
         let chosen = try choice.matches(in: catalog, image: spec)
+        // The path may be mistyped.
+        if chosen.backups.isEmpty, chosen.damaged.isEmpty { throw catalog.missing("any image", name: nil, id: nil) }
         let failures = try await progress.result(of: "Verifying") { report in
             try await target.verify(chosen.backups) { report?($0 << 20, $1 << 20) }
         }

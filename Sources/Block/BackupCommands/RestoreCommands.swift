@@ -13,7 +13,8 @@ struct RestoreCommand: BackupSubcommand {
         discussion: """
             Without --at, the newest state is restored. No image is overwritten. The new one has the holes, the metadata \
             and the layout of the old one, and cannot be opened before it is complete. Repeating an interrupted command \
-            continues it. A damaged backup does not stop the other images; `export --skip-damaged` saves what is left of it.
+            continues it. A damaged backup does not stop the other images; `export --skip-damaged` saves what is left of it. \
+            With --pool, groups are restored at one moment, and the exit status is 0 only if no image is missing.
             """)
     @OptionGroup var source: SourceOptions
     @Argument(help: ArgumentHelp("The image that was backed up, as [pool/]image.", valueName: "image-spec"))
@@ -28,36 +29,51 @@ struct RestoreCommand: BackupSubcommand {
             without a pool is in the old pool.
             """, valueName: "name"))
     var destination: String?
+    @Option(
+        name: .customLong("run"),
+        help: ArgumentHelp(
+            """
+            With --pool: only the images that it had at the run with this name, or at the newest complete one with \
+            'latest'. Default: every image that has a backup, also those that were removed.
+            """, valueName: "name"))
+    var runName: Name?
     @Option(help: "The pool for the data. Default: the data pool that the image had.") var dataPool: Name?
     @OptionGroup var progress: ProgressOptions
     @OptionGroup var clientOptions: ClientOptions
 
+    func validate() throws {
+        guard runName != nil, scope.pool == nil || choice.at != nil else { return }
+        throw ValidationError("--run chooses the backups of a pool: give --pool, and leave out --at")
+    }
+
     func perform() async throws {
-        let scope = try scope.scope(image: spec)
+        let scope = try scope.scope(image: spec), isPool = self.scope.pool != nil
         let (target, catalog) = try await source.catalog(for: scope, clientOptions)
-        var refused: [BackupError] = []
-        let (all, group) = try plan(scope, catalog, &refused)
-        if all.isEmpty { return try fail(with: refused) }
+        let plan = try plan(scope, catalog)
+        if plan.images.isEmpty { return try fail(with: plan.refused) }
         // Told at once, because the others may take hours.
-        for error in refused { Notice.printMessage(error.description) }
-        var damaged: [StoredBackup: BackupError] = [:]
+        for error in plan.refused { Notice.printMessage(error.description) }
+        var failed: (images: [StoredBackup: BackupError], groups: [BackupError]) = ([:], [])
         try await clientOptions.withCluster { connection in
-            damaged = try await progress.result(of: "Restoring") { [dataPool] report in
+            failed = try await progress.result(of: "Restoring") { [dataPool] report in
                 try await Backups(connection.cluster, target).restore(
-                    all, into: group, dataPool: dataPool, progress: report)
+                    plan.images, groups: plan.groups, dataPool: dataPool, skipsObstacles: isPool, progress: report)
             }
         }
-        let done = all.filter { damaged[$0.backup] == nil }
-        let failures = all.compactMap { damaged[$0.backup] }
+        let done = plan.images.filter { failed.images[$0.backup] == nil }
+        let failures = plan.images.compactMap { failed.images[$0.backup] }
         if done.isEmpty { return try fail(with: failures) }
         let rows = done.map { Restored(image: Name($0.destination.description), backup: BackupRow($0.backup)) }
         clientOptions.output.show(rows, as: XMLNames("images")) { _ in
             done.map { "restored \($0.backup) as '\($0.destination)'\n" }.joined()
         }
-        guard let first = (failures + refused).first else { return }
-        let count = "\(failures.count + refused.count) of \(all.count + refused.count) images"
-        let rest = group == nil ? "" : ", and the group was not created"
-        try fail(with: failures + [BackupError(errno: first.errno, "\(count) were not restored\(rest)")])
+        guard let first = (failures + plan.refused).first else { return try fail(with: failed.groups) }
+        let count = "\(failures.count + plan.refused.count) of \(plan.images.count + plan.refused.count) images"
+        let rest =
+            plan.groups.isEmpty || failures.isEmpty
+            ? "" : ", and \(isPool ? "no group of theirs was" : "the group was not") created"
+        try fail(
+            with: failures + failed.groups + [BackupError(errno: first.errno, "\(count) were not restored\(rest)")])
     }
 
     private struct Restored: Codable {
@@ -65,52 +81,55 @@ struct RestoreCommand: BackupSubcommand {
         var backup: BackupRow
     }
 
-    /// `refused` gets the reason for each image of a pool whose backup the user has to choose.
-    private func plan(_ scope: BackupScope, _ catalog: BackupCatalog, _ refused: inout [BackupError]) throws -> (
-        [Restoration], group: ImageSpec?
-    ) {
+    private struct Plan {
+        var images: [Restoration]
+        /// The new groups, with the names of their images.
+        var groups: [ImageSpec: [Name]] = [:]
+        /// Why images of a pool have no backup to restore.
+        var refused: [BackupError] = []
+    }
+
+    private func plan(_ scope: BackupScope, _ catalog: BackupCatalog) throws -> Plan {
         let (name, id) = (choice.at, choice.imageId)
-        func old(_ image: Name) throws -> ImageSpec { try ImageSpec(parsing: image.text) }
         switch scope {
         case .image(let spec):
             let backup = try catalog.backup(of: try Name(ofImage: spec.description), name: name, id: id)
-            return ([Restoration(backup, as: try new(for: spec))], nil)
+            return Plan(images: [Restoration(backup, as: try new(for: spec))])
         case .group(let spec):
             let group = try new(for: spec)
             let all = try catalog.backups(ofGroup: Name(spec.description), name: name, id: id).map {
-                Restoration($0, as: try ImageSpec(in: group.place, image: try old($0.head.image.name).image))
+                Restoration(
+                    $0, as: try ImageSpec(in: group.place, image: try ImageSpec(parsing: $0.head.image.name.text).image)
+                )
             }
-            return (all, group)
+            return Plan(images: all, groups: [group: all.map(\.destination.image)])
         case .pool(let place):
-            let home = try destination.map { try PoolSpec(parsing: $0) } ?? place
-            let found = catalog.matching(name: name, id: id)
-            let images = found.lastNames.filter { $0.image.dropping("\(place)/") != nil }
-            guard !images.isEmpty else { throw catalog.missing("an image in '\(place)'", name: name, id: id) }
-            let all = try images.compactMap { image, onlyID -> Restoration? in
-                var spec = try old(image)
-                let isInner = spec.place.namespace != place.namespace
-                guard !isInner || home.namespace.isEmpty else {
-                    throw CommandError(
-                        errno: EINVAL, "'\(image)' has a namespace of its own: give only a pool with --as")
-                }
-                spec.place = PoolSpec(pool: home.pool, namespace: isInner ? spec.place.namespace : home.namespace)
-                do {
-                    return Restoration(try catalog.backup(of: image, name: name, id: onlyID ?? id), as: spec)
-                } catch let error as BackupError {
-                    refused.append(error)
-                    return nil
+            let selection =
+                try runName.map { try catalog.selection(in: "\(place)", run: $0, id: id) }
+                ?? catalog.selection(in: "\(place)", name: name, id: id)
+            var plan = Plan(
+                images: try selection.backups.map { Restoration($0, as: try new(for: $0.head.image.name, in: place)) },
+                refused: selection.failures)
+            for group in selection.groups {
+                plan.groups[try new(for: group.name, in: place)] = try group.images.map {
+                    try new(for: $0, in: place).image
                 }
             }
-            // A damaged manifest tells neither its pool nor its name, and no image may be left out silently.
-            for broken in catalog.damaged
-            where !all.contains(where: { $0.backup.chain.imageID == broken.chain.imageID })
-                && !images.contains(where: { $0.image == catalog.image(of: broken) })
-            {
-                Notice.printMessage(
-                    "backup '\(broken.name)' of '\(catalog.image(of: broken))' is not restored: \(broken.error)")
-            }
-            return (all, nil)
+            for note in selection.notes { Notice.printMessage(note) }
+            return plan
         }
+    }
+
+    /// The new name of an image or a group of a pool.
+    private func new(for old: Name, in place: PoolSpec) throws -> ImageSpec {
+        let home = try destination.map { try PoolSpec(parsing: $0) } ?? place
+        var spec = try ImageSpec(parsing: old.text)
+        let isInner = spec.place.namespace != place.namespace
+        guard !isInner || home.namespace.isEmpty else {
+            throw CommandError(errno: EINVAL, "'\(old)' has a namespace of its own: give only a pool with --as")
+        }
+        spec.place = PoolSpec(pool: home.pool, namespace: isInner ? spec.place.namespace : home.namespace)
+        return spec
     }
 
     private func new(for old: ImageSpec) throws -> ImageSpec {

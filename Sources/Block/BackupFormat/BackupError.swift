@@ -9,6 +9,8 @@ package struct BackupError: Error, Hashable, Sendable, CustomStringConvertible {
         case damaged
         /// The backup needs another key, or none.
         case wrongKey
+        /// The server has the object, but does not hand it out before it is restored from an archive.
+        case archived
         case other
     }
 

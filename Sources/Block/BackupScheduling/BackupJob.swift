@@ -7,6 +7,8 @@ package struct BackupJob: Sendable {
     /// The image or the group, by its current name.
     package let spec: ImageSpec
     package let isGroup: Bool
+    /// How many images it has.
+    let imageCount: Int
     /// Identifies the job within its schedule.
     let key: String
     let stored: StoredSchedule
@@ -29,6 +31,8 @@ package struct BackupOutcome: Report, Hashable, Sendable {
 
     package var newest: [Newest] = []
     package var problems: [ServiceReport.Problem] = []
+    /// The scheduled time of the last run that has found all blocks intact.
+    package var verified: UInt64?
 
     package init() {}
 }

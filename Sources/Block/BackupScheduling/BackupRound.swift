@@ -30,19 +30,41 @@ struct BackupRound: Sendable {
         // A host that cannot reach the target claims nothing, and leaves the work to the others.
         guard let backups = await open() else { return false }
         let jobs = await dueJobs(), end = ContinuousClock.now + Self.duration
-        for (schedule, job) in jobs {
+        for (schedule, job, all) in jobs {
             guard !Task.isCancelled, .now < end else { return true }
             let failures: [RBDError]
             do {
-                failures = try await schedule.workOff(job) { try await run(job, of: schedule, for: $0, backups) }
+                failures = try await schedule.workOff(job) {
+                    try await run(job, among: all, of: schedule, for: $0, backups)
+                }
             } catch {
                 failures = [error]
             }
             for failure in failures where !Task.isCancelled { log("\(job.label) to \(target): \(failure)") }
             note(.ended(isFailure: !failures.isEmpty && !Task.isCancelled))
-            if !failures.isEmpty, await open() == nil { break }
+            if !failures.isEmpty, await open() == nil { return false }
+        }
+        for schedule in Dictionary(jobs.map { ($0.schedule.record.id, $0.schedule) }, uniquingKeysWith: { $1 }).values {
+            do { try await expireRemovedImages(of: schedule, backups) } catch {
+                if !Task.isCancelled { log("backups of removed images stay at \(target): \(error)") }
+            }
         }
         return false
+    }
+
+    private func expireRemovedImages(of schedule: BackupSchedule, _ backups: Backups) async throws {
+        guard let kept = schedule.record.keepRemovedSeconds else { return }
+        let removed = try await backups.ofRemovedImages(
+            in: schedule.place, except: schedule.otherNamespaces, schedule: schedule.tag)
+        let (times, now) = (try await schedule.removalTimes(of: Set(removed.keys)), UInt64(Images.systemTime().seconds))
+        for (id, catalog) in removed {
+            // A copy of this cluster may still make backups of the image.
+            let last = catalog.backups.map(\.head.time).reduce(times[id] ?? now, max)
+            guard last + kept <= now, catalog.backups.allSatisfy({ $0.head.lockedUntil ?? 0 <= now }) else { continue }
+            guard try await exists(schedule) else { return }
+            _ = try await backups.remove(catalog)
+            for backup in catalog.backups { log("removed \(backup) from \(target), because its image is gone") }
+        }
     }
 
     private func open() async -> Backups? {
@@ -59,13 +81,16 @@ struct BackupRound: Sendable {
     }
 
     /// Short intervals come first, then the jobs that have waited longest. The survey reports what cannot be read.
-    private func dueJobs() async -> [(schedule: BackupSchedule, job: BackupJob)] {
-        var due: [(schedule: BackupSchedule, job: BackupJob)] = []
+    private func dueJobs() async -> [(schedule: BackupSchedule, job: BackupJob, all: [BackupJob])] {
+        var due: [(schedule: BackupSchedule, job: BackupJob, all: [BackupJob])] = []
         for record in records {
             guard let schedule = try? await cluster.backupSchedule(record, among: records),
                 let jobs = try? await schedule.jobs(updating: true)
             else { continue }
-            due += jobs.filter(schedule.isDue).map { (schedule, $0) }
+            guard jobs.contains(where: schedule.isDue) else { continue }
+            var own: [BackupJob] = []
+            for job in jobs where (try? await isCopy(job)) != true { own.append(job) }
+            due += jobs.filter(schedule.isDue).map { (schedule, $0, own) }
         }
         return due.sorted {
             ($0.schedule.times.interval, $0.job.progress.done) < ($1.schedule.times.interval, $1.job.progress.done)
@@ -73,37 +98,67 @@ struct BackupRound: Sendable {
     }
 
     /// Backs up the job's images, and prunes their backups. Returns nil if there is nothing to back up at this site.
-    private func run(_ job: BackupJob, of schedule: BackupSchedule, for time: UInt64, _ backups: Backups) async throws
-        -> BackupOutcome?
-    {
+    private func run(
+        _ job: BackupJob, among all: [BackupJob], of schedule: BackupSchedule, for time: UInt64, _ backups: Backups
+    ) async throws -> BackupOutcome? {
         note(.began(schedule: schedule.record.id))
-        if schedule.record.subject == nil {
-            let header = try await cluster.images(in: job.spec.place).info(job.spec.image).header
-            if let role = header.mirror?.role, role != .primary { return nil }
-        }
+        guard try await !isCopy(job) else { return nil }
         let scope: BackupScope = job.isGroup ? .group(job.spec) : .image(job.spec),
             name = schedule.backupName(for: time)
-        let results = try await backups.create(scope, name: name, run: ScheduledRun(schedule: schedule.tag, time: time))
+        let check = try await verifyIfDue(job, scope, of: schedule, at: time, backups)
+        // Images that were created after the scheduled time are not part of the run.
+        let count = all.filter { $0.progress.done <= time }.reduce(0) { $0 + $1.imageCount }
+        let results = try await backups.create(
+            scope, name: name, run: ScheduledRun(schedule: schedule.tag, time: time), isFull: check.isInherited,
+            pool: schedule.record.subject == nil ? .init(name: Name(schedule.place.description), images: count) : nil)
         for result in results {
             note(.sent(bytes: result.bytesSent))
             guard result.failure == nil, !result.wasDone else { continue }
             log("backed up \(result.image) to \(target) as \(name): sent \(Layout.bytes(result.bytesSent))")
         }
         guard let failure = results.compactMap(\.failure).first else {
-            return try await prune(scope, of: schedule, at: time, backups)
+            var outcome = try await prune(scope, of: schedule, at: time, backups)
+            outcome?.verified = check.verified
+            outcome?.problems += check.failures.map { .init(.backupDamaged, "\(job.label) to \(target): \($0)") }
+            return outcome
         }
         // The target may be full of backups that are no longer kept.
         if !failure.isAway { _ = try? await prune(scope, of: schedule, at: time, backups) }
         throw failure
     }
 
+    /// True if another site of a mirror writes to all images of the job.
+    private func isCopy(_ job: BackupJob) async throws -> Bool {
+        let images = try await cluster.images(in: job.spec.place), groups = ImageGroups(images, pool: images.poolID)
+        let names = job.isGroup ? try await groups.images(of: job.spec.image) : [job.spec.image]
+        for name in names where try await images.info(name).header.mirror?.role ?? .primary == .primary { return false }
+        return !names.isEmpty
+    }
+
+    /// After damage, every run checks again, until the damaged backups are gone.
+    private func verifyIfDue(
+        _ job: BackupJob, _ scope: BackupScope, of schedule: BackupSchedule, at time: UInt64, _ backups: Backups
+    ) async throws -> (verified: UInt64?, failures: [BackupError], isInherited: Bool) {
+        guard let interval = schedule.record.verifySeconds, time >= (job.outcome?.verified ?? 0) + interval else {
+            return (job.outcome?.verified, [], false)
+        }
+        do {
+            let (failures, isInherited) = try await backups.verify(scope)
+            return (failures.isEmpty ? time : nil, failures, isInherited)
+        } catch let error as BackupError where !error.isAway {
+            return (nil, [error], false)
+        }
+    }
+
+    /// A schedule that was removed meanwhile must remove nothing more.
+    private func exists(_ schedule: BackupSchedule) async throws -> Bool {
+        try await cluster.backupScheduleRecords().contains { $0.id == schedule.record.id }
+    }
+
     private func prune(_ scope: BackupScope, of schedule: BackupSchedule, at time: UInt64, _ backups: Backups)
         async throws -> BackupOutcome?
     {
-        // A schedule that was removed meanwhile must prune nothing more.
-        guard try await cluster.backupScheduleRecords().contains(where: { $0.id == schedule.record.id }) else {
-            return nil
-        }
+        guard try await exists(schedule) else { return nil }
         return outcome(of: try await backups.prune(scope, schedule: schedule.tag, keep: schedule.keep, now: time))
     }
 

@@ -1,3 +1,4 @@
+import Backups
 import Protocol
 import RADOS
 import RBD
@@ -13,6 +14,7 @@ import Wire
 /// |---|---|
 /// | `progress/` + namespace + `/` + id of the image or group | `ScheduleProgress` |
 /// | `outcome/` + the same | `BackupOutcome` as JSON |
+/// | `removed/` + id of an image | when the image was first found to be gone, in decimal seconds since 1970 |
 package struct BackupSchedule: Sendable {
     package let record: BackupScheduleRecord
     package let times: Schedule
@@ -22,7 +24,7 @@ package struct BackupSchedule: Sendable {
     /// The other schedules of this pool and target. They take precedence where they are more specific.
     private let siblings: [BackupScheduleRecord]
 
-    private static let (progressPrefix, outcomePrefix) = ("progress/", "outcome/")
+    private static let (progressPrefix, outcomePrefix, removedPrefix) = ("progress/", "outcome/", "removed/")
     /// The least time, in seconds, after which an incomplete run is late.
     private static let grace: UInt64 = 600
 
@@ -43,7 +45,7 @@ package struct BackupSchedule: Sendable {
 
     /// The name of the backups of a run. An image may also be backed up with its group at the same time.
     package func backupName(for time: UInt64) -> Name {
-        Name(ImageSnapshot.name(for: time).text + (record.subject?.isGroup == true ? "-group" : ""))
+        Name(ImageSnapshot.name(for: time).text + (record.subject?.isGroup == true ? BackupCatalog.groupSuffix : ""))
     }
 
     // MARK: What it applies to
@@ -52,6 +54,8 @@ package struct BackupSchedule: Sendable {
         var images: Images
         var name: Name
         var id: String
+        var isGroup = false
+        var imageCount = 1
     }
 
     /// The current name of the image or group; nil if it no longer exists, or if the schedule is for all images.
@@ -63,15 +67,20 @@ package struct BackupSchedule: Sendable {
         let groups = ImageGroups(images, pool: images.poolID)
         if let name = subject.isGroup ? try await groups.name(ofID: subject.id) : try await images.name(of: subject.id)
         {
-            return Member(images: images, name: name, id: subject.id)
+            return Member(images: images, name: name, id: subject.id, isGroup: subject.isGroup)
         }
         do throws(RBDError) {
             let id = subject.isGroup ? try await groups.id(of: subject.name) : try await images.info(subject.name).id
-            return Member(images: images, name: subject.name, id: id)
+            return Member(images: images, name: subject.name, id: id, isGroup: subject.isGroup)
         } catch {
             guard error.errno == Errno.noEntry else { throw error }
             return nil
         }
+    }
+
+    /// The namespaces that have schedules of their own.
+    var otherNamespaces: Set<Name> {
+        Set(siblings.filter { $0.subject == nil }.map(\.namespace)).subtracting([record.namespace])
     }
 
     private func members() async throws -> [Member] {
@@ -82,18 +91,25 @@ package struct BackupSchedule: Sendable {
         }
         var namespaces = [record.namespace]
         if record.namespace.isEmpty {
-            namespaces += try await Namespaces(pool: pool.pool).list().filter { namespace in
-                !siblings.contains { $0.namespace == namespace && $0.subject == nil }
-            }
+            namespaces += try await Namespaces(pool: pool.pool).list().filter { !otherNamespaces.contains($0) }
         }
         var members: [Member] = []
         for namespace in namespaces {
             let images = try await pool.images(in: pool.poolID, namespace)
-            var others: Set<Name> = []
+            let groups = ImageGroups(images, pool: images.poolID)
+            var (others, otherGroups) = (Set<Name>(), Set<Name>())
             for sibling in siblings where sibling.namespace == namespace {
-                guard let name = try await subject(of: sibling)?.name else { continue }
-                let groups = ImageGroups(images, pool: images.poolID)
-                others.formUnion(sibling.subject?.isGroup == true ? try await groups.images(of: name) : [name])
+                guard let subject = try await subject(of: sibling) else { continue }
+                if subject.isGroup { otherGroups.insert(subject.name) } else { others.insert(subject.name) }
+            }
+            // Services of earlier releases would take the progress of a group for stale.
+            let hasGroupJobs = await pool.pool.level.supports(.poolBackups)
+            for name in try await groups.list() where hasGroupJobs || otherGroups.contains(name) {
+                let grouped = try await groups.images(of: name)
+                others.formUnion(grouped)
+                guard !grouped.isEmpty, !otherGroups.contains(name) else { continue }
+                let id = try await groups.id(of: name)
+                members.append(Member(images: images, name: name, id: id, isGroup: true, imageCount: grouped.count))
             }
             members += try await images.identities().filter { !others.contains($0.name) }.map {
                 Member(images: images, name: $0.name, id: $0.id)
@@ -119,10 +135,12 @@ package struct BackupSchedule: Sendable {
             let place = PoolSpec(pool: record.pool, namespace: member.images.namespace)
             jobs.append(
                 BackupJob(
-                    spec: try ImageSpec(in: place, image: member.name), isGroup: record.subject?.isGroup == true,
-                    key: key, stored: try StoredSchedule(times, progress: KeyValue(progressKey, value), in: object),
+                    spec: try ImageSpec(in: place, image: member.name), isGroup: member.isGroup,
+                    imageCount: member.imageCount, key: key,
+                    stored: try StoredSchedule(times, progress: KeyValue(progressKey, value), in: object),
                     outcome: outcome))
         }
+        values = values.filter { !$0.key.hasPrefix(Self.removedPrefix) }
         if updating, !values.isEmpty {
             let stale = values.keys.prefix(Int(ImageLimits.listing)).map { Bytes($0) }
             _ = try await pool.performGuarded([.removeOmap(keys: stale)], on: object, "")
@@ -134,7 +152,7 @@ package struct BackupSchedule: Sendable {
     /// created or removed.
     private func firstProgress(of member: Member, under key: Bytes, storing: Bool) async throws -> Bytes? {
         var start = record.since
-        if record.subject?.isGroup != true {
+        if !member.isGroup {
             guard let header = try await member.images.header(of: member.id, member.name), !header.isBeingRemoved
             else { return nil }
             start = max(start, UInt64(header.created?.seconds ?? 0))
@@ -165,6 +183,26 @@ package struct BackupSchedule: Sendable {
                 return JobResult(failure: RBDError(errno: Errno.inputOutput, "\(error)"))
             }
         }
+    }
+
+    /// Notes when these images were first found to be gone, forgets all others, and returns the times.
+    func removalTimes(of ids: Set<String>) async throws -> [String: UInt64] {
+        let entries = try await pool.entries(of: object, prefix: Bytes(Self.removedPrefix), "a schedule of backups") {
+            $0
+        }
+        var times: [String: UInt64] = [:], steps: [ObjectOperation] = []
+        for entry in entries {
+            let id = String(String(entry.key).trimmingPrefix(Self.removedPrefix))
+            times[id] = UInt64(String(entry.value))
+            if !ids.contains(id) { steps.append(.removeOmap(keys: [Bytes(Self.removedPrefix + id)])) }
+        }
+        let now = UInt64(pool.now().seconds)
+        for id in ids where times[id] == nil {
+            times[id] = now
+            steps.append(.setOmap(entries: [KeyValue(Bytes(Self.removedPrefix + id), Bytes("\(now)"))]))
+        }
+        for step in steps { _ = try await pool.performGuarded([.assertExists, step], on: object, "") }
+        return times
     }
 
     /// Removes the progress of a schedule that the monitors have forgotten.

@@ -23,9 +23,10 @@ extension Backups {
 
     /// Makes backups. One image's failure does not stop the others. Without a name, a backup is named by its time. An
     /// image that has a backup of this name gets no other, so an interrupted call can be repeated. With `isFull`, all
-    /// data is sent again.
+    /// data is sent again. `pool` is for a part of a pool's run.
     package func create(
-        _ scope: BackupScope, name: Name?, run: ScheduledRun? = nil, isFull: Bool = false, progress: Progress? = nil
+        _ scope: BackupScope, name: Name?, run: ScheduledRun? = nil, isFull: Bool = false, pool: BackedUpPool? = nil,
+        progress: Progress? = nil
     ) async throws -> [BackupResult] {
         if let name { try Self.check(name) }
         try await requireLevel()
@@ -33,18 +34,50 @@ extension Backups {
         try await target.requireWritable()
         var job = Job(name: name, run: run, time: target.environment.now(), progress: progress, count: found.count)
         job.isFull = isFull
+        job.marksRelations = try await cluster.map().level.supports(.poolBackups)
+        job.pool = pool
         if case .group(let spec) = scope {
             guard !found.isEmpty else { throw BackupError.invalid("group '\(spec)' has no images: add some first") }
             return try await backUpGroup(Name(spec.description), try found.map { try $0.image.get() }, job)
         }
         if case .image(let spec) = scope { job.snapshot = spec.snapshot }
-        var results: [BackupResult] = []
+        var (results, groups) = ([BackupResult](), [ImageSpec: ImageSpec]())
+        if case .pool(let place) = scope {
+            job.pool = BackedUpPool(name: Name(place.description), images: found.count)
+            groups = try await self.groups(in: scope)
+        }
         for (spec, image) in found {
             job.position = results.count
-            results.append(
-                try await result(of: spec, job, after: results.last) { try await backUp(try image.get(), job, &$0) })
+            guard let group = groups[spec] else {
+                results.append(
+                    try await result(of: spec, job, after: results.last) { try await backUp(try image.get(), job, &$0) }
+                )
+                continue
+            }
+            guard !results.contains(where: { $0.image == spec }) else { continue }
+            let members = found.filter { groups[$0.spec] == group }
+            var done: [BackupResult] = []
+            let whole = try await result(of: group, job, after: results.last) { _ in
+                done = try await backUpGroup(Name(group.description), try members.map { try $0.image.get() }, job)
+            }
+            results +=
+                whole.failure == nil ? done : members.map { BackupResult(image: $0.spec, failure: whole.failure) }
         }
         return results
+    }
+
+    /// The group of each image that is in one.
+    private func groups(in scope: BackupScope) async throws -> [ImageSpec: ImageSpec] {
+        var found: [ImageSpec: ImageSpec] = [:]
+        for place in try await Self.places(of: scope, in: cluster) {
+            let pool = try await cluster.pool(place), groups = ImageGroups(Images(pool: pool), pool: pool.id)
+            for group in try await groups.list() {
+                for image in try await groups.images(of: group) {
+                    found[try ImageSpec(in: place, image: image)] = try ImageSpec(in: place, image: group)
+                }
+            }
+        }
+        return found
     }
 
     private static func check(_ name: Name) throws {
@@ -68,6 +101,9 @@ extension Backups {
         var isFull = false
         var snapshot: Name?
         var group: BackedUpGroup?
+        var pool: BackedUpPool?
+        /// False while the cluster's level does not allow a backup to name its pool and its origins.
+        var marksRelations = false
 
         /// Whether a backup is the result of an earlier call like this. Two schedules may use the same name.
         func hasMade(_ head: BackupHead) -> Bool { head.name == name && (run == nil || head.run == run) }
@@ -159,6 +195,14 @@ extension Backups {
         var subject = BackupSubject(
             name: name, time: job.time, image: try await image.properties(at: snapshot, in: cluster))
         (subject.token, subject.snapshot, subject.group, subject.run) = (token, job.snapshot, job.group, job.run)
+        if job.marksRelations {
+            (subject.pool, subject.origins) = (job.pool, try await image.origins())
+            if job.group == nil,
+                let group = try await ImageGroups(image.images, pool: image.pool.id).group(of: image.info)
+            {
+                subject.memberOf = Name("\(image.spec.place)/\(group.name)")
+            }
+        }
         if job.snapshot != nil { subject.snapshotTime = UInt64(snapshot.created.seconds) }
         let written = try await SnapshotSource.with(snapshot, of: image) { source in
             try await ImageBackups(of: image, at: target).write(
@@ -201,7 +245,7 @@ extension Backups {
                 _ = try await cluster.command(["osd", "stat"])
             }
             for (index, member) in members.enumerated() {
-                job.position = index
+                defer { job.position += 1 }
                 if let done = made(index, token) {
                     results.append(BackupResult(image: member.spec, backup: done, wasDone: true))
                     continue

@@ -19,49 +19,78 @@ package struct Restoration: Sendable {
 extension Backups {
     /// The progress is recorded after this many blocks. That waits for all writes.
     private static let blocksPerRecord = 128
+    /// How many earlier generations an image remembers.
+    private static let originLimit = 32
 
     /// Creates images from backups. An image cannot be opened before it is complete, and none is overwritten. Repeating
-    /// an interrupted call continues it. A damaged backup does not stop the others.
+    /// an interrupted call continues it. A backup that cannot be read does not stop the others.
     ///
     /// - Parameters:
-    ///   - group: a group that is created with these images.
+    ///   - groups: the groups to create, each with its images.
     ///   - dataPool: the pool for their data, instead of the one that they had.
-    /// - Returns: the backups that are damaged. If there is one, the group is not created.
+    ///   - skipsObstacles: whether an existing image or a missing data pool fails only that image, not the whole call.
+    /// - Returns: why images or groups were not created. A group needs all its images.
     package func restore(
-        _ all: [Restoration], into group: ImageSpec? = nil, dataPool: Name? = nil, progress: Progress? = nil
-    ) async throws -> [StoredBackup: BackupError] {
+        _ all: [Restoration], groups: [ImageSpec: [Name]] = [:], dataPool: Name? = nil, skipsObstacles: Bool = false,
+        progress: Progress? = nil
+    ) async throws -> (images: [StoredBackup: BackupError], groups: [BackupError]) {
         try await requireLevel()
-        var missing: [Restoration] = []
-        var existing: RBDError?
+        var (missing, failures, groupFailures) = ([Restoration](), [StoredBackup: BackupError](), [BackupError]())
         for one in all {
-            guard let info = try await info(one.destination) else {
-                try await requireDataPool(dataPool ?? one.backup.head.image.dataPool, one)
+            let info = try await info(one.destination)
+            if let obstacle = try await obstacle(to: one, existing: info, dataPool: dataPool) {
+                guard skipsObstacles else { throw obstacle }
+                failures[one.backup] = obstacle
+            } else if info == nil {
                 missing.append(one)
-                continue
             }
-            let images = try await cluster.images(in: one.destination.place)
-            existing = RBDError(
-                errno: EEXIST,
-                "image '\(one.destination)' already exists: give another name with --as, or remove it first")
-            // An interrupted call may have completed some of the images.
-            if let existing, try await !images.isFilled(from: one.source, id: info.id, info.name) { throw existing }
         }
-        let unjoined = try await images(all.map(\.destination.image), notIn: group)
-        if let existing, missing.isEmpty, unjoined.isEmpty { throw existing }
+        var unjoined: [ImageSpec: [Name]] = [:]
+        for (group, names) in groups {
+            do { unjoined[group] = try await images(names, notIn: group) } catch let error as BackupError
+                where skipsObstacles
+            { groupFailures.append(error) }
+        }
+        if let last = all.last, missing.isEmpty, failures.isEmpty, unjoined.values.allSatisfy(\.isEmpty) {
+            throw Self.exists(last)
+        }
         let total = missing.reduce(0) { $0 + UInt64($1.backup.head.blocks) }
         var before: UInt64 = 0
-        var damaged: [StoredBackup: BackupError] = [:]
         for one in missing {
             do {
                 try await restore(one, dataPool: dataPool) { done, _ in progress?((before + done) << 20, total << 20) }
-            } catch let error as BackupError where error.kind == .damaged { damaged[one.backup] = error }
+            } catch let error as BackupError where error.kind == .damaged || error.kind == .archived {
+                failures[one.backup] = error
+            }
             before += UInt64(one.backup.head.blocks)
         }
-        guard let group, damaged.isEmpty else { return damaged }
-        let groups = try await groups(beside: group)
-        if try await !groups.list().contains(group.image) { try await groups.create(group.image) }
-        for name in unjoined { try await groups.add(name, to: group.image) }
-        return [:]
+        let failed = all.filter { failures[$0.backup] != nil }.map(\.destination)
+        for (group, names) in unjoined {
+            guard !failed.contains(where: { $0.place == group.place && names.contains($0.image) }) else { continue }
+            let groups = try await self.groups(beside: group)
+            if try await !groups.list().contains(group.image) { try await groups.create(group.image) }
+            for name in names { try await groups.add(name, to: group.image) }
+        }
+        return (failures, groupFailures)
+    }
+
+    private func obstacle(to one: Restoration, existing: ImageInfo?, dataPool: Name?) async throws -> BackupError? {
+        if let existing {
+            // An interrupted call may have completed some of the images.
+            let images = try await cluster.images(in: one.destination.place)
+            return try await images.isFilled(from: one.source, id: existing.id, existing.name) ? nil : Self.exists(one)
+        }
+        guard let name = dataPool ?? one.backup.head.image.dataPool,
+            try await !cluster.pools().contains(where: { $0.name == name })
+        else { return nil }
+        return BackupError(
+            errno: ENOENT,
+            "\(one.backup): its data pool '\(name)' does not exist: create it, or name another with --data-pool")
+    }
+
+    private static func exists(_ one: Restoration) -> BackupError {
+        BackupError(
+            errno: EEXIST, "image '\(one.destination)' already exists: give another name with --as, or remove it first")
     }
 
     /// Nil if the image does not exist. Throws if its pool does not.
@@ -73,21 +102,13 @@ extension Backups {
         }
     }
 
-    private func requireDataPool(_ name: Name?, _ one: Restoration) async throws {
-        guard let name, try await !cluster.pools().contains(where: { $0.name == name }) else { return }
-        throw BackupError(
-            errno: ENOENT,
-            "\(one.backup): its data pool '\(name)' does not exist: create it, or name another with --data-pool")
-    }
-
     private func groups(beside group: ImageSpec) async throws -> ImageGroups {
         let pool = try await cluster.pool(group.place)
         return ImageGroups(Images(pool: pool), pool: pool.id)
     }
 
     /// The images that still have to join the group. Throws if it has others.
-    private func images(_ names: [Name], notIn group: ImageSpec?) async throws -> [Name] {
-        guard let group else { return [] }
+    private func images(_ names: [Name], notIn group: ImageSpec) async throws -> [Name] {
         let groups = try await groups(beside: group)
         guard try await groups.list().contains(group.image) else { return names }
         let members = try await groups.images(of: group.image)
@@ -115,7 +136,7 @@ extension Backups {
         options.features =
             properties.features.contains(ImageFeature.deepFlatten.name)
             ? [.exclusiveLock, .deepFlatten] : [.exclusiveLock]
-        var failed: (error: BackupError, filling: Images.Filling)?
+        var failed: BackupError?
         do {
             try await images.createResumably(
                 spec.image, size: ByteCount(properties.size), options: options, from: one.source
@@ -123,23 +144,28 @@ extension Backups {
                 filling throws(RBDError) in
                 do {
                     try await fill(spec.image, in: pool, from: one.backup, filling, progress)
+                    try await noteOrigins(of: one, id: filling.id, in: images)
                     try await complete(spec.image, in: images, properties)
                 } catch {
-                    failed = (BackupError(error), filling)
+                    failed = BackupError(error)
                     throw RBDError(errno: EIO, "\(error)")
                 }
             }
         } catch {
-            guard let (failure, filling) = failed else { throw error }
-            // Repeating the command would not help.
-            if failure.kind == .damaged {
-                try? await images.abandon(filling)
-                throw failure
-            }
+            guard let failure = failed else { throw error }
+            let advice = failure.kind == .damaged ? "repair the target and repeat the command" : "repeat the command"
             throw BackupError(
-                errno: failure.errno,
-                "\(failure); '\(spec)' is incomplete: repeat the command to continue, or remove it", kind: failure.kind)
+                errno: failure.errno, "\(failure); '\(spec)' is incomplete: \(advice) to continue, or remove it",
+                kind: failure.kind)
         }
+    }
+
+    /// Makes the backups of the new image succeed those of the old one.
+    private func noteOrigins(of one: Restoration, id: String, in images: Images) async throws {
+        guard try await cluster.map().level.supports(.poolBackups) else { return }
+        let origins = ((one.backup.head.origins ?? []) + [one.backup.head.id]).suffix(Self.originLimit)
+        _ = try await images.replaceNote(
+            Images.originsNote, nil, with: Bytes(origins.joined(separator: " ")), ofID: id, one.destination.image)
     }
 
     private func fill(

@@ -9,7 +9,7 @@ package enum BackupScope: Sendable {
     case image(ImageSpec)
     /// The images of a group, at one moment.
     case group(ImageSpec)
-    /// The images of a namespace, or of a pool with all its namespaces, one after another.
+    /// The images of a namespace, or of a pool with all its namespaces, one after another. Each group is of one moment.
     case pool(PoolSpec)
 }
 
@@ -112,7 +112,7 @@ package struct Backups: Sendable {
         return found
     }
 
-    private static func places(of scope: BackupScope, in cluster: Cluster) async throws -> [PoolSpec] {
+    static func places(of scope: BackupScope, in cluster: Cluster) async throws -> [PoolSpec] {
         switch scope {
         case .image(let spec), .group(let spec): return [spec.place]
         case .pool(let place):

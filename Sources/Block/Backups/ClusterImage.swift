@@ -36,6 +36,17 @@ struct ClusterImage: RecordKeeper {
         return ImageInfo(name: try await images.name(of: info.id) ?? info.name, id: info.id, header: header)
     }
 
+    var idBeforeMigration: String? { info.header.origin?.split(separator: ".").last.map(String.init) }
+
+    /// See `BackupSubject.origins`.
+    func origins() async throws -> [String]? {
+        let restored = try await images.note(Images.originsNote, ofID: info.id, info.name).map { String($0) } ?? ""
+        let all =
+            restored.split(separator: " ").map(String.init) + [idBeforeMigration].compactMap(\.self)
+            + (info.header.mirror.map { ["\($0.globalID)"] } ?? [])
+        return all.isEmpty ? nil : all
+    }
+
     /// The properties of the image at a snapshot. Its metadata has no snapshots.
     func properties(at snapshot: ImageSnapshot, in cluster: Cluster) async throws -> ImageProperties {
         let (info, layout) = (try await current(), info.header.layout)

@@ -1,4 +1,5 @@
 import Glibc
+import Wire
 
 /// A file with the key of an encrypted backup target: the key alone, or all that `backup target add` has printed.
 package enum BackupKeyFile {
@@ -14,5 +15,13 @@ package enum BackupKeyFile {
             )
         }
         return key
+    }
+
+    /// Stores a new key durably, in a file that must not exist.
+    package static func create(_ path: String, with key: String) throws(CommandError) {
+        let descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard descriptor >= 0 else { throw LocalFile.failure(path) }
+        close(descriptor)
+        try LocalFile.replace(Bytes(key + "\n"), at: path, mode: 0o600)
     }
 }

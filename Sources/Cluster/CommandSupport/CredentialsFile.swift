@@ -2,7 +2,7 @@ import Glibc
 import Wire
 
 /// The keys for an S3 server, from a file that another program has written: an AWS credentials file, `KEY=VALUE` lines,
-/// the configuration of s3cmd or rclone, the `ACCESS:SECRET` of s3fs, or what `nacre s3 user create` and
+/// the CSV file of AWS's console, the configuration of s3cmd or rclone, the `ACCESS:SECRET` of s3fs, or what `nacre s3 user create` and
 /// `radosgw-admin` print. No error shows a part of the file.
 package struct CredentialsFile: Hashable, Sendable {
     package let accessKey: String
@@ -12,22 +12,28 @@ package struct CredentialsFile: Hashable, Sendable {
     package let endpoint: String?
 
     /// Reads a file; `-` is standard input. Throws EINVAL if it does not have exactly one pair of keys to use.
+    /// AWS_PROFILE chooses among several profiles.
     package init(path: String) throws(CommandError) {
-        try self.init(text: try LocalFile.text(path, atMost: 1 << 20, what: "a file of credentials"), of: path)
+        try self.init(
+            text: try LocalFile.text(path, atMost: 1 << 20, what: "a file of credentials"), of: path,
+            profile: getenv("AWS_PROFILE").map { String(cString: $0) })
     }
 
-    package init(text: String, of path: String) throws(CommandError) {
+    package init(text: String, of path: String, profile: String? = nil) throws(CommandError) {
         let isJSON = ["{", "[{", "[\""].contains(where: String(text.filter { !$0.isWhitespace }.prefix(2)).hasPrefix)
         let sections = isJSON ? ["": Self.fields(ofJSON: text)] : Self.sections(of: text)
         let complete = sections.filter { $0.value[.accessKey] != nil && $0.value[.secretKey] != nil }
-        guard let fields = complete["default"] ?? (complete.count == 1 ? complete.first?.value : nil),
+        let profile = profile.flatMap { $0.isEmpty ? nil : $0 } ?? "default"
+        guard
+            let fields = complete[profile] ?? complete["profile \(profile)"]
+                ?? (complete.count == 1 ? complete.first?.value : nil),
             let accessKey = fields[.accessKey], let secretKey = fields[.secretKey]
         else {
             throw CommandError(
                 errno: EINVAL,
                 complete.isEmpty
                     ? "\(path) has no S3 keys: give a file with the lines access_key = KEY and secret_key = KEY"
-                    : "\(path) has \(complete.count) profiles, and none is [default]: give a file with one")
+                    : "\(path) has \(complete.count) profiles, and none is [\(profile)]: choose one with AWS_PROFILE")
         }
         guard fields[.token] == nil else {
             throw CommandError(errno: EINVAL, "\(path) has a session token, which expires: give permanent keys")
@@ -81,6 +87,13 @@ package struct CredentialsFile: Hashable, Sendable {
             .filter { !($0.first?.first.map("#;".contains) ?? true) }
         if lines.count == 1, lines[0].count == 1, case let parts = lines[0][0].split(separator: ":"), parts.count == 2 {
             return ["": [.accessKey: String(parts[0]), .secretKey: String(parts[1])]]
+        }
+        let rows = lines.map { $0.joined(separator: " ").split(separator: ",", omittingEmptySubsequences: false) }
+        if rows.count == 2, rows[0].count > 1, rows[0].count == rows[1].count {
+            let fields = zip(rows[0], rows[1]).compactMap { name, value in
+                Field(name).map { ($0, String(value.filter { $0 != "\"" })) }
+            }
+            if fields.count > 1 { return ["": Dictionary(fields) { first, _ in first }] }
         }
         var (sections, section) = ([String: [Field: String]](), "")
         for words in lines {

@@ -29,6 +29,10 @@ package struct BackupScheduleRecord: Report, Hashable, Sendable {
     package var startTime: String?
     /// The retention policy, such as `7d,4w,12m`.
     package var keep: String
+    /// After how many seconds the backups of a removed image are removed; nil keeps them.
+    package var keepRemovedSeconds: UInt64?
+    /// The seconds between two checks of all blocks; nil for none.
+    package var verifySeconds: UInt64?
     /// When the schedule was added, in seconds since 1970.
     package var since: UInt64 = 0
 

@@ -32,6 +32,16 @@ package struct BackedUpGroup: Codable, Hashable, Sendable {
     package init(name: Name, images: [Name]) { (self.name, self.images) = (name, images) }
 }
 
+/// The pool or namespace whose images were backed up in one run. Their backups have the same name.
+package struct BackedUpPool: Codable, Hashable, Sendable {
+    /// `POOL[/NAMESPACE]`.
+    package var name: Name
+    /// How many images the run should have.
+    package var images: Int
+
+    package init(name: Name, images: Int) { (self.name, self.images) = (name, images) }
+}
+
 /// The run of a schedule that has made a backup.
 package struct ScheduledRun: Codable, Hashable, Sendable {
     /// The schedule's id.
@@ -56,6 +66,12 @@ package struct BackupSubject: Codable, Hashable, Sendable {
     package var snapshotTime: UInt64?
     package var group: BackedUpGroup?
     package var run: ScheduledRun?
+    package var pool: BackedUpPool?
+    /// The group that the image was in, if it was backed up alone.
+    package var memberOf: Name?
+    /// What the image continues: the ids of the backups that it was restored from, its id before a migration, and its id
+    /// in a mirror.
+    package var origins: [String]?
 
     package init(name: Name, time: UInt64, image: ImageProperties) {
         (self.name, self.time, self.image) = (name, time, image)

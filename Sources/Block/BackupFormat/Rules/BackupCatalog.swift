@@ -8,6 +8,9 @@ package struct StoredBackup: Hashable, Sendable, CustomStringConvertible {
     package var head: BackupHead
 
     package var description: String { "backup '\(head.name)' of '\(head.image.name)'" }
+
+    /// Orders the backups of different images. If the times are equal, a successor comes after its origin.
+    var age: (UInt64, Int, String) { (head.time, head.origins?.count ?? 0, head.id) }
 }
 
 /// A number of a chain whose commit or manifest cannot be read.
@@ -61,12 +64,36 @@ package struct BackupCatalog: Sendable {
 
     /// The backups of one image with a name, or all. Throws if there are none, or if several images had that name.
     package func ofOneImage(_ image: Name, name: Name?, id: String?) throws -> BackupCatalog {
+        let found = try existing(image, name: name, id: id)
+        try Self.requireOneID(found.backups, of: image)
+        return found
+    }
+
+    private func existing(_ image: Name, name: Name?, id: String?) throws -> BackupCatalog {
         let found = matching(image: image, name: name, id: id)
         guard !found.backups.isEmpty || !found.damaged.isEmpty else {
             throw missing("'\(image)'", name: name, id: id)
         }
-        try Self.requireOneID(found.backups, of: image)
         return found
+    }
+
+    /// Throws unless these backups are of one image and its successors: restored and migrated images, and copies in a mirror.
+    private static func requireOneLineage(_ backups: [StoredBackup], of image: Name) throws {
+        // Equal ids of images alone connect nothing, because a copy of a cluster has them too.
+        let named = Set(backups.flatMap { $0.head.origins ?? [] })
+        var rest = Dictionary(grouping: backups, by: \.head.id).map { id, own in
+            Set([id] + own.flatMap { $0.head.origins ?? [] } + own.map(\.chain.imageID).filter(named.contains))
+        }
+        var lineage = rest.popLast() ?? []
+        while let index = rest.firstIndex(where: { !$0.isDisjoint(with: lineage) }) {
+            lineage.formUnion(rest.remove(at: index))
+        }
+        // An origin that goes on after its restore was not replaced: the restore was a trial.
+        let lastTimes = Dictionary(backups.map { ($0.head.id, $0.head.time) }, uniquingKeysWith: max)
+        let isForked = backups.contains { backup in
+            backup.head.origins?.contains { lastTimes[$0] ?? 0 > backup.head.time } ?? false
+        }
+        if !rest.isEmpty || isForked { try requireOneID(backups, of: image) }
     }
 
     private static func requireOneID(_ backups: [StoredBackup], of image: Name) throws {
@@ -87,8 +114,10 @@ package struct BackupCatalog: Sendable {
 
     /// The backup of an image with a name, or the one with its newest state. Throws if a damaged one may be newer.
     package func backup(of image: Name, name: Name?, id: String?) throws -> StoredBackup {
-        let found = try ofOneImage(image, name: name, id: id)
-        guard let newest = Self.newestState(of: found.backups) else {
+        let found = try existing(image, name: name, id: id)
+        try Self.requireOneLineage(found.backups, of: image)
+        let states = Dictionary(grouping: found.backups, by: \.head.id).values.compactMap(Self.newestState)
+        guard let newest = states.max(by: { $0.age < $1.age }) else {
             throw found.damaged[0].error.about("backup '\(found.damaged[0].name)' of '\(image)'")
         }
         if name == nil { try requireNoNewerDamage(than: newest) }
@@ -144,7 +173,7 @@ package struct BackupCatalog: Sendable {
         }
         for member in newest {
             let image = member.head.image.name
-            try Self.requireOneID(complete.joined().filter { $0.head.image.name == image }, of: image)
+            try Self.requireOneLineage(complete.joined().filter { $0.head.image.name == image }, of: image)
             if name == nil { try requireNoNewerDamage(than: member) }
         }
         return newest
@@ -152,12 +181,12 @@ package struct BackupCatalog: Sendable {
 }
 
 extension BackupTarget {
-    /// All backups. Throws if the share is not mounted, or if the key fits none of them.
+    /// All backups. Throws if the share is not mounted, or if the key or the credentials give none of them.
     package func catalog() async throws -> BackupCatalog {
         let chains = try await chains()
         if chains.isEmpty { _ = try await marker() }
         let catalog = try await catalog(of: chains)
-        if catalog.backups.isEmpty, let refused = catalog.damaged.first(where: { $0.error.kind == .wrongKey }) {
+        if catalog.backups.isEmpty, let refused = catalog.damaged.first(where: { $0.error.kind != .damaged }) {
             throw refused.error.about(label)
         }
         return catalog
@@ -192,7 +221,9 @@ extension Chain {
                         return number == highest ? .failure(.missingManifest) : .success(nil)
                     }
                     return .success(StoredBackup(chain: name, attempt: commit.attempt, head: head))
-                } catch let error as BackupError where error.isUnreadable { return .failure(error) }
+                } catch let error as BackupError where error.isUnreadable || error.kind == .archived {
+                    return .failure(error)
+                }
             } take: { number, result in
                 switch result {
                 case .success(let backup): if let backup { catalog.backups.append(backup) }

@@ -70,8 +70,17 @@ struct Chain: Sendable {
 
     // MARK: Blocks
 
-    /// The contents of a block, after they were compared with its digest.
+    /// The contents of a block, after they were compared with its digest. A bad one is read again, because the download
+    /// may be at fault.
     func read(_ block: BlockEntry, count: Int) async throws -> Bytes {
+        do { return try await readOnce(block, count: count) } catch let error as BackupError
+            where error.kind == .damaged
+        {
+            return try await readOnce(block, count: count)
+        }
+    }
+
+    private func readOnce(_ block: BlockEntry, count: Int) async throws -> Bytes {
         let name = path(block.name)
         guard let stored = try await store.read(name, first: Packing.bound(count)) else {
             throw BackupError.damaged("block \(name) is missing")

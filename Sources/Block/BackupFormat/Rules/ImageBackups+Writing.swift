@@ -34,6 +34,7 @@ extension ImageBackups {
         guard ChainName.isPart(keeper.imageID) else {
             throw BackupError.invalid("the image's id has special characters: back up a copy of it")
         }
+        var (isFullOfLeftovers, hasReclaimed) = (false, false)
         for _ in 0..<BackupLimits.rounds {
             // The record is read first, and replaced only if it is unchanged. So it has every attempt of this cluster
             // that can have won one of the commits which are read in between.
@@ -51,7 +52,19 @@ extension ImageBackups {
                 backup: subject, path: chain.path(attempt.manifest), id: record.id, sequence: record.sequence,
                 blockSize: target.environment.blockBytes, blocks: 0, addedBytes: 0, locks: [])
             let upload = Upload(chain: chain, attempt: attempt, source: source, base: base?.manifest)
-            guard let made = try await upload.run(head, progress, sent) else { continue }
+            if isFullOfLeftovers, !hasReclaimed {
+                hasReclaimed = true
+                try await upload.giveUpNumber(head)
+                continue
+            }
+            let result: BackupHead?
+            do { result = try await upload.run(head, progress, sent) } catch let error as BackupError {
+                // The blocks of interrupted attempts may be what fills the target.
+                guard error.errno == ENOSPC, hasRivals, !hasReclaimed else { throw error }
+                isFullOfLeftovers = true
+                continue
+            }
+            guard let made = result else { continue }
             // Workers that were killed have left blocks. If this fails, a later removal deletes them.
             if hasRivals { _ = try? await chain.collect() }
             return Written(

@@ -142,6 +142,11 @@ extension BackupTarget {
         return damaged
     }
 
+    /// The backups that a cluster has made of other images than these.
+    package func catalog(ofCluster clusterID: String, except imageIDs: Set<String>) async throws -> BackupCatalog {
+        try await catalog(of: try await chains().filter { $0.clusterID == clusterID && !imageIDs.contains($0.imageID) })
+    }
+
     /// Finishes interrupted removals: collects in the chains of an image, and in those that have no backup any more.
     package func collect(for image: Name, in catalog: BackupCatalog) async throws {
         try await requireWritable()

@@ -58,6 +58,21 @@ struct Upload: Sendable {
         return nil
     }
 
+    /// Instead of `run`, takes the number without new data, and collects the blocks of all attempts at it. The base moves to
+    /// this number, so that the next backup can still build on it. A chain without a base ends.
+    func giveUpNumber(_ head: BackupHead) async throws {
+        if var manifest = base {
+            (manifest.head.path, manifest.head.sequence) = (head.path, head.sequence)
+            manifest.head.locks = locks(of: manifest, began: target.environment.now())
+            let bytes = try manifest.encode(target.packing, label: chain.label(attempt.manifest))
+            try await chain.store.write(bytes, as: chain.path(attempt.manifest))
+            try await chain.store.sync([chain.path("manifests")])
+        }
+        let commit = Commit(attempt: attempt, isEnd: base == nil)
+        if try await chain.win(commit) == commit, base != nil { _ = try await chain.removeBackup(attempt.number - 1) }
+        _ = try await chain.collect()
+    }
+
     private func plan(_ head: BackupHead) async throws -> Plan {
         let (size, blockSize) = (head.image.size, UInt64(head.blockSize))
         var plan = Plan()

@@ -75,6 +75,12 @@ struct BucketStore: BackupStore {
     func claim(_ name: String, with bytes: Bytes) async throws -> Bool {
         let response = try await client.send(
             .init(method: "PUT", key: prefix + name, headers: ["if-none-match": "*"], body: bytes))
+        // With versions, the oldest one wins, so the condition is not needed.
+        if response.status == 501, try await configuration("versioning")?["Status"]?.text == "Enabled" {
+            guard try await versions(of: name).isEmpty else { return false }
+            try await write(bytes, as: name)
+            return true
+        }
         guard response.isSuccess || response.status == 412 else {
             throw client.failure(response, "to write \(name) with If-None-Match")
         }

@@ -127,7 +127,7 @@ struct S3Client: Sendable {
             return BackupError(
                 errno: ENODATA,
                 "\(label) refuses \(action), which is in an archive: thaw the bucket's objects, and remove the "
-                    + "lifecycle rule that moves them there")
+                    + "lifecycle rule that moves them there", kind: .archived)
         case "SecondLevelDomainForbidden", "PathStyleDomainForbidden":
             return BackupError(
                 errno: EOPNOTSUPP, "\(label) does not let buckets be addressed by path (\(code)): choose another server"

@@ -5,7 +5,10 @@ import Wire
 
 /// Values that services keep in the header of an image. Users do not see them, and copies do not get them.
 extension Images {
-    private static func noteKey(_ note: String) -> Bytes { Bytes("nacre_" + note) }
+    /// The note of a restored image with the ids of the backups that it comes from, separated by blanks.
+    package static let originsNote = "restored_from"
+
+    package static func noteKey(_ note: String) -> Bytes { Bytes("nacre_" + note) }
 
     /// Nil if the image has no such note, or does not exist.
     package func note(_ note: String, ofID id: String, _ name: Name) async throws(RBDError) -> Bytes? {

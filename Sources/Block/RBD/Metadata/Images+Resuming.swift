@@ -13,7 +13,7 @@ extension Images {
     /// The progress of an image that is being filled.
     package struct Filling: Sendable {
         fileprivate let images: Images
-        fileprivate let id: String
+        package let id: String
         fileprivate let name: Name
         fileprivate var stored: Bytes?
 
@@ -64,13 +64,6 @@ extension Images {
     /// Whether the image with this id is or was filled from this source.
     package func isFilled(from source: String, id: String, _ name: Name) async throws(RBDError) -> Bool {
         try await note(Self.sourceNote, ofID: id, name) == Bytes(source)
-    }
-
-    /// Removes an incomplete image, unless another command is filling it.
-    package func abandon(_ filling: Filling) async throws(RBDError) {
-        guard try await isUnfinished(filling.id, filling.name) else { return }
-        try await refuseWatchers(filling.id, filling.name)
-        try await removeUnfinished(filling.id, filling.name)
     }
 
     private func isUnfinished(_ id: String, _ name: Name) async throws(RBDError) -> Bool {

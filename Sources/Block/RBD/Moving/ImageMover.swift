@@ -361,7 +361,7 @@ public struct ImageMover: Sendable {
         let header = ImageNaming.header(old.info.id)
         let prefixes = [
             ImageNaming.metadataPrefix, ImageNaming.displacedPrefix, FormerName.prefix, ImageNaming.devices,
-            ImageNaming.lastDevice,
+            ImageNaming.lastDevice, Images.noteKey(Images.originsNote),
         ]
         for prefix in prefixes {
             entries += try await old.images.entries(

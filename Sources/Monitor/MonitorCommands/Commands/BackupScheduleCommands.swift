@@ -13,6 +13,7 @@ enum BackupScheduleCommands {
         guard arguments.input.count <= MonitorBounds.backupSchedule else {
             throw CommandFailure(EINVAL, "a schedule with its names has at most \(MonitorBounds.backupSchedule) bytes")
         }
+        if schedule.keepRemovedSeconds != nil || schedule.verifySeconds != nil { try draft.require(.poolBackups) }
         guard try !draft.records.existingTarget(schedule.target).isReadOnly else {
             throw CommandFailure(EROFS, "the backup target '\(schedule.target)' is read-only: choose another")
         }
@@ -22,7 +23,8 @@ enum BackupScheduleCommands {
         let all = draft.records.backupSchedules
         if let known = all.first(where: schedule.competes) {
             guard
-                (known.interval, known.startTime, known.keep) == (schedule.interval, schedule.startTime, schedule.keep)
+                (known.interval, known.startTime, known.keep) == (schedule.interval, schedule.startTime, schedule.keep),
+                (known.keepRemovedSeconds, known.verifySeconds) == (schedule.keepRemovedSeconds, schedule.verifySeconds)
             else {
                 throw CommandFailure(
                     EEXIST,

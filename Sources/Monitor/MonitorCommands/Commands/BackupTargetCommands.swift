@@ -13,7 +13,9 @@ enum BackupTargetCommands {
         if let known = draft.records.backupTarget(target.name) {
             guard known == target || arguments.flag("dry-run") && known.isRepeated(by: target) else {
                 throw CommandFailure(
-                    EEXIST, "the backup target '\(target.name)' exists: change it with `nacre backup target set`")
+                    EEXIST,
+                    "the backup target '\(target.name)' exists: change it with `nacre backup target set`"
+                        + (known.encryptionKey == nil ? "" : ". `nacre backup target key` shows its key"))
             }
             return CommandResult("")
         }

@@ -1,0 +1,135 @@
+import Glibc
+import Wire
+
+/// The backups that a restore of a pool uses.
+package struct PoolSelection: Sendable {
+    package var backups: [StoredBackup] = []
+    /// The groups whose images are all among them, at one moment.
+    package var groups: [BackedUpGroup] = []
+    /// Why images of the pool cannot be restored.
+    package var failures: [BackupError] = []
+    /// Sentences about what is left out, or chosen, on purpose.
+    package var notes: [String] = []
+}
+
+extension BackupCatalog {
+    /// The name of the newest run of a pool.
+    package static let latestRun: Name = "latest"
+    /// What a group's own schedule adds to the name of a run.
+    package static let groupSuffix = "-group"
+
+    /// The newest backup of each image that a pool has ever had, or the one with this name. `place` is a pool or a
+    /// namespace.
+    package func selection(in place: String, name: Name?, id: String?) throws -> PoolSelection {
+        let own = inside(place, id: id), found = name.map(own.run) ?? own
+        guard !found.backups.isEmpty else { throw missing("an image in '\(place)'", name: name, id: id) }
+        var selection = found.newest(hasNewest: name == nil, id: id)
+        for image in own.imagesOutside(found) { selection.failures.append(missing("'\(image)'", name: name, id: id)) }
+        selection.failures += unattributedDamage
+        return selection
+    }
+
+    /// The backups of one run of a pool. `latestRun` stands for the newest one, or the one before if only that is complete.
+    package func selection(in place: String, run wanted: Name, id: String?) throws -> PoolSelection {
+        let own = inside(place, id: id)
+        let marked = own.backups.filter { $0.head.pool != nil || $0.head.run?.schedule == "pool" }
+        let runs = Dictionary(grouping: marked.isEmpty ? own.backups : marked, by: \.head.name).values
+            .compactMap { $0.map(\.head).min { $0.time < $1.time } }.sorted { $0.time > $1.time }.map(\.name)
+        let latest = runs.prefix(2).first { own.run($0).deficit(in: place) == 0 } ?? runs.first
+        guard let name = wanted == Self.latestRun ? latest : wanted, case let found = own.run(name),
+            let time = found.backups.map(\.head.time).min()
+        else { throw missing("an image in '\(place)'", name: wanted == Self.latestRun ? nil : wanted, id: id) }
+        var selection = found.newest(hasNewest: false, id: id)
+        if wanted == Self.latestRun {
+            selection.notes.append(
+                "restoring the run '\(name)'" + (name == runs[0] ? "" : ", because '\(runs[0])' is not complete"))
+        }
+        // Without a count, an image of the run before may have been removed, or may be missing.
+        let isCounted = found.backups.contains { $0.head.pool != nil }
+        let unsureSince = isCounted ? nil : runs.drop { $0 != name }.dropFirst().first
+        let byImage = Dictionary(grouping: own.backups, by: \.head.image.name)
+        for image in own.imagesOutside(found) {
+            let backups = byImage[image] ?? [], last = backups.max { $0.age < $1.age }
+            // An image with earlier and later backups has existed at the time of the run.
+            let hasExisted =
+                backups.contains { $0.head.time < time && $0.head.id == last?.head.id } && last?.head.time ?? 0 > time
+            if hasExisted || backups.contains(where: { $0.head.name == unsureSince }) {
+                selection.failures.append(missing("'\(image)'", name: name, id: id))
+            } else {
+                selection.notes.append("'\(image)' is not in this run; its newest backup is '\(last?.head.name ?? "")'")
+            }
+        }
+        if case let deficit = found.deficit(in: place), deficit > selection.failures.count {
+            selection.failures.append(
+                BackupError(errno: ENOENT, "the run '\(name)' lacks \(deficit) of the images that '\(place)' had")
+            )
+        }
+        selection.failures += unattributedDamage
+        return selection
+    }
+
+    private func inside(_ place: String, id: String?) -> BackupCatalog {
+        var found = matching(id: id)
+        found.backups.removeAll { $0.head.image.name.dropping("\(place)/") == nil }
+        return found
+    }
+
+    private func run(_ name: Name) -> BackupCatalog {
+        var found = self
+        found.backups = backups.filter { $0.head.name == name || $0.head.name == Name(name.text + Self.groupSuffix) }
+        return found
+    }
+
+    /// How many images one run should have, and has not. The count of a whole pool says nothing about one namespace.
+    private func deficit(in place: String) -> Int {
+        let counted = backups.filter { $0.head.pool.map { Name("\($0.name)/").dropping("\(place)/") != nil } ?? false }
+        return Dictionary(grouping: counted, by: \.head.pool?.name).values.reduce(0) { sum, part in
+            let expected = part.compactMap(\.head.pool?.images).min() ?? 0
+            return sum + max(0, expected - Set(part.map(\.head.image.name)).count)
+        }
+    }
+
+    /// The images that have no backup in a part of this catalog, under any name.
+    private func imagesOutside(_ part: BackupCatalog) -> [Name] {
+        let (ids, names) = (Set(part.backups.map(\.head.id)), Set(part.backups.map(\.head.image.name)))
+        return lastNames.filter { !names.contains($0.image) && !ids.contains($0.id ?? "") }.map(\.image)
+    }
+
+    /// A damaged manifest tells neither its pool nor its name, so without other backups it may belong to any pool.
+    private var unattributedDamage: [BackupError] {
+        damaged.filter { broken in !backups.contains { $0.chain.isOfSameImage(as: broken.chain) } }.map {
+            $0.error.about("backup '\($0.name)' of '\(image(of: $0))' is not restored")
+        }
+    }
+
+    /// The newest backup of each image, and those of a group at one moment. `hasNewest` is false if the catalog has only
+    /// the backups of one name, so that later damage does not matter.
+    private func newest(hasNewest: Bool, id: String?) -> PoolSelection {
+        var (selection, chosen) = (PoolSelection(), [Name: StoredBackup]())
+        var catalog = self
+        if !hasNewest { catalog.damaged = [] }
+        for (image, onlyID) in lastNames {
+            do { chosen[image] = try catalog.backup(of: image, name: nil, id: onlyID ?? id) } catch {
+                selection.failures.append(error as? BackupError ?? .invalid("\(error)"))
+            }
+        }
+        let membership = chosen.compactMapValues { $0.head.group?.name ?? $0.head.memberOf }
+        for group in Set(membership.values).sorted() {
+            do {
+                let members = try catalog.backups(ofGroup: group, name: nil, id: id).filter {
+                    membership[$0.head.image.name] == group
+                }
+                for member in members where chosen[member.head.image.name] != member {
+                    selection.notes.append("\(member) is used, because it is of one moment with its group")
+                    chosen[member.head.image.name] = member
+                }
+                selection.groups.append(BackedUpGroup(name: group, images: members.map(\.head.image.name)))
+            } catch {
+                selection.failures.append(
+                    BackupError(errno: EIO, "the images of group '\(group)' are not of one moment: \(error)"))
+            }
+        }
+        selection.backups = chosen.sorted { $0.key < $1.key }.map(\.value)
+        return selection
+    }
+}
