@@ -181,16 +181,8 @@ struct NewDiskArguments: ParsableArguments {
         options.journalSize = try journal.bytes
         guard wipe else { return options }
         options.confirmWipe = { [yesIReallyMeanIt] disk, content throws(CommandError) in
-            if !yesIReallyMeanIt { try Self.confirm(disk, content) }
+            if !yesIReallyMeanIt { try confirmDestruction("the disk \(disk) \(content)") }
         }
         return options
-    }
-
-    private static func confirm(_ disk: String, _ content: String) throws(CommandError) {
-        guard isatty(STDIN_FILENO) == 1 else {
-            throw CommandError(errno: EPERM, "the disk \(disk) \(content): to destroy that, add --yes-i-really-mean-it")
-        }
-        Terminal.printError("The disk \(disk) \(content). To destroy that, type yes: ")
-        guard readLine() == "yes" else { throw CommandError(errno: ECANCELED, "nothing was changed") }
     }
 }

@@ -167,6 +167,6 @@ struct NacreCommand: AsyncParsableCommand {
         version: Release.name,
         subcommands: [
             UpCommand.self, MonitorCommand.self, OSDCommand.self, MetadataServerCommand.self, NBDCommand.self,
-            DiskCommand.self,
+            DiskCommand.self, ResetCommand.self,
         ] + CommandTree.families + [S3Command.self, BackupCommand.self, MirrorCommand.self] + CommandTree.others)
 }

@@ -202,3 +202,18 @@ def test_unfound_objects_keep_their_readable_blocks_once_all_osds_are_up(filled)
 )
 def test_bad_pg_command_is_rejected(cluster, command, status):
     cluster.nacre.error("pg", *command.split(), status=status)
+
+
+@pytest.mark.long
+def test_damage_on_a_dead_disk_does_not_block_its_removal(filled, data):
+    place = locate(filled, 0)
+    restart_corrupted(filled, place.replica, data, 0)
+    filled.wait_until_healthy()
+    filled.nacre("pg", "deep-scrub", place.group)
+    wait_for_check(filled, "PG_DAMAGED")
+    filled.kill(f"osd.{place.replica}")
+    filled.add_osd()
+    filled.nacre("osd", "out", place.replica)
+    wait_until("it can be removed", lambda: filled.nacre.succeeds("osd", "safe-to-destroy", place.replica))
+    assert "PG_DAMAGED" not in filled.health_checks()
+    assert_same(filled.content(IMAGE), data)

@@ -163,6 +163,45 @@ def test_dead_disk_is_replaced_in_a_cluster_of_three_hosts(systems):
     assert second.nacre.json("osd", "ls") == [1, 2, 3]
 
 
+def test_ejected_disk_is_replaced(systems):
+    first = systems[0]
+    first.nacre("disk", "eject", "osd.0")
+    first.pull("sdb")
+    plug_new(first, "sdc")
+    assert "removed osd.0" in first.nacre("disk", "replace", "osd.0", "/dev/sdc", *SMALL)
+    first.wait_until_healthy()
+
+
+def test_reinstalled_host_keeps_its_disk_and_a_cluster_starts_again(systems):
+    first, second, third = systems
+    writer = start_writer(first)
+    assert "NACRE_UP_OPTIONS" in third.nacre.refused("up", "--setup", "--s3-listen", "127.0.0.1:7480")
+    for _ in range(2):
+        third.systemctl("disable", "--now", "nacre")
+        third.sh("umount /var/lib/nacre/osd.*; rm -r /var/lib/nacre/* /etc/systemd/system/nacre.*.wants")
+        third.sh("rm /etc/systemd/system/nacre.service.d/services.conf")
+        token = first.nacre.json("auth", "invite")["token"]
+        assert "osd.2 is on" in third.nacre("up", "--setup", "--join", token, "--osd-disk", "/dev/sdb")
+        third.systemctl("enable", "--now", "nacre")
+        wait_until("three monitors vote", lambda: len(first.nacre.json("quorum_status")["quorum_names"]) == 3)
+        first.wait_until_healthy()
+        assert set(second.disks()) == {0, 1, 2}
+    writer.finish()
+
+    assert "needs the disks" in third.nacre.refused("reset", "--yes-i-really-mean-it", status=errno.EBUSY)
+    for system in systems:
+        system.systemctl("stop", "nacre")
+    for system in first, second:
+        assert "/dev/sdb" in system.nacre.refused("reset", status=errno.EPERM)
+        for _ in range(2):
+            system.nacre("reset", "--yes-i-really-mean-it")
+    first.nacre("up", "--setup", *SMALL, "--mon-listen", first.address, "--osd-disk", "/dev/sdb")
+    first.systemctl("enable", "--now", "nacre")
+    token = first.nacre.json("auth", "invite")["token"]
+    second.nacre("up", "--setup", *SMALL, "--join", token, "--osd-disk", "/dev/sdb")
+    assert first.nacre.json("osd", "ls") == [0, 1]
+
+
 def test_disk_is_added_moved_and_removed(systems):
     first, second, third = systems
     writer = start_writer(third)
@@ -339,7 +378,8 @@ def test_bundle_has_logs_and_crashes_but_no_key(systems):
     with (first.root / "etc/default/nacre").open("a") as file:
         file.write(f"#NACRE_UP_OPTIONS=--join {token}\n# {secret}\n")
     first.run("kill", "-SEGV", first.processes()["nacre-osd@0"])
-    wait_until("the crash is logged", lambda: "SEGV" in first.run("journalctl", "-u", "nacre-osd@0"))
+    wait_until("the crash is logged", lambda: "frame nacre+0x" in first.run("journalctl", "-u", "nacre-osd@0"))
+    wait_until("the monitors have it", lambda: "osd.0" in first.nacre("crash", "ls"))
 
     def bundle():
         first.nacre("report", "--bundle", "/report.tar.gz", "--connect-timeout", 3)

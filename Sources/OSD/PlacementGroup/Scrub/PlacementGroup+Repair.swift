@@ -14,6 +14,13 @@ extension PlacementGroup {
         commit(Transaction(damage.list(findings, forget: gone)), .note)
     }
 
+    /// A damaged copy that has left the PG needs no repair. It may have been the source of a new one, so a scrub decides.
+    func recheckDamageOfFormerMembers() {
+        guard !damage.objects.isEmpty, isClean else { return }
+        let bad = damage.objects.values.lazy.flatMap(\.shards).filter { !$0.errors.isEmpty }.map(\.osd)
+        if bad.contains(where: { !acting.contains($0) && !keepers.contains($0) }) { scrub.recheck(in: interval) }
+    }
+
     /// Sends the scrub record and the inconsistent objects to the members.
     func shareDamage() {
         for osd in others { sendDamage(to: osd) }

@@ -21,6 +21,7 @@ extension PlacementGroup {
         scrub.retryReads()
         stopWaitingForStrays()
         guard mayScrub, scrub.stage == .idle else { return }
+        recheckDamageOfFormerMembers()
         if scrub.ordered == nil, let pass = scrub.pass {
             guard mayContinue(pass) else { return }
             host.occurred(.scrubResumed)

@@ -24,6 +24,8 @@ struct Scrub {
     private(set) var isBlocking = false
     /// True while a comparison waits for writes to be on every member.
     private(set) var awaitsCommits = false
+    /// The last interval in which a scrub was due because a damaged copy had left the PG.
+    private var recheckedInterval = Epoch.none
     private var nextSerial: UInt32 = 0
 
     enum Kind: UInt8, Comparable {
@@ -93,6 +95,12 @@ struct Scrub {
 
     /// Requests a scrub, to begin as soon as possible.
     mutating func order(_ kind: Kind) { ordered = max(ordered ?? kind, kind) }
+
+    /// Requests a deep scrub, at most once in an interval.
+    mutating func recheck(in interval: Epoch) {
+        if recheckedInterval != interval { order(.deep) }
+        recheckedInterval = interval
+    }
 
     /// Begins a scrub, which waits for its reservation. An interrupted scrub restarts, and is at least as thorough.
     mutating func begin(_ kind: Kind, at version: Version) {

@@ -33,6 +33,18 @@ package enum HostUnits {
         try reload()
     }
 
+    /// Stops all services, and undoes `install` and `systemctl enable nacre`.
+    package static func uninstall() throws(CommandError) {
+        if access("/run/systemd/system", F_OK) == 0 {
+            try systemctl("disable", "--now", "nacre.service")
+            try systemctl("stop", "nacre.target", "nacre-mon.service", "nacre-osd@*.service", "nacre-disk@*.service")
+            try systemctl("stop", "nacre-prepare.service")
+        }
+        for unit in (try? LocalFile.entries(of: wanted)) ?? [] { unlink("\(wanted)/\(unit)") }
+        unlink(dropIn)
+        try reload()
+    }
+
     /// Puts the daemons of this host under the target. A directory of `nacre up` lists them. On other hosts, they are
     /// the services that were enabled.
     package static func update(servesS3: Bool = false) throws(CommandError) {

@@ -12,6 +12,7 @@ struct EmptyDisk {
     private static let tail: UInt64 = 1 << 20
     /// A smaller disk has no space for an OSD.
     private static let smallest: UInt64 = 512 << 20
+    private static let sampleBytes = 64 << 10
     private static let title = "nacre disk "
 
     /// Refuses a disk that is in use or not empty, and reports its contents. Also refuses a disk that is too small for
@@ -20,7 +21,9 @@ struct EmptyDisk {
         guard let content = try content(for: osds) else { return }
         throw CommandError(
             errno: EEXIST,
-            "the disk \(path) \(content): nothing was changed. If nobody needs that, use `nacre disk add --wipe`, or clear it with `blkdiscard -fz \(path)`"
+            "the disk \(path) \(content): nothing was changed. "
+                + (owner == nil ? "" : "On a host of its cluster, `nacre disk add` uses its data again. ")
+                + "If nobody needs that, clear it with `blkdiscard -fz \(path)`"
         )
     }
 
@@ -69,12 +72,9 @@ struct EmptyDisk {
 
     /// Looks for nonzero data at the beginning, at the end, and at sampled offsets in between.
     private func data(_ descriptor: Int32, _ size: UInt64) throws(CommandError) -> String? {
-        let part = 64 << 10, samples = 64
-        var offsets = (0..<samples).map { UInt64($0 * part) }
-        offsets += (1..<UInt64(samples)).map { size / UInt64(samples) * $0 & ~4095 }
-        offsets += (1...16).map { size - UInt64($0 * part) }
+        let part = Self.sampleBytes
         var buffer = [UInt8](repeating: 0, count: part)
-        for offset in offsets.sorted() {
+        for offset in Self.sampleOffsets(size) {
             let count = pread(descriptor, &buffer, part, off_t(offset))
             guard count >= 0 else { throw failure("cannot be read") }
             if let index = buffer[..<count].firstIndex(where: { $0 != 0 }) {
@@ -82,6 +82,22 @@ struct EmptyDisk {
             }
         }
         return nil
+    }
+
+    private static func sampleOffsets(_ size: UInt64) -> [UInt64] {
+        let (part, samples) = (UInt64(sampleBytes), UInt64(64))
+        let (first, last) = ((0..<samples).map { $0 * part }, (1...16).map { size - $0 * part })
+        return (first + (1..<samples).map { size / samples * $0 & ~4095 } + last).sorted()
+    }
+
+    /// Makes the disk count as empty, without overwriting most of it. The mark goes last.
+    func clear(_ id: UniqueID) throws(CommandError) {
+        guard let size else { throw failure("cannot be opened") }
+        try wipe(for: id)
+        for offset in Self.sampleOffsets(size) where offset >= 32 << 20 && offset < size - Self.tail {
+            try zero(offset..<offset + UInt64(Self.sampleBytes))
+        }
+        try eraseMark()
     }
 
     /// The id with which Nacre has marked or encrypted the disk.

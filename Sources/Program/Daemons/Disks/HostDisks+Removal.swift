@@ -3,19 +3,24 @@ import CommandSupport
 import Commands
 import Glibc
 import RADOS
+import Reports
 import Wire
 
 extension HostDisks {
     /// `nacre disk rm`. With `wipes`, the disk is overwritten afterwards, and its key is deleted.
     package func remove(_ text: String, wipes: Bool) async throws(CommandError) {
         let disk = try await find(text)
+        guard !(wipes && disk.isAbsent) else {
+            throw CommandError(
+                errno: ENODEV, "the disk of \(disk.title) is not in use here: add it first, or leave out --wipe")
+        }
         try await drain(disk)
         try await retire(disk, wipes: wipes)
     }
 
     /// `nacre disk eject`: releases a disk whose OSDs stay in the cluster.
     package func eject(_ text: String) async throws(CommandError) {
-        let disk = try await find(text), map = try await newestMap()
+        let disk = try await find(text, mayBeAbsent: false), map = try await newestMap()
         guard try OSDDisks(in: directory).disks[disk.name]?.kind.id != nil else {
             throw CommandError(
                 errno: EINVAL, "\(disk.title) is in a directory, and only devices can move: use `nacre disk rm`")
@@ -99,7 +104,7 @@ extension HostDisks {
     }
 
     private func waitUntilDrained(_ disk: LocalDisk) async throws(CommandError) {
-        var last: Int?
+        var last = ""
         while true {
             do throws(CommandError) {
                 let map = try await newestMap(), osds = disk.osds.filter(map.has).map(\.id)
@@ -107,19 +112,34 @@ extension HostDisks {
                     throw CommandError(errno: ECANCELED, "\(back) was marked in again, so it is not removed")
                 }
                 guard let reason = try await administration.reasonToKeep(osds.map(\.rawValue)) else { return }
+                try await refuseIfNeeded(disk, down: osds.filter { !map.isUp($0) })
                 let left = map.poolsInOrder.flatMap(map.placements(of:)).count {
                     ($0.acting + ($0.copies == nil ? [] : $0.up)).contains(where: osds.contains)
                 }
-                if left != last {
-                    printMessage(left == 0 ? "waits: \(reason)" : "\(left) placement groups still need \(disk.title)")
-                }
-                last = left
+                let line = left == 0 ? "waits: \(reason)" : "\(left) placement groups still need \(disk.title)"
+                if line != last { printMessage(line) }
+                last = line
             } catch {
                 // This may take hours, during which the monitors may lose their quorum.
                 guard [ETIMEDOUT, EAGAIN].contains(error.errno) else { throw error }
             }
             try await pause()
         }
+    }
+
+    /// Throws if data that no running OSD has may be on these. Waiting would not help then.
+    private func refuseIfNeeded(_ disk: LocalDisk, down: [OSDID]) async throws(CommandError) {
+        guard !down.isEmpty else { return }
+        let status: GroupStates = try await administration.report("status")
+        let stuck: Set<Substring> = ["down", "incomplete", "recovery_unfound", "backfill_unfound"]
+        guard let state = status.names.first(where: { !stuck.isDisjoint(with: $0.split(separator: "+")) }) else {
+            return
+        }
+        throw CommandError(
+            errno: ENODATA,
+            "\(disk.title) may have the only copy of some data, because placement groups are \(state): start the OSDs "
+                + "that `nacre health detail` names, and repeat this. If they are gone for good, see docs/troubleshooting.md"
+        )
     }
 
     func stop(_ disk: LocalDisk) async throws(CommandError) {
@@ -205,4 +225,13 @@ extension HostDisks {
         try await deleteKey(of: kind)
         return device
     }
+}
+
+/// The part of `status` that names the states of PGs.
+struct GroupStates: Report {
+    private struct Groups: Codable { var pgsByState: [State] }
+    private struct State: Codable { var stateName: String }
+    private var pgmap: Groups
+
+    var names: [String] { pgmap.pgsByState.map(\.stateName) }
 }

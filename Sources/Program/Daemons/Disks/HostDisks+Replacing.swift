@@ -19,7 +19,7 @@ extension HostDisks {
         }
         _ = try await members(of: old)
         var options = options
-        if disks.disks[old.name]?.kind.isEncrypted == true { options.encrypts = options.encrypts ?? true }
+        if try await isEncrypted(old, disks) { options.encrypts = options.encrypts ?? true }
         options.osdsPerDisk = options.osdsPerDisk ?? old.osds.count
         if options.journal == nil { options.journal = await inheritedJournal(of: old, disks) }
         if isInPlace {
@@ -28,6 +28,11 @@ extension HostDisks {
             try await checkUnused(known, at: path, replacing: old)
         }
         let new = try await create([path], options, rebuilding: isInPlace ? old : nil)
+        guard Set(new.flatMap(\.osds).map(\.store)).isDisjoint(with: old.osds.map(\.store)) else {
+            try await start(new)
+            throw CommandError(
+                errno: EEXIST, "\(path) is the disk of \(old.title), which runs again: nothing was replaced")
+        }
         try await keepClass(of: old, for: new)
         // The new OSDs must run even if the old ones cannot be drained.
         var refusal: CommandError?
@@ -38,6 +43,16 @@ extension HostDisks {
                 errno: error.errno, "\(path) was added, but is not enough to replace \(old.title): \(error)")
         }
         try await retire(old, wipes: false)
+    }
+
+    private func isEncrypted(_ disk: LocalDisk, _ disks: OSDDisks) async throws(CommandError) -> Bool {
+        struct Line: Codable {
+            var osd: Int32
+            var encrypted: Bool?
+        }
+        guard disk.isAbsent else { return disks.disks[disk.name]?.kind.isEncrypted == true }
+        let lines: [Line] = try await administration.report("disk ls")
+        return lines.contains { $0.osd == disk.osds[0].id.rawValue && $0.encrypted == true }
     }
 
     /// The device or directory with the journals of a disk, if it still works.
@@ -66,11 +81,6 @@ extension HostDisks {
     private func abandon(_ old: LocalDisk, at path: String, _ options: NewDiskOptions, _ disks: OSDDisks)
         async throws(CommandError)
     {
-        struct Status: Report {
-            struct Groups: Codable { var pgsByState: [State] }
-            struct State: Codable { var stateName: String }
-            var pgmap: Groups
-        }
         guard disks.disks[old.name]?.kind.id != nil else {
             throw CommandError(errno: EINVAL, "\(path) is the directory of \(old.title): give a new one")
         }
@@ -91,8 +101,8 @@ extension HostDisks {
                 errno: EBUSY,
                 "\(path) may have shards that pool '\(pool.name)' needs: start the other OSDs that are down first")
         }
-        let status: Status = try await administration.report("status")
-        for state in status.pgmap.pgsByState.map(\.stateName) {
+        let status: GroupStates = try await administration.report("status")
+        for state in status.names {
             let words = state.split(separator: "+")
             guard
                 !words.contains("active")

@@ -26,6 +26,8 @@ package struct HostDisks: Sendable {
         /// The name of its mount point, or of the directory of its only OSD.
         var name: String
         var osds: [LocalOSD]
+        /// True if only the map knows it.
+        var isAbsent = false
 
         var title: String { osds.isEmpty ? "the unused disk" : osds.map(\.id.description).joined(separator: ", ") }
     }
@@ -116,10 +118,24 @@ package struct HostDisks: Sendable {
         }
     }
 
+    /// The OSDs that the map has on this host, although their disks were ejected, or the host was installed again.
+    private func absentDisks(besides local: [LocalDisk]) async throws(CommandError) -> [LocalDisk] {
+        let stores = Set(local.flatMap(\.osds).map(\.store))
+        return try await newestMap().osdsInOrder.compactMap { id, record in
+            guard record.machine == HostName.current, !record.isUp, !stores.contains(record.uuid) else { return nil }
+            let name = "absent-\(id)"
+            return LocalDisk(
+                name: name, osds: [LocalOSD(name: name, id: id, store: record.uuid, part: .osd(id))], isAbsent: true)
+        }
+    }
+
     /// The disk that a user names by an OSD, a device or a directory. The disk called `other` is chosen only if no other
     /// one fits.
-    func find(_ text: String, besides other: String? = nil) async throws(CommandError) -> LocalDisk {
-        let all = try await localDisks()
+    func find(_ text: String, besides other: String? = nil, mayBeAbsent: Bool = true) async throws(CommandError)
+        -> LocalDisk
+    {
+        var all = try await localDisks()
+        if mayBeAbsent { all += try await absentDisks(besides: all) }
         if other != nil, let disk = try? await find(text, among: all.filter { $0.name != other }), !disk.osds.isEmpty {
             return disk
         }

@@ -166,8 +166,8 @@ extension Up {
         guard count < needed else { return false }
         DaemonLog.logger("up").warning(
             """
-            images cannot be used yet: the cluster has \(count == 1 ? "1 OSD" : "\(count) OSDs"), and pools need \(needed) for the copies of an object. Start again \
-            with --osds \(Self.defaultOSDCount)\(clusterContext.isOfSeveral ? ", or let other hosts join" : "")
+            images cannot be used yet: the cluster has \(count == 1 ? "1 OSD" : "\(count) OSDs"), and pools need \(needed) for the copies of an object. \
+            \(clusterContext.isOfSeveral ? "Let other hosts join" : "Start again with --osds \(Self.defaultOSDCount)")
             """)
         return true
     }

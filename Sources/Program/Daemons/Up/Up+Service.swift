@@ -3,6 +3,7 @@ import CommandSupport
 import Commands
 import Glibc
 import Logging
+import OSD
 
 /// `nacre up` as a service that does not run as root. The steps that require root run beforehand: once when the host is
 /// set up, and at each start for its disks.
@@ -52,7 +53,7 @@ extension Up {
         }
     }
 
-    var isService: Bool { Self.absolute(directory) == Self.serviceDirectory }
+    package var isService: Bool { Self.absolute(directory) == Self.serviceDirectory }
 
     /// Refuses a directory for an OSD that the service could not see.
     static func checkVisibleToService(_ path: String) throws(CommandError) {
@@ -67,6 +68,31 @@ extension Up {
     func finishSetup() throws(CommandError) {
         try Self.linkCommands(to: directory)
         if isService, HostUnits.areAvailable { try HostUnits.install() }
+    }
+
+    /// The named disks that have OSDs which this host does not know, as after a new installation of its system.
+    func usedDisks() throws(CommandError) -> [String] {
+        guard isSetup, isService, HostUnits.areAvailable, token != nil else { return [] }
+        let known = try OSDDisks(in: directory)
+        return disks.filter { path in
+            guard let path = LocalFile.resolved(path), SysfsDevice(node: path) != nil else { return false }
+            return EmptyDisk(path: path).owner != nil && known.name(ofDisk: path) == nil
+        }
+    }
+
+    /// Records the OSDs of used disks, so that their services start them.
+    func adopt(_ paths: [String], _ clusterContext: ClusterContext) async throws(CommandError) {
+        guard !paths.isEmpty else { return }
+        do throws(CommandError) {
+            try await HostDisks.with(
+                monitors: clusterContext.monitors, key: clusterContext.key, printMessage: printMessage
+            ) { host throws(CommandError) in _ = try await host.create(paths, NewDiskOptions()) }
+        } catch {
+            throw CommandError(
+                errno: error.errno,
+                "this host has joined without its used disks: start it, and use `nacre disk add`, which says: \(error)")
+        }
+        try HostUnits.update()
     }
 
     /// The start of `nacre.service` on a host with a service for each daemon. Then it adds the OSDs that its options

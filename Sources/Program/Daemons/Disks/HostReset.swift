@@ -1,0 +1,92 @@
+import ClusterMap
+import CommandSupport
+import Commands
+import Glibc
+import ObjectStore
+import RADOS
+import Wire
+
+/// `nacre reset`: returns this host to its state after the installation of the package. It can be repeated after an
+/// interruption.
+package struct HostReset {
+    private let directory = HostUnits.directory
+    private let printMessage: (String) -> Void
+    private static let advice = "To destroy the whole cluster, run `systemctl stop nacre` on all its hosts first"
+
+    package init(printMessage: @escaping (String) -> Void) { self.printMessage = printMessage }
+
+    /// `confirm` gets a sentence about what will be destroyed, and throws unless the user agrees.
+    package func run(confirm: (String) throws(CommandError) -> Void) async throws(CommandError) {
+        let (member, disks) = (try Membership(in: directory), try OSDDisks(in: directory))
+        guard member != nil || access(directory + "/mon", F_OK) != 0 else {
+            throw CommandError(
+                errno: EOPNOTSUPP, "this host was not set up with `nacre up --setup`: remove its daemons by hand")
+        }
+        if let member { try await refuseIfNeeded(member) }
+        let paths = disks.disks.keys.sorted().compactMap(disks.currentPath(of:))
+        try confirm("all data and keys in " + Set([directory] + paths).sorted().joined(separator: ", "))
+        try HostUnits.uninstall()
+        for (name, store) in member?.known.stores ?? [:]
+        where disks.disks[disks.sharedDisk(of: name) ?? name]?.kind.id == nil {
+            // Another file system may be mounted at the recorded place by now.
+            let path = "\(directory)/\(name)"
+            if StoreDirectory.identity(in: path)?.store == store.id { try empty(path) }
+        }
+        for (name, disk) in disks.disks { if let id = disk.kind.id { try clear(name, id, of: disks) } }
+        try empty(directory, except: disks.disks.values.filter { $0.kind == .mounted }.map(\.path))
+        for link in [MonitorAddresses.defaultFile(), KeyFiles.defaultFile]
+        where LocalFile.target(ofLink: link)?.hasPrefix(directory + "/") == true { unlink(link) }
+        printMessage("this host can be set up again")
+    }
+
+    /// A cluster that lives on other hosts must give this one up first.
+    private func refuseIfNeeded(_ member: Membership) async throws(CommandError) {
+        guard !member.isSingleHost else { return }
+        guard let map = try await map(of: member), map.cluster == member.cluster ?? map.cluster else { return }
+        let stores = Set(member.known.stores.values.map(\.id))
+        let (own, all) = (map.osds.values.count { stores.contains($0.uuid) }, map.osds.count)
+        let votes = map.monitors.count { access("\(directory)/\(Up.monitorPrefix)\($0.name)", F_OK) == 0 }
+        guard own + votes > 0, own < all || votes < map.monitors.count else { return }
+        throw CommandError(
+            errno: EBUSY,
+            "the cluster needs the \(own > 0 ? "disks" : "vote") of this host: run `nacre host drain \(HostName.current)` "
+                + "and `nacre host rm` on another one. \(Self.advice)")
+    }
+
+    /// Nil if no monitor answers, or if they refuse this host's key, as they do after its removal. Each one is asked alone,
+    /// so that a dead one does not hide one that waits for a quorum.
+    private func map(of member: Membership) async throws(CommandError) -> OSDMap? {
+        let key = Membership.key(in: directory)
+        for monitor in member.monitors {
+            var map: OSDMap?
+            do throws(CommandError) {
+                try await ClusterConnection.with(monitors: [monitor], key: key) { connection throws(CommandError) in
+                    map = try await connection.map()
+                }
+                return map
+            } catch {
+                let isSilent = error.description.contains("no monitor answers") && !error.description.contains("quorum")
+                if isSilent || error.errno == EACCES && key.entry != nil { continue }
+                throw CommandError(
+                    errno: EBUSY, "the monitor at \(monitor) runs, and may need this host (\(error)). \(Self.advice)")
+            }
+        }
+        return nil
+    }
+
+    private func clear(_ name: String, _ id: UniqueID, of disks: OSDDisks) throws(CommandError) {
+        try disks.unmount(name)
+        guard let path = disks.currentPath(of: name) else {
+            return printMessage("the disk of \(name) is not there, so it keeps its data")
+        }
+        try EmptyDisk(path: path).clear(id)
+        printMessage("cleared \(path)")
+    }
+
+    /// `kept` are mount points.
+    private func empty(_ path: String, except kept: [String] = []) throws(CommandError) {
+        let filter = kept.flatMap { ["!", "-path", $0] }
+        try Subprocess.require(
+            ["find", "-H", path, "-xdev", "-mindepth", "1"] + filter + ["-delete"], from: "findutils")
+    }
+}
