@@ -263,7 +263,8 @@ def test_pool_with_a_namespace(images, second_pool, target):
     images.create("a", "2M", random_bytes(MIB))
     images.rbd("create", "--size", "1M", target.spec("inner/b"))
     assert len(target.backup.json("create", "--pool", images.pool, "--to", target.name)) == 2
-    assert "already exists" in target.backup.error("restore", target.name, "--pool", images.pool, status=errno.EEXIST)
+    lines = target.backup.refused("restore", target.name, "--pool", images.pool, status=errno.EEXIST)
+    assert all(f"image '{target.spec(name)}' already exists" in lines for name in ("a", "inner/b"))
     target.backup("restore", target.name, "--pool", images.pool, "--as", second_pool)
     for name in ("a", "inner/b"):
         assert_same(images.cluster.content(f"{second_pool}/{name}"), content(images, name))
@@ -299,8 +300,12 @@ def test_damage_is_named_and_never_restored(images, target, workspace):
         for command in (["restore", "--as", "copy"], ["export", "disk"], ["verify", "--at", "second"]):
             line = target.backup.error(command[0], target.name, spec, *command[1:], status=errno.EIO)
             assert f"backup 'second' of '{spec}'" in line and f"{block.name} is {word}" in line
-        assert images.rbd.json("ls") == ["db"] and not (workspace / "disk").exists()
+        assert "not completely created" in images.rbd.refused("export", "copy", "disk")
+        assert not (workspace / "disk").exists()
     block.write_bytes(stored)
+    target.backup("restore", target.name, spec, "--as", "copy")
+    assert_same(images.rbd("export", "copy", "-", text=False), content(images, "db"))
+    images.rbd("rm", "copy")
     target.files("manifests")[1].write_bytes(b"garbage")
     assert "--at" in target.backup.error("restore", target.name, spec, "--as", "copy", status=errno.EIO)
     target.remove("db", target.names("db")[1])
@@ -345,7 +350,8 @@ def test_pool_is_restored_apart_from_its_bad_images(images, second_pool, target)
     (manifest / "entry").mkdir(parents=True)
     lines = target.backup.refused("restore", target.name, "--pool", images.pool, "--as", second_pool, status=errno.EIO)
     assert all(text in lines for text in ("is missing", "--image-id", "may be the newest", "3 of 6 images"))
-    assert images.rbd.json("ls", second_pool) == ["good", "old", "renamed"]
+    assert images.rbd.json("ls", second_pool) == ["damaged", "good", "old", "renamed"]
+    assert "not completely created" in images.rbd.refused("export", f"{second_pool}/damaged", "disk")
     for name in ("good", "old", "renamed"):
         assert_same(images.cluster.content(f"{second_pool}/{name}"), content(images, name))
 
