@@ -23,7 +23,7 @@ def test_open_connection_cannot_write_beyond_the_new_end(images, uri):
             handle.pwrite(BLOCK, 48 * MIB)
             images.rbd("resize", *SHRINK)
             with pytest.raises(nbd.Error) as failure:
-                handle.pwrite(BLOCK, 48 * MIB)
+                handle.unchecked.pwrite(BLOCK, 48 * MIB)
             assert failure.value.errno == "ENOSPC"
             handle.pwrite(BLOCK, 31 * MIB)
 

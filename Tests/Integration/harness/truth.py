@@ -77,19 +77,19 @@ class Request:
 
 
 class CheckedHandle:
-    """A handle of libnbd whose reads and writes check the rule."""
+    """A handle of libnbd whose reads and writes check the rule. `unchecked` is for a request that is wrong itself."""
 
     def __init__(self, handle, address):
-        self._handle, self._address = handle, address
+        self.unchecked, self._address = handle, address
 
     def __getattr__(self, name):
-        return getattr(self._handle, name)
+        return getattr(self.unchecked, name)
 
     def pread(self, *arguments):
         with Request(self._address).awaited(is_write=False):
-            return self._handle.pread(*arguments)
+            return self.unchecked.pread(*arguments)
 
     def pwrite(self, data, offset, *arguments):
         # A write beyond the end is the client's fault.
-        with Request(self._address).awaited(is_write=offset + len(data) <= self._handle.get_size()):
-            return self._handle.pwrite(data, offset, *arguments)
+        with Request(self._address).awaited(is_write=offset + len(data) <= self.unchecked.get_size()):
+            return self.unchecked.pwrite(data, offset, *arguments)
