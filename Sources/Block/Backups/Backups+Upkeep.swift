@@ -17,7 +17,8 @@ extension Backups {
     }
 
     /// The backups that a pool's schedule has made of images that this cluster no longer has, by the ids of the images. An
-    /// image in the trash still exists, and so does one that was migrated. Images with a damaged backup are left out, because that may be a recent one.
+    /// image in the trash still exists, and so does one that was migrated. Images with a damaged backup are left out,
+    /// because that may be a recent one.
     package func ofRemovedImages(in place: PoolSpec, except namespaces: Set<Name>, schedule: String) async throws
         -> [String: BackupCatalog]
     {

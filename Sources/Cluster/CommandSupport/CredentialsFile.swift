@@ -2,8 +2,8 @@ import Glibc
 import Wire
 
 /// The keys for an S3 server, from a file that another program has written: an AWS credentials file, `KEY=VALUE` lines,
-/// the CSV file of AWS's console, the configuration of s3cmd or rclone, the `ACCESS:SECRET` of s3fs, or what `nacre s3 user create` and
-/// `radosgw-admin` print. No error shows a part of the file.
+/// the CSV file of AWS's console, the configuration of s3cmd or rclone, the `ACCESS:SECRET` of s3fs, or what
+/// `nacre s3 user create` and `radosgw-admin` print. No error shows a part of the file.
 package struct CredentialsFile: Hashable, Sendable {
     package let accessKey: String
     package let secretKey: String

@@ -22,8 +22,8 @@ package struct DomainsForCopies {
     /// too.
     var hasCapacity: Bool
 
-    /// True when copies can be spread over these domains now. One domain never is: its pools could not get more copies
-    /// again.
+    /// True when copies can be spread over these domains now. A single domain is never enough, because its pools
+    /// could not get more copies later.
     var areSufficient: Bool { names.count >= max(2, copies) && hasCapacity }
 }
 

@@ -26,7 +26,7 @@ package enum ProcessRunner {
     ///
     /// After SIGTERM or SIGINT, or when the terminal closes, this stops all daemons and returns. With `endsWhenReady`,
     /// it does the same once all daemons are ready. If a daemon fails, this throws its error. In each case, the process
-    /// exits within `endingSeconds` seconds. `metrics` is the server for Prometheus. Crash reports have `name`.
+    /// exits within `endingSeconds` seconds. `metrics` is the server for Prometheus. `name` appears in crash reports.
     package static func run(
         as name: String, last: String? = nil, endsWhenReady: Bool = false, endingSeconds: Int = 60,
         metrics: MetricsServer? = nil,

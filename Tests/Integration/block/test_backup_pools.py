@@ -36,7 +36,7 @@ def back_up(target, name):
 
 
 def restore(target, pool, *options):
-    """Returns the result of the command, and the backup of each image."""
+    """Returns the result of the command, and the names of the restored images."""
     target.images.cluster.create_pool(pool, 1)
     result = target.backup.attempt("restore", target.name, "--pool", target.images.pool, "--as", pool, *options)
     return result, target.images.nacre.lines("rbd", "ls", pool)

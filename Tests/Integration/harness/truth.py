@@ -35,7 +35,7 @@ def is_running(cluster, address):
 
 
 class Request:
-    """A request to a gateway, from its creation until `ended`."""
+    """A request to a gateway. Its age counts from the creation of this object."""
 
     def __init__(self, address):
         self.address, self.start = address, time.monotonic()
