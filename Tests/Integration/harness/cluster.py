@@ -7,7 +7,7 @@ from pathlib import Path
 
 from .commands import Command
 from .processes import kill_all, wait_until
-from .truth import clusters
+from .truth import register_gateway
 from .workspace import NACRE, SMALL_JOURNAL
 
 OSDS = range(3)
@@ -108,7 +108,7 @@ class Cluster:
         """Starts an NBD gateway. One of the same name gets the same address again."""
         if name not in self.gateways:
             self.gateways[name] = self.workspace.address()
-            clusters[self.gateways[name]] = self
+            register_gateway(self, name, self.gateways[name])
         return self.start_daemon(name, "nbd", "--listen", self.gateways[name], *options)
 
     def _selected(self, names):

@@ -12,6 +12,7 @@ from botocore.exceptions import ClientError
 
 from .commands import Command
 from .processes import TIMEOUT
+from .truth import check_waits, register_gateway
 
 # Dates of locks that do not end, and of rules that are due.
 FUTURE = datetime(2099, 1, 1, tzinfo=UTC)
@@ -87,6 +88,7 @@ class S3Gateway:
         self.cluster, self.name, self.address = cluster, name, cluster.workspace.address()
         self.url = f"http://{self.address}"
         self.options, self.clients = options, []
+        register_gateway(cluster, name, self.address)
         self.start()
         self.key = key or cluster.nacre.json("s3", "user", "create", f"user-of-{name}")
 
@@ -101,6 +103,7 @@ class S3Gateway:
 
     def client(self, signature="s3v4", key=None):
         self.clients.append(s3_client(self.url, key or self.key, signature))
+        check_waits(self.clients[-1], self.address)
         return self.clients[-1]
 
     def restricted_key(self, *options):

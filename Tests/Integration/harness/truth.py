@@ -1,4 +1,4 @@
-"""The rule that health is not OK while clients wait or fail. The NBD clients of the harness check it by themselves."""
+"""The rule that health is not OK while clients wait or fail. The harness's clients check it by themselves."""
 
 import contextlib
 import errno
@@ -15,8 +15,13 @@ WAIT_LIMITS = {True: 40, False: 90}
 # Seconds in which a gateway reports a failure.
 REPORT_DELAY = 15
 
-# The cluster of each gateway, by address.
+# The cluster and the name of each gateway, by address.
 clusters = weakref.WeakValueDictionary()
+names = {}
+
+
+def register_gateway(cluster, name, address):
+    clusters[address], names[address] = cluster, name
 
 
 def is_healthy(cluster):
@@ -28,8 +33,7 @@ def is_healthy(cluster):
 
 
 def is_running(cluster, address):
-    (name,) = (name for name, known in cluster.gateways.items() if known == address)
-    with contextlib.suppress(OSError), open(f"/proc/{cluster.daemons[name].child.pid}/stat") as stat:
+    with contextlib.suppress(OSError), open(f"/proc/{cluster.daemons[names[address]].child.pid}/stat") as stat:
         return stat.read().rpartition(") ")[2][0] not in "TZ"
     return False
 
@@ -93,3 +97,14 @@ class CheckedHandle:
         # A write beyond the end is the client's fault.
         with Request(self._address).awaited(is_write=offset + len(data) <= self.unchecked.get_size()):
             return self.unchecked.pwrite(data, offset, *arguments)
+
+
+def check_waits(client, address):
+    """Makes a client of boto3 check the rule for requests that wait."""
+    call = client._make_api_call
+
+    def checked_call(*arguments):
+        with Request(address).awaited(is_write=False):
+            return call(*arguments)
+
+    client._make_api_call = checked_call

@@ -5,11 +5,13 @@ import random
 import re
 import subprocess
 import threading
+from urllib.parse import urlsplit
 
 import nbd
 
 from .disks import KIB, MIB, assert_same
 from .processes import TIMEOUT, wait_until
+from .truth import CheckedHandle
 from .workspace import SEED
 
 
@@ -55,7 +57,7 @@ class Writer(Loop):
 
     def __init__(self, workspace, uri, start=16 * MIB):
         self.start = start
-        self.handle = nbd.NBD()
+        self.handle = CheckedHandle(nbd.NBD(), urlsplit(uri).netloc)
         self.handle.connect_uri(uri)
         self.expected = bytearray(self.handle.pread(self.LENGTH, start))
         self.generator = random.Random(f"{SEED} {self.handle.get_export_name()}")

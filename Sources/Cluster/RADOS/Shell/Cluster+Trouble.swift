@@ -16,17 +16,3 @@ extension Cluster {
         return (try? await loop.submit { state.value.trouble() }.get()) ?? ClientTrouble()
     }
 }
-
-/// The errors of the last seconds that are not the fault of a request.
-struct RecentFailures {
-    private var lastTimes: [Int32: NIODeadline] = [:]
-    private static let duration = TimeAmount.seconds(20)
-
-    mutating func note(_ errno: Int32) {
-        if errno == Errno.inputOutput || errno == Errno.noSpace || errno == Errno.timedOut { lastTimes[errno] = .now() }
-    }
-
-    var texts: [String] {
-        lastTimes.filter { .now() < $0.value + Self.duration }.map { RADOSError.text($0.key) }.sorted()
-    }
-}

@@ -117,12 +117,14 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     var map: OSDMap? { objecter.map }
 
+    private static var nowMilliseconds: UInt64 { NIODeadline.now().uptimeNanoseconds / 1_000_000 }
+
     func trouble() -> ClientTrouble {
-        var oldest = ages.sample(objecter, now: NIODeadline.now().uptimeNanoseconds / 1_000_000)
+        var oldest = ages.sample(objecter, now: Self.nowMilliseconds)
         if let index = oldest?.osd.map({ Int($0.rawValue) }), sessions.indices.contains(index) {
             oldest?.connectionError = sessions[index]?.error
         }
-        return ClientTrouble(oldest: oldest, failures: failures.texts)
+        return ClientTrouble(oldest: oldest, failures: failures.texts(now: Self.nowMilliseconds))
     }
 
     // MARK: Requests
@@ -151,7 +153,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         let limit = loop.assumeIsolated().scheduleTask(in: .seconds(seconds)) { [self] in
             guard let promise = promises.removeValue(forKey: number) else { return }
             objecter.withdraw(RequestToken(owner: 0, value: number))
-            failures.note(Errno.timedOut)
+            failures.note(Errno.timedOut, now: Self.nowMilliseconds)
             promise.fail(
                 RADOSError(
                     errno: Errno.timedOut,
@@ -201,7 +203,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     }
 
     func completed(_ token: RequestToken, _ reply: OperationReply) {
-        if case .done(let errno) = reply.outcome, errno != 0 { failures.note(errno) }
+        if case .done(let errno) = reply.outcome, errno != 0 { failures.note(errno, now: Self.nowMilliseconds) }
         if token.owner == 0 {
             promises.removeValue(forKey: token.value)?.succeed(reply)
         } else if Int(token.owner) < receivers.count {

@@ -34,6 +34,11 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
     /// What to call for requests that are not part of the workload, by token.
     private var completions: [UInt64: (_ errno: Int32, _ output: Bytes) -> Void] = [:]
     private var nextToken: UInt64 = 0
+    /// When each unanswered request began, by token.
+    private var startTimes: [UInt64: UInt64] = [:]
+    private var reports: GatewayReports
+    /// True if the monitors should keep a record of this gateway.
+    var isRegistered = false
     /// The number of this instance in histories.
     private let instance: Int
     /// True for a client that changes nothing. If a client writes, soon all its requests to a primary that is cut off
@@ -66,12 +71,14 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         self.isReader = isReader
         mostRequests = isReader ? .max : 4
         identity = Identity(cluster: cluster.id, entity: .client(name), incarnation: incarnation)
+        reports = GatewayReports(name: name)
         messenger = SimulatedMessenger(identity, of: self, in: cluster.network)
         objecter = Objecter(client: incarnation, environment: self)
         if isOfCeph { ceph = CephObjecter(of: self, in: cluster) }
         monitor = MonitorClient(monitors: cluster.monitorEndpoints(), cluster: cluster.id, environment: self)
         monitor.start()
         if hasWorkload { work() }
+        if isGateway, !cluster.options.omitsGatewayReports { sendReports() }
     }
 
     /// The process ends.
@@ -95,6 +102,26 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
 
     var isIdle: Bool { pending.isEmpty }
     var hasMap: Bool { slot != nil }
+    var isGateway: Bool { ceph == nil }
+    var oldestRequestTime: UInt64? { startTimes.values.min() }
+
+    private func newToken() -> RequestToken {
+        nextToken += 1
+        startTimes[nextToken] = cluster.events.now
+        return RequestToken(owner: 0, value: nextToken)
+    }
+
+    private func sendReports() {
+        guard isAlive else { return }
+        let commands = [
+            reports.next(objecter, now: cluster.events.now / 1000), isRegistered ? reports.registration : nil,
+        ]
+        for case let (words, input)? in commands {
+            _ = monitor.command(
+                words: words, input: input, timeoutMilliseconds: Int(GatewayReports.periodMicroseconds / 1000))
+        }
+        cluster.events.after(GatewayReports.periodMicroseconds) { [weak self] in self?.sendReports() }
+    }
 
     /// Sends a request on an object that is not part of the workload. The client must have a map.
     func submit(
@@ -102,9 +129,9 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         then completion: @escaping (_ errno: Int32, _ output: Bytes) -> Void
     ) {
         guard let slot else { preconditionFailure("\(identity.entity) has no map") }
-        nextToken += 1
-        completions[nextToken] = completion
-        objecter.submit([operation], on: name, in: slot, scope: scope, token: RequestToken(owner: 0, value: nextToken))
+        let token = newToken()
+        completions[token.value] = completion
+        objecter.submit([operation], on: name, in: slot, scope: scope, token: token)
     }
 
     private func work() {
@@ -188,10 +215,9 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         let number = cluster.workload.begin(object, client: instance, request)
         let name = cluster.workload.objects[object].name
         cluster.trace("\(identity.entity) #\(number) on \(name): \(steps) \(scope)")
-        nextToken += 1
-        pending[nextToken] = Pending(object: object, number: number, steps: steps)
+        let token = newToken()
+        pending[token.value] = Pending(object: object, number: number, steps: steps)
         let snapshots = SnapshotScope(snap: scope.snap.map { SnapID($0) } ?? .head, context: scope.context)
-        let token = RequestToken(owner: 0, value: nextToken)
         if let ceph {
             ceph.submit(cephOperations, on: name, scope: snapshots, token: token)
         } else {
@@ -246,6 +272,11 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
 
     func completed(_ token: RequestToken, _ reply: OperationReply) {
         if token.value == Self.ignoredToken { return }
+        startTimes[token.value] = nil
+        if isGateway, case .done(let errno) = reply.outcome {
+            reports.failures.note(errno, now: cluster.events.now / 1000)
+            if errno == Errno.noSpace || errno == Errno.inputOutput { cluster.healthRule.writeFailed(at: self) }
+        }
         if let completion = completions.removeValue(forKey: token.value), case .done(let errno) = reply.outcome {
             return completion(errno, reply.outputs.first ?? .empty)
         }

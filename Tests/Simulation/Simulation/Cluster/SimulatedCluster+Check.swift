@@ -27,7 +27,7 @@ extension SimulatedCluster {
         var problems = try settle()
         let violations = workload.violations
         hasWrongAnswer = !violations.isEmpty
-        problems += stops + violations
+        problems += stops + violations + healthRule.violations
         if problems.isEmpty { problems += try compareCopies() }
         // At the end, so that the random numbers of everything before stay the same. Not in runs that must show the
         // effect of lying disks or wrong clocks.
@@ -101,6 +101,9 @@ extension SimulatedCluster {
         }
         guard clients[0]?.readAll() == true else { return ["a client never had a map"] }
         guard becomesIdle() else { return ["the last reads did not end: \(states)"] }
+        // Reads have repaired most of the earlier damage, so the scrubs get new damage to find.
+        if rottingDisk != nil { try injectBitRot() }
+        areDisksFast = true
         return rottingDisk == nil || repairs() ? [] : ["what the disk lost was not repaired: \(states)"]
     }
 

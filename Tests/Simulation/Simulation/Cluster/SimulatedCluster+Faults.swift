@@ -228,7 +228,7 @@ extension SimulatedCluster {
     }
 
     /// A disk loses bits of its data, while the others have all of it.
-    private func injectBitRot() throws {
+    func injectBitRot() throws {
         guard !mayHaveSingleCopy, try waitUntilClean() else { return }
         let index = rottingDisk ?? anyOSD()
         guard let disk = disks[index] else { return }

@@ -25,6 +25,8 @@ public struct SimulationOptions: Sendable {
     public var runsFull = false
     /// Every cluster has the level of release 0.10. With `runsFull`, that shows that the faults of its repairs are detected.
     public var hasFormerLevel = false
+    /// Gateways do not report their requests: such a run shows that false health is detected.
+    public var omitsGatewayReports = false
     /// True when the faults and clients should provoke stale reads.
     var seeksStaleReads: Bool { driftExceedsLeases || omittedRule == .holdsLeases || omittedRule == .awaitsLeases }
 
@@ -62,7 +64,10 @@ public final class SimulatedCluster {
     /// By OSD number; nil for OSDs that do not run.
     var osds: [SimulatedOSD?]
     var clients: [SimulatedClient?] = []
+    /// The client of the images in a cluster that runs full.
+    weak var imageClient: SimulatedClient?
     private(set) var administrator: SimulatedAdministrator!
+    private(set) var healthRule: HealthRule!
     var workload: Workload
     /// Whether some of the clients are Ceph's.
     private let admitsCeph: Bool
@@ -127,6 +132,7 @@ public final class SimulatedCluster {
         for index in monitors.indices { try startMonitor(index) }
         for index in 0..<count { try startOSD(index) }
         administrator = SimulatedAdministrator(cluster: self)
+        healthRule = HealthRule(self)
         clients = Array(repeating: nil, count: 2 + Int(seed / 4 % 3))
         for index in clients.indices { startClient(index) }
     }
@@ -253,6 +259,16 @@ public final class SimulatedCluster {
 
     /// The monitors' names on the network.
     var monitorEntities: [Entity] { monitors.indices.map { .monitor(SimulatedMonitor.names[$0]) } }
+
+    /// The running clients that act as gateways.
+    var gateways: [SimulatedClient] { (clients + [imageClient]).compactMap { $0 }.filter(\.isGateway) }
+
+    func reachesMonitors(_ client: SimulatedClient) -> Bool {
+        let name = client.identity.entity
+        return !monitorEntities.contains {
+            network.isBlocked(from: name, to: $0) || network.isBlocked(from: $0, to: name)
+        }
+    }
 
     func learn(_ map: OSDMap) {
         if map.epoch > newestMap.epoch { newestMap = map }

@@ -25,7 +25,8 @@ extension SimulatedCluster {
     /// Injects faults while the cluster is filled and emptied, and returns the problems. There are none if no OSD exits,
     /// the copies of each PG take about the same space, and the cluster heals without a command.
     func checkFullCluster() throws -> [String] {
-        let user = ImageWorkload(newClient("images", hasWorkload: false), in: self)
+        let client = newClient("images", hasWorkload: false), user = ImageWorkload(client, in: self)
+        imageClient = client
         defer { refusals += user.refusals }
         configureAutomaticWork()
         run(milliseconds: 3000)
@@ -39,7 +40,8 @@ extension SimulatedCluster {
         let unhealed = stops.isEmpty ? try healsWithoutCommand(user) : []
         let violations = user.problems + workload.violations
         hasWrongAnswer = !violations.isEmpty
-        var problems = stops.isEmpty ? violations + unhealed : stops.map(RepairFault.exit.problem)
+        var problems =
+            stops.isEmpty ? violations + healthRule.violations + unhealed : stops.map(RepairFault.exit.problem)
         if problems.isEmpty { problems = try unequalCopies() }
         if problems.isEmpty { problems = try growthByReplacement() }
         return problems.isEmpty ? try compareScrubbedCopies() : problems

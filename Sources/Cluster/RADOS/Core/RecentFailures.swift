@@ -1,0 +1,17 @@
+import Protocol
+
+/// The errors of the last seconds that are not the fault of a request. Times are milliseconds of a monotonic clock.
+package struct RecentFailures {
+    private var lastTimes: [Int32: UInt64] = [:]
+    private static let duration: UInt64 = 20_000
+
+    package init() {}
+
+    package mutating func note(_ errno: Int32, now: @autoclosure () -> UInt64) {
+        if errno == Errno.inputOutput || errno == Errno.noSpace || errno == Errno.timedOut { lastTimes[errno] = now() }
+    }
+
+    package func texts(now: UInt64) -> [String] {
+        lastTimes.filter { now < $0.value + Self.duration }.map { RADOSError.text($0.key) }.sorted()
+    }
+}

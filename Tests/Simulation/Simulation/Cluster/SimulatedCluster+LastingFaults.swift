@@ -1,0 +1,76 @@
+import CRUSH
+import ClusterMap
+import Messenger
+import Protocol
+import Reports
+import Wire
+
+/// A fault that lasts for longer than health may be silent.
+public enum LastingFault: CaseIterable, Sendable {
+    /// Only the gateways cannot reach an OSD.
+    case blockedPort
+    /// Only an OSD's answers to the gateways are lost.
+    case lostAnswers
+    /// The gateways reach nothing.
+    case isolatedGateways
+    case hangingDisks
+    case fullDisks
+    case deadOSDs
+    case pausedOSDs
+
+    /// The health check that must name it.
+    var check: String {
+        switch self {
+        case .blockedPort, .lostAnswers, .hangingDisks, .deadOSDs, .pausedOSDs: "CLIENT_REQUESTS_WAIT"
+        case .isolatedGateways: "GATEWAY_DOWN"
+        case .fullDisks: "CLIENT_REQUESTS_FAIL"
+        }
+    }
+}
+
+extension SimulatedCluster {
+    /// Begins with HEALTH_OK, injects the fault, and ends it again. Returns the problems. There are none if health names
+    /// the fault in time, and is OK afterwards.
+    public func check(_ fault: LastingFault) throws -> [String] {
+        defer { events.clear() }
+        for gateway in gateways { gateway.isRegistered = true }
+        if let checks = checks(after: 60) { return ["before the fault, health shows \(checks)"] }
+        run(milliseconds: 6000)
+        inject(fault)
+        run(milliseconds: 100_000)
+        let shown = healthChecks
+        var problems = shown?.contains(fault.check) == true ? [] : ["health shows \(shown ?? []), not \(fault.check)"]
+        for disk in disks { disk?.device.heldBack = 0..<0 }
+        administrator.command("osd unpause")
+        try endFaults()
+        if let checks = checks(after: 90) { problems.append("after the fault, health shows \(checks)") }
+        return healthRule.violations + workload.violations + problems
+    }
+
+    private func inject(_ fault: LastingFault) {
+        let names = gateways.map(\.identity.entity), daemons = existing.map { Entity.osd(OSDID(Int32($0))) }
+        let primary = primaryPGs.first.flatMap { newestMap.placement(of: $0.group).acting.first } ?? OSDID(0)
+        switch fault {
+        case .blockedPort: for name in names { network.block(from: name, to: .osd(primary)) }
+        case .lostAnswers: for name in names { network.block(from: .osd(primary), to: name) }
+        case .isolatedGateways:
+            for name in names { for daemon in daemons + monitorEntities { network.block(from: name, to: daemon) } }
+        case .hangingDisks: for disk in disks { disk?.device.heldBack = 0..<UInt64.max }
+        case .fullDisks: for disk in disks { disk?.device.isOutOfSpace = true }
+        case .deadOSDs: existing.dropFirst().forEach(killOSD)
+        case .pausedOSDs: administrator.command("osd pause")
+        }
+    }
+
+    /// The names of the failing checks; nil if the monitors do not answer.
+    private var healthChecks: [String]? {
+        let number = administrator.command("health")
+        run(milliseconds: 1000)
+        return administrator.takeAnswer(number).flatMap { try? HealthReport(json: $0.output) }?.checks.keys.sorted()
+    }
+
+    /// Nil as soon as health is OK. Otherwise, the checks that are left after this time.
+    private func checks(after seconds: UInt64) -> [String]? {
+        run(seconds: seconds, until: { healthChecks == [] }) ? nil : healthChecks ?? ["no answer"]
+    }
+}
