@@ -20,6 +20,7 @@ struct SourceOptions: ParsableArguments {
     @Option(help: "For s3://: the region. Default: us-east-1.") var region: String?
     @Option(help: ArgumentHelp("For s3://: a file with the access key and the secret key.", valueName: "file"))
     var credentials: String?
+    @Option(help: ArgumentHelp("For s3://: the section of that file.", valueName: "name")) var profile: String?
     @Option(help: ArgumentHelp("For s3://: the CAs that sign the server's certificate, as PEM.", valueName: "file"))
     var caFile: String?
     @Option(help: ArgumentHelp("For a location: a file with the key of its encrypted backups.", valueName: "file"))
@@ -28,6 +29,7 @@ struct SourceOptions: ParsableArguments {
     /// Asks the cluster only for a target's name.
     func open(_ clientOptions: ClientOptions) async throws -> BackupTarget {
         let ofS3 = [("endpoint", endpoint), ("region", region), ("credentials", credentials), ("ca-file", caFile)]
+        if credentials == nil { try refuse([("profile", profile)], "it needs --credentials FILE") }
         guard target.contains("/") || target == "." || target == ".." else {
             try refuse(
                 ofS3 + [("key-file", keyFile)],
@@ -40,7 +42,7 @@ struct SourceOptions: ParsableArguments {
         }
         if !target.contains("://") { try refuse(ofS3, "'\(target)' is a directory: leave it out") }
         var settings = TargetSettings(name: target, location: target)
-        let file = try credentials.map { try CredentialsFile(path: $0) }
+        let file = try credentials.map { try CredentialsFile(path: $0, profile: profile) }
         (settings.endpoint, settings.region) = (endpoint ?? file?.endpoint, region ?? file?.region)
         settings.credentials = file.map { S3Credentials(accessKey: $0.accessKey, secretKey: $0.secretKey) }
         settings.certificate = try caFile.map {

@@ -92,7 +92,12 @@ struct BackupScheduleCommand: AsyncParsableCommand {
             try await clientOptions.rbd { cluster in
                 let rows = try await cluster.backupSchedules(of: scope, to: to).map { Row($0.scope, $0.schedule) }
                 clientOptions.output.show(rows, as: XMLNames("schedules", "schedule")) { rows in
-                    Layout.table(Row.titles.map { ($0, .left) }, rows.map(\.cells))
+                    Layout.table(
+                        (Row.titles + ["KEEP REMOVED", "VERIFY"]).map { ($0, .left) },
+                        rows.map { row in
+                            row.cells
+                                + [row.keepRemovedSeconds, row.verifySeconds].map { $0.map(Layout.duration) ?? "-" }
+                        })
                 }
             }
         }
@@ -207,6 +212,8 @@ private struct Row: Report {
     /// A time of day; empty if none was given.
     var startTime: String
     var keep: String
+    var keepRemovedSeconds: UInt64?
+    var verifySeconds: UInt64?
 
     static let titles = ["FOR", "TO", "EVERY", "KEEP"]
 
@@ -215,6 +222,7 @@ private struct Row: Report {
         if case .image(let name) = scope.subject { image = name }
         if case .group(let name) = scope.subject { group = name }
         (interval, startTime, keep) = (schedule.record.interval, schedule.times.startText, schedule.record.keep)
+        (keepRemovedSeconds, verifySeconds) = (schedule.record.keepRemovedSeconds, schedule.record.verifySeconds)
     }
 
     var cells: [String] {

@@ -26,6 +26,8 @@ struct BackupTargetCommand: AsyncParsableCommand {
                 or the output of `nacre s3 user create`; - for standard input.
                 """, valueName: "file"))
         var credentials: String?
+        @Option(help: ArgumentHelp("The section of that file. Default: AWS_PROFILE, or default.", valueName: "name"))
+        var profile: String?
         @Option(
             help: ArgumentHelp(
                 "The certificates, as PEM, that the server's is checked against. Default: those of the system.",
@@ -36,6 +38,10 @@ struct BackupTargetCommand: AsyncParsableCommand {
                 "The most bytes per second that each host backs up, with suffix K, M or G; none for no limit.",
                 valueName: "rate"))
         var rateLimit: String?
+
+        func validate() throws {
+            if profile != nil, credentials == nil { throw ValidationError("--profile needs --credentials FILE") }
+        }
 
         var isForS3: Bool { [endpoint, region, credentials, caFile].contains { $0 != nil } }
 
@@ -51,7 +57,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
                     errno: EINVAL,
                     "\(target.location) is a directory: leave out --endpoint, --region, --credentials and --ca-file")
             }
-            let file = try credentials.map(CredentialsFile.init(path:))
+            let file = try credentials.map { try CredentialsFile(path: $0, profile: profile) }
             if let file { (target.accessKey, target.secretKey) = (file.accessKey, file.secretKey) }
             target.endpoint = endpoint ?? target.endpoint ?? file?.endpoint
             target.region = region ?? target.region ?? file?.region

@@ -53,32 +53,43 @@ struct RestoreCommand: BackupSubcommand {
         if plan.images.isEmpty { return try fail(with: plan.refused) }
         // Told at once, because the others may take hours.
         for error in plan.refused { Notice.printMessage(error.description) }
-        var failed: (images: [StoredBackup: BackupError], groups: [BackupError]) = ([:], [])
+        var result = RestoreResult()
         try await clientOptions.withCluster { connection in
-            failed = try await progress.result(of: "Restoring") { [dataPool] report in
+            result = try await progress.result(of: "Restoring") { [dataPool] report in
                 try await Backups(connection.cluster, target).restore(
                     plan.images, groups: plan.groups, dataPool: dataPool, skipsObstacles: isPool, progress: report)
             }
         }
-        let done = plan.images.filter { failed.images[$0.backup] == nil }
-        let failures = plan.images.compactMap { failed.images[$0.backup] }
+        let done = plan.images.filter { result.failures[$0.backup] == nil }
+        let failures = plan.images.compactMap { result.failures[$0.backup] }
         if done.isEmpty { return try fail(with: failures) }
-        let rows = done.map { Restored(image: Name($0.destination.description), backup: BackupRow($0.backup)) }
-        clientOptions.output.show(rows, as: XMLNames("images")) { _ in
-            done.map { "restored \($0.backup) as '\($0.destination)'\n" }.joined()
+        let rows = done.map {
+            Restored(
+                image: Name($0.destination.description), backup: BackupRow($0.backup),
+                doneBefore: result.doneBefore.contains($0.backup))
         }
-        guard let first = (failures + plan.refused).first else { return try fail(with: failed.groups) }
+        clientOptions.output.show(rows, as: XMLNames("images")) { _ in
+            zip(done, rows).map { one, row in
+                row.doneBefore
+                    ? "'\(one.destination)' was restored before, and keeps its present data\n"
+                    : "restored \(one.backup) as '\(one.destination)'\n"
+            }.joined()
+        }
+        guard let first = (failures + plan.refused).first else { return try fail(with: result.groupFailures) }
         let count = "\(failures.count + plan.refused.count) of \(plan.images.count + plan.refused.count) images"
         let rest =
             plan.groups.isEmpty || failures.isEmpty
             ? "" : ", and \(isPool ? "no group of theirs was" : "the group was not") created"
         try fail(
-            with: failures + failed.groups + [BackupError(errno: first.errno, "\(count) were not restored\(rest)")])
+            with: failures + result.groupFailures + [
+                BackupError(errno: first.errno, "\(count) were not restored\(rest)")
+            ])
     }
 
     private struct Restored: Codable {
         var image: Name
         var backup: BackupRow
+        var doneBefore: Bool
     }
 
     private struct Plan {

@@ -16,6 +16,17 @@ package struct Restoration: Sendable {
     fileprivate var source: String { "\(backup.chain)/\(backup.attempt)" }
 }
 
+/// What a restore has not created.
+package struct RestoreResult: Sendable {
+    package var failures: [StoredBackup: BackupError] = [:]
+    /// A group needs all its images.
+    package var groupFailures: [BackupError] = []
+    /// An earlier call has completed these. Their images may have changed since.
+    package var doneBefore: Set<StoredBackup> = []
+
+    package init() {}
+}
+
 extension Backups {
     /// The progress is recorded after this many blocks. That waits for all writes.
     private static let blocksPerRecord = 128
@@ -29,30 +40,35 @@ extension Backups {
     ///   - groups: the groups to create, each with its images.
     ///   - dataPool: the pool for their data, instead of the one that they had.
     ///   - skipsObstacles: whether an existing image or a missing data pool fails only that image, not the whole call.
-    /// - Returns: why images or groups were not created. A group needs all its images.
     package func restore(
         _ all: [Restoration], groups: [ImageSpec: [Name]] = [:], dataPool: Name? = nil, skipsObstacles: Bool = false,
         progress: Progress? = nil
-    ) async throws -> (images: [StoredBackup: BackupError], groups: [BackupError]) {
+    ) async throws -> RestoreResult {
         try await requireLevel()
-        var (missing, failures, groupFailures) = ([Restoration](), [StoredBackup: BackupError](), [BackupError]())
+        var (missing, result) = ([Restoration](), RestoreResult())
         for one in all {
             let info = try await info(one.destination)
             if let obstacle = try await obstacle(to: one, existing: info, dataPool: dataPool) {
                 guard skipsObstacles else { throw obstacle }
-                failures[one.backup] = obstacle
+                result.failures[one.backup] = obstacle
             } else if info == nil {
                 missing.append(one)
+            } else {
+                result.doneBefore.insert(one.backup)
             }
         }
         var unjoined: [ImageSpec: [Name]] = [:]
         for (group, names) in groups {
             do { unjoined[group] = try await images(names, notIn: group) } catch let error as BackupError
                 where skipsObstacles
-            { groupFailures.append(error) }
+            { result.groupFailures.append(error) }
         }
-        if let last = all.last, missing.isEmpty, failures.isEmpty, unjoined.values.allSatisfy(\.isEmpty) {
-            throw Self.exists(last)
+        if let last = all.last, missing.isEmpty, result.failures.isEmpty, unjoined.values.allSatisfy(\.isEmpty) {
+            guard all.count > 1 else { throw Self.exists(last) }
+            throw BackupError(
+                errno: EEXIST,
+                "all \(all.count) images were restored before, and keep their present data: give another name with --as"
+            )
         }
         let total = missing.reduce(0) { $0 + UInt64($1.backup.head.blocks) }
         var before: UInt64 = 0
@@ -60,18 +76,18 @@ extension Backups {
             do {
                 try await restore(one, dataPool: dataPool) { done, _ in progress?((before + done) << 20, total << 20) }
             } catch let error as BackupError where error.kind == .damaged || error.kind == .archived {
-                failures[one.backup] = error
+                result.failures[one.backup] = error
             }
             before += UInt64(one.backup.head.blocks)
         }
-        let failed = all.filter { failures[$0.backup] != nil }.map(\.destination)
+        let failed = all.filter { result.failures[$0.backup] != nil }.map(\.destination)
         for (group, names) in unjoined {
             guard !failed.contains(where: { $0.place == group.place && names.contains($0.image) }) else { continue }
             let groups = try await self.groups(beside: group)
             if try await !groups.list().contains(group.image) { try await groups.create(group.image) }
             for name in names { try await groups.add(name, to: group.image) }
         }
-        return (failures, groupFailures)
+        return result
     }
 
     private func obstacle(to one: Restoration, existing: ImageInfo?, dataPool: Name?) async throws -> BackupError? {

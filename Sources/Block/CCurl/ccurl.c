@@ -25,10 +25,12 @@ enum {
     option_post_fields = 10015,
     option_user_agent = 10018,
     option_http_header = 10023,
+    option_header_data = 10029,
     option_custom_request = 10036,
     option_progress_data = 10057,
     option_ca_path = 10097,
     option_write_function = 20011,
+    option_header_function = 20079,
     option_progress_function = 20219,
     option_post_field_size = 30120,
     option_ca_blob = 40309,
@@ -113,6 +115,12 @@ static size_t receive(char *bytes, size_t size, size_t count, void *data) {
     return request->receive(request->context, (const uint8_t *)bytes, size * count) ? size * count : 0;
 }
 
+static size_t receive_header(char *bytes, size_t size, size_t count, void *data) {
+    const nacre_http_request *request = data;
+    request->receive_header(request->context, (const uint8_t *)bytes, size * count);
+    return size * count;
+}
+
 static int progress(void *data, int64_t expected, int64_t received, int64_t to_send, int64_t sent) {
     (void)expected;
     (void)received;
@@ -142,6 +150,8 @@ static int set_options(nacre_http *http, const nacre_http_request *request, void
     SET(upload_buffer_size, 256L << 10);
     SET(write_function, receive);
     SET(write_data, request);
+    SET(header_function, receive_header);
+    SET(header_data, request);
     SET(progress_function, progress);
     SET(progress_data, request);
     SET(no_progress, 0L);

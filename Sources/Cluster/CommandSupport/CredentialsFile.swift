@@ -12,28 +12,30 @@ package struct CredentialsFile: Hashable, Sendable {
     package let endpoint: String?
 
     /// Reads a file; `-` is standard input. Throws EINVAL if it does not have exactly one pair of keys to use.
-    /// AWS_PROFILE chooses among several profiles.
-    package init(path: String) throws(CommandError) {
+    /// `profile` must exist. Without it, AWS_PROFILE chooses if the file has several.
+    package init(path: String, profile: String? = nil) throws(CommandError) {
         try self.init(
             text: try LocalFile.text(path, atMost: 1 << 20, what: "a file of credentials"), of: path,
-            profile: getenv("AWS_PROFILE").map { String(cString: $0) })
+            profile: profile ?? getenv("AWS_PROFILE").map { String(cString: $0) }, requiresProfile: profile != nil)
     }
 
-    package init(text: String, of path: String, profile: String? = nil) throws(CommandError) {
+    package init(text: String, of path: String, profile: String? = nil, requiresProfile: Bool = false)
+        throws(CommandError)
+    {
         let isJSON = ["{", "[{", "[\""].contains(where: String(text.filter { !$0.isWhitespace }.prefix(2)).hasPrefix)
         let sections = isJSON ? ["": Self.fields(ofJSON: text)] : Self.sections(of: text)
         let complete = sections.filter { $0.value[.accessKey] != nil && $0.value[.secretKey] != nil }
         let profile = profile.flatMap { $0.isEmpty ? nil : $0 } ?? "default"
         guard
             let fields = complete[profile] ?? complete["profile \(profile)"]
-                ?? (complete.count == 1 ? complete.first?.value : nil),
+                ?? (complete.count == 1 && !requiresProfile ? complete.first?.value : nil),
             let accessKey = fields[.accessKey], let secretKey = fields[.secretKey]
         else {
             throw CommandError(
                 errno: EINVAL,
                 complete.isEmpty
                     ? "\(path) has no S3 keys: give a file with the lines access_key = KEY and secret_key = KEY"
-                    : "\(path) has \(complete.count) profiles, and none is [\(profile)]: choose one with AWS_PROFILE")
+                    : "\(path) has \(complete.count) profile(s), and none is [\(profile)]: choose one with --profile")
         }
         guard fields[.token] == nil else {
             throw CommandError(errno: EINVAL, "\(path) has a session token, which expires: give permanent keys")

@@ -71,6 +71,33 @@ def test_run_has_the_images_of_its_time_and_gaps_fail(images, target):
     assert "because 'two' is not complete" in restore(target, "before", "--run", "latest")[0].stderr
 
 
+def test_run_of_a_namespace_is_no_run_of_the_pool(images, target):
+    images.rbd("namespace", "create", "--namespace", "inner")
+    images.nacre("rbd", "create", "--size", "1M", f"{images.pool}/inner/vm")
+    first = back_up(target, "whole")[0]["time"]
+    wait_until("a second has passed", lambda: time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() - 2)) > first)
+    target.backup("create", "--pool", f"{images.pool}/inner", "--to", target.name, "--as", "part")
+    result, restored = restore(target, "new", "--run", "latest")
+    assert (result.returncode, restored) == (0, ["data", "log", "web"]) and "'whole'" in result.stderr
+
+
+def test_lost_image_fails_every_form_of_restore(images, target):
+    back_up(target, "one")
+    (chain,) = (images.workspace / "target").glob(f"*.{images.rbd.json('info', 'web')['id']}.*")
+    shutil.rmtree(chain)
+    for pool, options in {"all": (), "named": ("--at", "one"), "latest": ("--run", "latest")}.items():
+        result, restored = restore(target, pool, *options)
+        assert (result.returncode, restored) == (errno.ENOENT, ["data", "log"]) and "lacks 1" in result.stderr
+
+
+def test_repeated_restore_names_what_it_leaves_alone(images, target):
+    back_up(target, "one")
+    restore(target, "new")
+    images.nacre("rbd", "rm", "new/web")
+    rows = target.backup.json("restore", target.name, "--pool", images.pool, "--as", "new")
+    assert [row["image"] for row in rows if not row["done_before"]] == ["new/web"]
+
+
 def test_obstacles_stop_only_their_images(images, target):
     images.cluster.create_pool("fast", 1)
     images.rbd("create", "--size", "1M", "--data-pool", "fast", "cache")
@@ -145,6 +172,9 @@ def test_schedule_keeps_groups_verifies_and_expires_removed_images(images, targe
     start = time.strftime("%H:%M:%S", time.gmtime(time.time() + 10))
     options = ("--to", target.name, "--keep", 1, "--keep-removed", "1m", "--verify", "1m")
     target.backup("schedule", "add", "--pool", pool, "1m", start, *options)
+    assert [(row["keep_removed_seconds"], row["verify_seconds"]) for row in target.backup.json("schedule", "ls")] == [
+        (60, 60)
+    ]
     wait_until("the first run is complete", lambda: len(target.backup.json("ls", target.name)) == 3)
     assert restore(target, "new", "--run", "latest")[0].returncode == 0
     assert images.nacre.lines("rbd", "group", "ls", "new") == ["db"]

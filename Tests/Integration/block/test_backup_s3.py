@@ -170,6 +170,23 @@ def overwrite_and_delete(client, bucket):
     assert all_keys(client, bucket) == []
 
 
+@pytest.mark.long
+def test_versioned_bucket_without_conditions_or_rights(gateway, images, add_target, workspace):
+    relay, bucket = Relay(workspace, gateway.address), new_bucket(gateway)
+    gateway.client().put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    options = s3_options(workspace, relay.url, gateway.key)
+    relay.fault = lambda request: (501, "NotImplemented") if "If-None-Match" in request.headers else None
+    target = add_target(f"s3://{bucket}/first", *options)
+    contents = make_history(images, target)
+    assert_same(target.content("db", "second"), contents["second"])
+
+    relay.fault = lambda request: (403, "AccessDenied") if "versioning" in request.path else None
+    blind = add_target(f"s3://{bucket}/second", *options)
+    for name in "old", "new":
+        blind.create("db", name)
+    assert "frees no space" in blind.backup.error("rm", blind.name, blind.spec("db"), "--at", "old", status=errno.EACCES)
+
+
 @pytest.mark.soak("backups")
 def test_versions_survive_overwrites_and_are_collected(radosgw, images, add_target, own_images, workspace):
     bucket, client, options = new_bucket(radosgw), radosgw.client(), s3_options(workspace, radosgw.url, radosgw.key)

@@ -90,6 +90,7 @@ class RelayHandler(http.server.BaseHTTPRequestHandler):
     def relay(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         fault = self.server.fault(self)
+        passed = []
         if isinstance(fault, tuple):
             status, answer = fault[0], f"<Error><Code>{fault[1]}</Code></Error>".encode()
         elif isinstance(fault, bytes):
@@ -100,11 +101,13 @@ class RelayHandler(http.server.BaseHTTPRequestHandler):
                 server.request(self.command, self.path, body, headers)
                 response = server.getresponse()
                 status, answer = response.status, response.read()
+                passed = [header for header in response.getheaders() if header[0].lower().startswith("x-amz-")]
         if fault == "lose":
             self.close_connection = True
             return
         self.send_response(status)
-        self.send_header("Content-Length", str(len(answer)))
+        for name, value in *passed, ("Content-Length", str(len(answer))):
+            self.send_header(name, value)
         self.end_headers()
         self.wfile.write(answer)
 

@@ -40,4 +40,17 @@ import Wire
         #expect(error?.errno == EINVAL)
         #expect(error?.description.contains("keys") == true && error?.description.contains("hunter2") == false)
     }
+
+    @Test func namedProfileMustExist() throws {
+        let text = "[work]\naws_access_key_id = A\naws_secret_access_key = B\n"
+        #expect(try CredentialsFile(text: text, of: "keys", profile: "work", requiresProfile: true).accessKey == "A")
+        #expect(throws: CommandError.self) {
+            try CredentialsFile(text: text, of: "keys", profile: "home", requiresProfile: true)
+        }
+    }
+
+    @Test func readsTheCSVOfTheConsole() throws {
+        let file = try read("\u{feff}Access key ID,Secret access key\r\nAKIA1,se/cr+et\r\n")
+        #expect((file.accessKey, file.secretKey) == ("AKIA1", "se/cr+et"))
+    }
 }

@@ -26,15 +26,20 @@ extension BackupCatalog {
         var selection = found.newest(hasNewest: name == nil, id: id)
         for image in own.imagesOutside(found) { selection.failures.append(missing("'\(image)'", name: name, id: id)) }
         selection.failures += unattributedDamage
+        // Without a name, older backups replace those that the newest run lacks.
+        if let run = name ?? own.runs(of: place).first {
+            let part = own.run(run), older = name == nil ? own.imagesOutside(part).count : 0
+            let named = name == nil ? unattributedDamage.count : selection.failures.count
+            if case let deficit = part.deficit(in: place) - older, deficit > named {
+                selection.failures.append(Self.lacks(deficit, run, place))
+            }
+        }
         return selection
     }
 
     /// The backups of one run of a pool. `latestRun` stands for the newest one, or the one before if only that is complete.
     package func selection(in place: String, run wanted: Name, id: String?) throws -> PoolSelection {
-        let own = inside(place, id: id)
-        let marked = own.backups.filter { $0.head.pool != nil || $0.head.run?.schedule == "pool" }
-        let runs = Dictionary(grouping: marked.isEmpty ? own.backups : marked, by: \.head.name).values
-            .compactMap { $0.map(\.head).min { $0.time < $1.time } }.sorted { $0.time > $1.time }.map(\.name)
+        let own = inside(place, id: id), runs = own.runs(of: place)
         let latest = runs.prefix(2).first { own.run($0).deficit(in: place) == 0 } ?? runs.first
         guard let name = wanted == Self.latestRun ? latest : wanted, case let found = own.run(name),
             let time = found.backups.map(\.head.time).min()
@@ -55,17 +60,33 @@ extension BackupCatalog {
                 backups.contains { $0.head.time < time && $0.head.id == last?.head.id } && last?.head.time ?? 0 > time
             if hasExisted || backups.contains(where: { $0.head.name == unsureSince }) {
                 selection.failures.append(missing("'\(image)'", name: name, id: id))
+            } else if let last, last.head.backup.hasOwnSchedule(within: place) {
+                // The runs of the pool skip it, so they do not tell whether it was removed.
+                selection.failures.append(
+                    BackupError(
+                        errno: ENOENT,
+                        "'\(image)' has a schedule of its own, and is not in this run: restore it by its name"))
             } else {
                 selection.notes.append("'\(image)' is not in this run; its newest backup is '\(last?.head.name ?? "")'")
             }
         }
         if case let deficit = found.deficit(in: place), deficit > selection.failures.count {
-            selection.failures.append(
-                BackupError(errno: ENOENT, "the run '\(name)' lacks \(deficit) of the images that '\(place)' had")
-            )
+            selection.failures.append(Self.lacks(deficit, name, place))
         }
         selection.failures += unattributedDamage
         return selection
+    }
+
+    private static func lacks(_ count: Int, _ run: Name, _ place: String) -> BackupError {
+        BackupError(errno: ENOENT, "the run '\(run)' lacks \(count) of the images that '\(place)' had")
+    }
+
+    /// The names of the runs, the newest first. A run of one namespace counts only if the whole place has none.
+    private func runs(of place: String) -> [Name] {
+        let marked = backups.filter { $0.head.pool != nil || $0.head.run?.schedule == "pool" }
+        let whole = marked.filter { !$0.head.backup.isOfNamespace(within: place) }
+        return Dictionary(grouping: [whole, marked].first { !$0.isEmpty } ?? backups, by: \.head.name).values
+            .compactMap { $0.map(\.head).min { $0.time < $1.time } }.sorted { $0.time > $1.time }.map(\.name)
     }
 
     private func inside(_ place: String, id: String?) -> BackupCatalog {
@@ -131,5 +152,14 @@ extension BackupCatalog {
         }
         selection.backups = chosen.sorted { $0.key < $1.key }.map(\.value)
         return selection
+    }
+}
+
+extension BackupSubject {
+    /// True if the run of this backup has covered only one namespace of the place.
+    fileprivate func isOfNamespace(within place: String) -> Bool { pool?.name.dropping("\(place)/") != nil }
+
+    fileprivate func hasOwnSchedule(within place: String) -> Bool {
+        run.map { $0.schedule != "pool" || isOfNamespace(within: place) } ?? false
     }
 }

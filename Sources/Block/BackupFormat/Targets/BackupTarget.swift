@@ -68,8 +68,8 @@ package final class BackupTarget: Sendable {
             if found == nil { _ = try? await store.remove(Marker.name) }
             throw BackupError(
                 errno: EOPNOTSUPP,
-                "\(label) ignores If-None-Match, so two workers could damage a backup: upgrade its server, or choose "
-                    + "another")
+                "\(label) ignores If-None-Match, so two workers could damage a backup: enable the bucket's "
+                    + "versioning, upgrade its server, or choose another")
         }
         try await requireWritable()
     }

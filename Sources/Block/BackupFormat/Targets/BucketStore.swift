@@ -140,6 +140,12 @@ struct BucketStore: BackupStore {
         let queries = protection.isVersioned ? try await versions(of: name).map { [("versionId", $0.id)] } : [[]]
         for query in queries {
             let response = try await client.send(.init(method: "DELETE", key: prefix + name, query: query))
+            guard protection.isVersioned || !response.head.contains("x-amz-delete-marker: true") else {
+                throw BackupError(
+                    errno: EACCES,
+                    "\(client.label) keeps old versions, so deleting frees no space: allow its key s3:GetBucketVersioning, "
+                        + "s3:ListBucketVersions, s3:GetObjectVersion and s3:DeleteObjectVersion")
+            }
             if response.isSuccess || Self.isMissing(response) { continue }
             if hasObjectLock, ["AccessDenied", "InvalidRequest", "ObjectLocked"].contains(response.code) {
                 return false

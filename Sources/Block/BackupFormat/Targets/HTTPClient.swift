@@ -6,7 +6,8 @@ import Wire
 /// Sends HTTP requests with libcurl, and keeps their connections. Proxies come from the environment.
 final class HTTPClient: Sendable {
     enum Outcome: Sendable {
-        case response(status: Int, body: Bytes)
+        /// The lines of `head` are in lower case.
+        case response(status: Int, head: [String], body: Bytes)
         /// `isFinal` if repeating the request cannot help.
         case failure(String, isFinal: Bool)
     }
@@ -27,6 +28,7 @@ final class HTTPClient: Sendable {
 
     /// What libcurl's callbacks use.
     private final class Transfer {
+        var head: [String] = []
         var received: [UInt8] = []
         let limit: Int
         let isCancelled: () -> Bool
@@ -54,6 +56,10 @@ final class HTTPClient: Sendable {
             (request.connect_seconds, request.stall_seconds) = (15, 60)
             request.context = Unmanaged.passUnretained(transfer).toOpaque()
             request.is_cancelled = { Transfer.of($0).isCancelled() ? 1 : 0 }
+            request.receive_header = { context, bytes, count in
+                let line = UnsafeBufferPointer(start: bytes, count: count).prefix { $0 != 0x0d && $0 != 0x0a }
+                Transfer.of(context).head.append(String(decoding: line, as: UTF8.self).lowercased())
+            }
             request.receive = { context, bytes, count in
                 let transfer = Transfer.of(context)
                 transfer.received.append(contentsOf: UnsafeBufferPointer(start: bytes, count: count))
@@ -73,7 +79,7 @@ final class HTTPClient: Sendable {
             guard transfer.received.count <= limit else {
                 return .failure("an answer has more than \(limit) bytes", isFinal: true)
             }
-            if status >= 0 { return .response(status: status, body: Bytes(transfer.received)) }
+            if status >= 0 { return .response(status: status, head: transfer.head, body: Bytes(transfer.received)) }
             return .failure(String(cString: nacre_http_error(connection.handle)), isFinal: status == nacre_http_refused)
         }
     }

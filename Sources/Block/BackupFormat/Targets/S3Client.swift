@@ -18,6 +18,8 @@ struct S3Client: Sendable {
 
     struct Response: Sendable {
         var status: Int
+        /// In lower case.
+        var head: [String]
         var body: Bytes
 
         var isSuccess: Bool { (200..<300).contains(status) }
@@ -77,8 +79,8 @@ struct S3Client: Sendable {
             let headers = signedHeaders(request, path)
             switch try await http.send(request.method, url, headers: headers, body: request.body, limit: request.limit)
             {
-            case .response(let status, let body):
-                var response = Response(status: status, body: body)
+            case .response(let status, let head, let body):
+                var response = Response(status: status, head: head, body: body)
                 // A server may fail after it has sent its status. Only an object can have any contents.
                 let isObject = request.method == "GET" && request.key != nil
                 if response.isSuccess, !isObject, response.document?.name == "Error" { response.status = 500 }

@@ -33,6 +33,8 @@ typedef struct {
     void *context;
     /// Gets the next bytes of the response. Returns 0 to end the request.
     int (*receive)(void *context, const uint8_t *bytes, size_t count);
+    /// Gets each line of the response's head, with its line ending.
+    void (*receive_header)(void *context, const uint8_t *bytes, size_t count);
     /// Called at least once a second. Returns 1 to end the request.
     int (*is_cancelled)(void *context);
 } nacre_http_request;
