@@ -64,6 +64,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case groupsInTrash = "a mark of a grouped image"
     /// Backups name their pool's run and their origins, and schedules can verify them and expire those of removed images.
     case poolBackups = "this option of a backup schedule"
+    /// The copy of a removed image has a note that lets the mirror remove it from the trash.
+    case expiringCopies = "the expiry of a copy"
     case crashReports = "a crash report"
     case networkProbes = "a probe of the network"
     case s3GatewayRecords = "the record of an S3 gateway"
@@ -88,7 +90,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
         case .fileSystems: 10
         case .deltaTransfers, .writeRefusals, .primaryHandover, .lostBlocks, .shardsPerDomain, .autoscaleFlag,
             .attachments, .numberedConnections, .reopenedSessions, .groupsInTrash, .crashReports, .networkProbes,
-            .s3GatewayRecords, .poolBackups:
+            .s3GatewayRecords, .poolBackups, .expiringCopies:
             11
         }
     }

@@ -35,6 +35,8 @@ package enum MirrorLimits {
     static let demotionSeconds = 60
     /// How long the copy of a removed image stays in the trash.
     static let trashSeconds: UInt32 = 7 * 86_400
+    /// The time between two searches for copies whose time in the trash is over.
+    static let purgeSeconds = 3600
     /// The length of the problem in a report.
     static let problemLength = 512
 }

@@ -81,6 +81,7 @@ def test_pool_fails_over_and_back_with_its_namespaces(sites, pool):
         a.create(image, data)
         wait_for_copy(a, image)
     assert f"NAMESPACE {pool}/t1" in b.mirror("pool", "status", pool)
+    assert [each["name"] for each in b.mirror.json("pool", "status", pool)["namespaces"]] == [f"{pool}/t1"]
 
     sites.cut_link()
     assert "Promoted 3 " in b.mirror("pool", "promote", "--force", pool)

@@ -94,12 +94,12 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         func run() async throws {
             let place = try place.spec
             try await clientOptions.rbd { cluster in
-                clientOptions.output.show(try await report(place, cluster), as: XMLNames("status"), plain: \.text)
-                guard place.namespace.isEmpty, clientOptions.output.format == .plain else { return }
-                for inner in try await cluster.mirroredPlaces(in: place.pool) where inner != place {
-                    clientOptions.output.show(text: "\nNAMESPACE \(inner)\n")
-                    clientOptions.output.show(try await report(inner, cluster), plain: \.text)
+                var status = try await report(place, cluster)
+                for inner in place.namespace.isEmpty ? try await cluster.mirroredPlaces(in: place.pool) : []
+                where inner != place {
+                    status.add(try await report(inner, cluster), of: inner)
                 }
+                clientOptions.output.show(status, as: XMLNames("status"), plain: \.text)
             }
         }
 

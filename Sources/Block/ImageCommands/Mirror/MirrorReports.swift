@@ -99,6 +99,9 @@ struct MirrorPoolReport: Report {
     /// Only with --verbose.
     var daemons: [Daemon]?
     var images: [MirrorImageReport]?
+    /// The mirrored namespaces of a pool, each with its `name`.
+    private var namespaces: [MirrorPoolReport]?
+    private var name: String?
 
     init(_ statuses: [MirrorStatus], services: [String], peer: SiteToken?, isVerbose: Bool) {
         func health(_ state: SiteState) -> Health {
@@ -121,6 +124,12 @@ struct MirrorPoolReport: Report {
         (daemons, images) = (services.map { Daemon(serviceId: $0) }, statuses.map { MirrorImageReport($0, peer: peer) })
     }
 
+    mutating func add(_ report: MirrorPoolReport, of namespace: PoolSpec) {
+        var report = report
+        report.name = namespace.description
+        namespaces = (namespaces ?? []) + [report]
+    }
+
     var text: String {
         var lines = [
             "health: \(summary.health.rawValue)", "daemon health: \(summary.daemonHealth.rawValue)",
@@ -132,6 +141,7 @@ struct MirrorPoolReport: Report {
         }
         if let daemons { lines += ["", "DAEMONS"] + daemons.map { "service \($0.serviceId)" } }
         if let images { lines += ["", "IMAGES"] + images.map { $0.text + "\n" } }
+        for inner in namespaces ?? [] { lines += ["", "NAMESPACE \(inner.name ?? "")", inner.text] }
         return lines.joined(separator: "\n")
     }
 }

@@ -131,14 +131,33 @@ extension PoolMirror {
     /// Moves the copy of a removed image to the trash, as an ordinary image in its last complete state.
     func discard(_ seen: MirroredImage) async throws(RBDError) {
         let copy = try await settle(seen)
-        try await moveToTrash(copy, as: .worker(copy.mirror.worker))
+        try await moveToTrash(copy, as: .worker(copy.mirror.worker), expires: true)
     }
 
+    /// Removes the copies that `discard` has moved to the trash, once their time is over. Returns why some stay.
+    func purgeDiscardedCopies() async throws(RBDError) -> [RBDError] {
+        var chosen: [(id: String, entry: TrashEntry)] = []
+        for (id, entry) in try await images.trash() where entry.keptUntil <= images.now() {
+            // An image that was restored and trashed again has another time.
+            let note = try await images.note(Self.expiryNote, ofID: id, entry.name)
+            if note == Bytes("\(entry.keptUntil.seconds)") { chosen.append((id, entry)) }
+        }
+        return await images.purge(chosen, isForced: false)
+    }
+
+    /// The note of a discarded copy with the end of its time in the trash.
+    private static let expiryNote = "copy_expires"
+
     /// A copy that has never been complete is removed instead.
-    func moveToTrash(_ image: MirroredImage, as task: MirrorTask) async throws(RBDError) {
+    func moveToTrash(_ image: MirroredImage, as task: MirrorTask, expires: Bool = false) async throws(RBDError) {
         let (name, groups) = (image.info.name, ImageGroups(images, pool: images.poolID))
         if let group = try await groups.group(of: image.info)?.name { try await groups.remove(name, from: group) }
         let until = Timestamp(seconds: images.now().seconds + MirrorLimits.trashSeconds, nanoseconds: 0)
+        if expires, await images.pool.level.supports(.expiringCopies) {
+            let old = try await images.note(Self.expiryNote, ofID: image.info.id, name)
+            _ = try await images.replaceNote(
+                Self.expiryNote, old, with: Bytes("\(until.seconds)"), ofID: image.info.id, name)
+        }
         try await Images.mirroring(as: task) { () throws(RBDError) in
             guard image.mirror.isCopy, image.mirror.base == nil, image.snapshots.isEmpty else {
                 return try await images.moveToTrash(name, keptUntil: until)

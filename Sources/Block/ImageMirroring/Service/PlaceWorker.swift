@@ -58,6 +58,7 @@ package final class PlaceWorker: Sendable {
             tasks.addTask { await self.repeating(every: MirrorLimits.heartbeatSeconds, self.askWitness) }
             tasks.addTask { await self.repeating(every: MirrorLimits.heartbeatSeconds, self.enableNewImages) }
             tasks.addTask { await self.repeating(every: MirrorLimits.pollSeconds, self.wake) }
+            tasks.addTask { await self.repeating(every: MirrorLimits.purgeSeconds, self.purgeTrash) }
             for await _ in alarm.stream where !Task.isCancelled {
                 for look in await dueLooks() { tasks.addTask { await self.perform(look) } }
                 await images.pause(.milliseconds(MirrorLimits.passMilliseconds))
@@ -108,6 +109,13 @@ package final class PlaceWorker: Sendable {
             }
         }
         state.withLock { $0.enablingProblems = problems }
+    }
+
+    private func purgeTrash() async {
+        guard isResponsible(for: "trash") else { return }
+        for failure in (try? await PoolMirror(sites).purgeDiscardedCopies()) ?? [] where !Task.isCancelled {
+            log("an expired copy stays in the trash of '\(images.pool.name)': \(failure)")
+        }
     }
 
     // MARK: The other site and the witness
