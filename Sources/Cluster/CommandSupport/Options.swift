@@ -97,6 +97,15 @@ package struct ClientOptions: ParsableArguments {
 
     package var output: Output { format.output(isPretty: prettyFormat) }
 
+    /// The options with which another command reaches the same cluster, as the same user.
+    package var connectionWords: [String] {
+        let options = [
+            ("mon", cluster.mon), ("conf", cluster.conf), ("cluster", cluster.cluster), ("name", identity.name),
+            ("id", identity.id), ("keyring", identity.keyring), ("keyfile", identity.keyfile), ("key", identity.key),
+        ]
+        return options.compactMap { name, value in value.map { "--\(name)=\($0)" } }
+    }
+
     /// Connects, runs `body`, and ends the connection.
     package func withCluster(_ body: (ClusterConnection) async throws -> Void) async throws {
         guard connectTimeout > 0, connectTimeout <= 86_400 else {

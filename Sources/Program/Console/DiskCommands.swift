@@ -13,10 +13,28 @@ struct DiskCommand: AsyncParsableCommand {
         commandName: "disk", abstract: "Show, add, replace and remove disks while the other daemons run.",
         discussion: "Commands that change a disk run on its host, as root. If one is interrupted, repeat it.",
         subcommands: ClusterCommands.below("disk") + [
-            Add.self, Replace.self, Remove.self, Eject.self, Check.self, Open.self, Key.self,
+            Scan.self, Add.self, Replace.self, Remove.self, Eject.self, Check.self, Open.self, Key.self,
         ])
 
     private static let diskHelp = ArgumentHelp("Its OSD, such as osd.3, or its device.", valueName: "disk")
+
+    struct Scan: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "scan", abstract: "Show the block devices of this host, and which of them are empty.",
+            discussion: "Run it as root. It needs no cluster, and changes nothing.")
+        @Option(name: .shortAndLong, help: "The form of the result.") var format = OutputForm.plain
+
+        func run() throws {
+            guard geteuid() == 0 else { throw CommandError(errno: EPERM, "this command reads disks: run it as root") }
+            format.output(isPretty: false).show(HostDevice.all, as: XMLNames("devices", "device")) { devices in
+                Layout.table(
+                    [("DEVICE", .left), ("SIZE", .right), ("MODEL", .left), ("STATE", .left)],
+                    devices.map {
+                        [$0.path, Layout.bytes($0.size), $0.model ?? "-", $0.obstacle ?? "empty"].map(Text.clean)
+                    })
+            }
+        }
+    }
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(

@@ -183,18 +183,27 @@ struct UpCommand: AsyncParsableCommand {
 
     /// The services get these options only from their file of settings.
     private func refuseForgottenOptions() throws(CommandError) {
-        let given = [
-            "--s3-listen": s3Listen != nil, "--nbd-listen": nbdListen != NBDListenOptions.standard,
-            "--nbd-socket": nbdSocket != nil, "--allow-remote": nbd.allowRemote, "--wait-for-space": nbd.waitForSpace,
-            "--no-mds": noMds, "--class-dir": classes.classDir != nil, "--metrics-listen": metrics.metricsListen != nil,
-            "--busy-poll": waiting.busyPoll != BusyPolling.standard.microseconds,
-            "--s3-tls-certificates": s3TlsCertificates != nil, "--s3-domain": !s3Domain.isEmpty,
-            "--s3-trusted-proxy": !s3TrustedProxy.isEmpty, "--s3-master-keys": s3MasterKeys != nil,
-            "--s3-access-log": s3AccessLog != nil,
+        func values(_ text: String?) -> [String]? { text.map { [$0] } }
+        func flag(_ isGiven: Bool) -> [String]? { isGiven ? [] : nil }
+        let given: [String: [String]?] = [
+            "--s3-listen": values(s3Listen), "--nbd-socket": values(nbdSocket),
+            "--nbd-listen": nbdListen == NBDListenOptions.standard ? nil : [nbdListen],
+            "--allow-remote": flag(nbd.allowRemote), "--wait-for-space": flag(nbd.waitForSpace),
+            "--no-mds": flag(noMds),
+            "--class-dir": values(classes.classDir), "--metrics-listen": values(metrics.metricsListen),
+            "--busy-poll": waiting.busyPoll == BusyPolling.standard.microseconds ? nil : ["\(waiting.busyPoll)"],
+            "--s3-tls-certificates": values(s3TlsCertificates), "--s3-domain": s3Domain.isEmpty ? nil : s3Domain,
+            "--s3-trusted-proxy": s3TrustedProxy.isEmpty ? nil : s3TrustedProxy,
+            "--s3-master-keys": values(s3MasterKeys), "--s3-access-log": values(s3AccessLog),
         ]
         let file = "/etc/default/nacre", text = (try? LocalFile.text(file, atMost: 1 << 20, what: "settings")) ?? ""
-        let settings = text.split(separator: "\n").filter { !$0.drop(while: \.isWhitespace).hasPrefix("#") }.joined()
-        guard let option = given.filter({ $1 && !settings.contains($0) }).keys.min() else { return }
+        let words = text.split(whereSeparator: \.isNewline).filter { !$0.drop(while: \.isWhitespace).hasPrefix("#") }
+            .flatMap { $0.split { $0.isWhitespace || "=\"'".contains($0) } }.map(String.init)
+        let forgotten = given.compactMapValues(\.self).filter { option, values in
+            !words.contains(option)
+                || !values.allSatisfy { value in zip(words, words.dropFirst()).contains { $0 == (option, value) } }
+        }
+        guard let option = forgotten.keys.min() else { return }
         throw CommandError(
             errno: EINVAL, "--setup does not remember \(option): put it into NACRE_UP_OPTIONS in \(file)")
     }

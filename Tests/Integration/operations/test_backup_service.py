@@ -154,6 +154,7 @@ def test_secrets_of_a_target_reach_only_administrators_and_the_service(own_clust
     nacre("report", "--bundle", "bundle.tar.gz")
     with tarfile.open(workspace / "bundle.tar.gz") as archive:
         texts = [archive.extractfile(each).read().decode() for each in archive if each.isfile()]
+    assert [text for text in texts if text.startswith("$ nacre backup schedule status") and "offsite" in text]
     texts += [nacre("report"), nacre("log", "last", 500, "debug", "*"), target("ls"), str(target.json("ls"))]
     texts += [daemon.output for daemon in cluster.daemons.values()]
     assert sum("offsite" in text for text in texts) > 4

@@ -168,14 +168,17 @@ def test_ejected_disk_is_replaced(systems):
     first.nacre("disk", "eject", "osd.0")
     first.pull("sdb")
     plug_new(first, "sdc")
+    assert [(disk["path"], disk["available"]) for disk in first.nacre.json("disk", "scan")] == [("/dev/sdc", True)]
     assert "removed osd.0" in first.nacre("disk", "replace", "osd.0", "/dev/sdc", *SMALL)
+    assert [disk["obstacle"] for disk in first.nacre.json("disk", "scan")] == ["in use"]
     first.wait_until_healthy()
 
 
 def test_reinstalled_host_keeps_its_disk_and_a_cluster_starts_again(systems):
     first, second, third = systems
     writer = start_writer(first)
-    assert "NACRE_UP_OPTIONS" in third.nacre.refused("up", "--setup", "--s3-listen", "127.0.0.1:7480")
+    for option in ("--s3-listen", "127.0.0.1:7480"), ("--busy-poll", "7"):
+        assert "NACRE_UP_OPTIONS" in third.nacre.refused("up", "--setup", *option)
     for _ in range(2):
         third.systemctl("disable", "--now", "nacre")
         third.sh("umount /var/lib/nacre/osd.*; rm -r /var/lib/nacre/* /etc/systemd/system/nacre.*.wants")

@@ -10,7 +10,7 @@ extension Cluster {
         // Use separate loops, because removing a large image takes longer than snapshots can wait.
         async let purges: Void = forEachPoolEveryMinute("trash purges") { pool in
             for images in try await poolAndNamespaces(in: pool) {
-                for failure in (try? await images.purgeIfDue()) ?? [] {
+                for failure in try await images.purgeIfDue() {
                     report("purging the trash of '\(images.pool.name)': \(failure)")
                 }
             }
@@ -54,7 +54,15 @@ extension Cluster {
         }
         guard (try? await Task.sleep(for: restOfMinute())) != nil else { return }
         await jobs.run(job, every: restOfMinute()) {
-            for pool in try await pools() { try? await body(pool.name) }
+            var failure: RBDError?
+            for pool in try await pools() {
+                do { try await body(pool.name) } catch {
+                    let errno = (error as? RBDError)?.errno ?? (error as? RADOSError)?.errno ?? Errno.inputOutput
+                    guard ![Errno.notPermitted, Errno.accessDenied, Errno.noEntry].contains(errno) else { continue }
+                    failure = failure ?? RBDError(errno: errno, "pool '\(pool.name)': \(error)")
+                }
+            }
+            if let failure { throw failure }
         }
     }
 }

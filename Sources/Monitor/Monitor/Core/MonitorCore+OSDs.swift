@@ -131,7 +131,7 @@ extension MonitorCore {
         let now = process.nowMilliseconds
         switch failure.evidence {
         case .refused:
-            failureDetector.ended(incarnation, "\(failure.reporter) lost its connection and was refused", now: now)
+            failureDetector.ended(incarnation, "its process has ended: its port refuses \(failure.reporter)", now: now)
         case .silent: failureDetector.recordFailureReport(incarnation, by: failure.reporter, now: now)
         }
         checkFailure(incarnation)

@@ -72,6 +72,27 @@ struct ReportBundle {
         files["cluster/settings.txt"] = settings?.map { "\($0.section) \($0.name) = \($0.value)\n" }.joined()
     }
 
+    /// Adds what the pools know of schedules and mirrors. `options` say how this program reaches the cluster.
+    mutating func addPools(_ pools: [String], options: [String]) {
+        let commands =
+            [
+                ("backup-schedules", ["backup", "schedule", "status"]),
+                ("snap-schedules", ["rbd", "snap", "schedule", "status"]),
+            ]
+            + pools.enumerated().map {
+                ("mirror-\($0)", ["rbd", "mirror", "pool", "status", "--verbose", "--pool=\($1)"])
+            }
+        let program = LocalFile.resolved("/proc/self/exe") ?? "nacre"
+        for (name, words) in commands {
+            // A pool that is not available blocks these commands.
+            let end = Subprocess.run(["timeout", "20", program] + words + options, textLimit: Self.textLimit)
+            guard let end, end.status != 124 else {
+                return noteMissing("schedules and mirrors", "`\(words.joined(separator: " "))` does not answer")
+            }
+            if end.status == 0 { files["cluster/\(name).txt"] = "$ nacre \(words.joined(separator: " "))\n\(end.text)" }
+        }
+    }
+
     mutating func addHost() {
         files["host/version.txt"] = Release.name + "\n"
         for (name, words) in Self.programs {

@@ -21,7 +21,13 @@ struct ReportCommand: AsyncParsableCommand {
     func run() async throws {
         guard let bundle else { return try await report.run() }
         var collected = try ReportBundle(bundle)
-        do { try await report.clientOptions.administrate { await collected.addCluster($0) } } catch {
+        do {
+            try await report.clientOptions.withCluster { connection in
+                await collected.addCluster(connection.silent)
+                let pools = try await connection.map().poolsInOrder.map(\.name)
+                collected.addPools(pools, options: report.clientOptions.connectionWords)
+            }
+        } catch {
             // A report is most needed when the monitors do not answer.
             collected.noteMissing("the state of the cluster", "\(error)")
         }

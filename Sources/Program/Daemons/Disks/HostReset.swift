@@ -42,7 +42,12 @@ package struct HostReset {
     /// A cluster that lives on other hosts must give this one up first.
     private func refuseIfNeeded(_ member: Membership) async throws(CommandError) {
         guard !member.isSingleHost else { return }
-        guard let map = try await map(of: member), map.cluster == member.cluster ?? map.cluster else { return }
+        guard let map = try await map(of: member) else {
+            return printMessage(
+                "no monitor admits this host. If its cluster lives and is only out of reach, it loses the disks and the vote of this host"
+            )
+        }
+        guard map.cluster == member.cluster ?? map.cluster else { return }
         let stores = Set(member.known.stores.values.map(\.id))
         let (own, all) = (map.osds.values.count { stores.contains($0.uuid) }, map.osds.count)
         let votes = map.monitors.count { access("\(directory)/\(Up.monitorPrefix)\($0.name)", F_OK) == 0 }

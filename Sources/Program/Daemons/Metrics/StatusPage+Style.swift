@@ -49,6 +49,7 @@ extension StatusPage {
         table { border-collapse: collapse; width: 100% }
         th, td { text-align: right; padding: 5px 14px; white-space: nowrap }
         th { font-size: 13px; font-weight: 500; color: var(--quiet); cursor: pointer }
+        th, td:last-child { white-space: normal }
         th.chosen { color: var(--text) }
         td { border-top: 1px solid var(--line) }
         th:first-child, td:first-child { text-align: left; max-width: 320px }
