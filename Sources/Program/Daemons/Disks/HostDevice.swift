@@ -1,5 +1,6 @@
 import CommandSupport
 import Glibc
+import Reports
 import Wire
 
 /// A whole block device of this host, and whether `disk add` would take it as a new disk.
