@@ -57,7 +57,8 @@ struct VerifyCommand: BackupSubcommand {
             guard let error = failures[backup], newest.contains(backup) else { return failures[backup] }
             return BackupError(
                 errno: error.errno,
-                "\(error); later backups can inherit this: make one with 'nacre backup create --full'")
+                "\(error); later backups can inherit this: make one with 'nacre backup create IMAGE --to TARGET --full'"
+            )
         }
         try fail(
             with: chosen.backups.compactMap(failure)

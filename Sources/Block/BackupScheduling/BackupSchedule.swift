@@ -87,7 +87,8 @@ package struct BackupSchedule: Sendable {
         guard record.subject == nil else {
             if let member = try await subject(of: record) { return [member] }
             throw RBDError(
-                errno: Errno.noEntry, "it no longer exists: end its schedule with `nacre backup schedule rm`")
+                errno: Errno.noEntry,
+                "it no longer exists: end its schedule with `nacre backup schedule rm --image IMAGE`, or with --group")
         }
         var namespaces = [record.namespace]
         if record.namespace.isEmpty {

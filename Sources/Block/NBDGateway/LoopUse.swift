@@ -50,8 +50,8 @@ final class LoopUse: @unchecked Sendable {
             switch wait.cause {
             case .owner: "\(spec) waits until its former writer has stopped: see `nacre rbd status \(spec)`"
             case .vote:
-                "\(spec) waits until the other site or the witness confirms that this site may write. Without a witness, "
-                    + "run `nacre rbd mirror pool resume \(spec.pool)` if the other site was not promoted"
+                "\(spec) waits until the other site or the witness confirms that this site may write. If the other "
+                    + "site does not write, run `nacre rbd mirror pool resume \(spec.pool) --site-is-off SITE`"
             case .other: "it is for \(spec): see `nacre slow \(spec)`"
             }
         return (wait.nanoseconds / 1_000_000_000, reason)

@@ -128,6 +128,8 @@ import Wire
         #expect(try take(1, ["restarts": "true"]).isGranted)
         pass(920)
         #expect(try checks().checks["HOST_TURN_SILENT"]?.detail.map(\.message) == ["it has not restarted"])
+        #expect(try end("opal").errno == 0)
+        #expect(try checks().checks["HOST_TURN_SILENT"] == nil && take(2).isGranted)
     }
 
     @Test func lockOfAbortedCommandExpires() throws {

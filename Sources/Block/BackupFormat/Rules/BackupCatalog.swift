@@ -28,7 +28,7 @@ package struct DamagedBackup: Hashable, Sendable {
         BackupFinding(
             .damagedManifest,
             "backup '\(name)' of '\(image)' at \(target.label): \(error); no space is freed until it is removed with "
-                + "'nacre backup rm'")
+                + "`nacre backup rm TARGET \(image) --at \(name)`")
     }
 }
 

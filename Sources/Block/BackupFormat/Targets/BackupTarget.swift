@@ -77,7 +77,8 @@ package final class BackupTarget: Sendable {
     /// Throws unless this cluster may change the target, its share is mounted, and the key is right.
     package func requireWritable() async throws {
         guard !isReadOnly else {
-            throw BackupError(errno: EROFS, "\(label) is read-only: add it again without --read-only to change it")
+            throw BackupError(
+                errno: EROFS, "\(label) is read-only: `nacre backup target set TARGET --no-read-only` changes that")
         }
         try Marker.check(try await marker(), packing, of: label)
     }

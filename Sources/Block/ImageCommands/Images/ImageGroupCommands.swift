@@ -28,7 +28,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "ls", abstract: "Show the PGs of a pool.", aliases: ["list"])
+            commandName: "ls", abstract: "Show the groups of a pool.", aliases: ["list"])
         @OptionGroup var place: PoolSpecOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {

@@ -62,7 +62,7 @@ extension Images {
             throw RBDError(
                 errno: Errno.timedOut,
                 "image '\(shown(info.name))' cannot be changed while neither the other site nor the witness answers: "
-                    + "see 'rbd mirror pool resume'")
+                    + "if the other site does not write, run 'rbd mirror pool resume POOL --site-is-off SITE'")
         }
     }
 }

@@ -113,8 +113,8 @@ extension Images {
         throw RBDError(
             errno: Errno.busy,
             """
-            image '\(shown(name))' is being moved: finish that with 'rbd migration commit' or 'rbd migration abort' \
-            first
+            image '\(shown(name))' is being moved: finish that with 'rbd migration execute' and \
+            'rbd migration commit', or undo it with 'rbd migration abort'
             """
         )
     }

@@ -143,7 +143,7 @@ extension PoolMirror {
         guard link.witness.token == nil || siteIsOff != nil else {
             throw RBDError(
                 errno: Errno.busy,
-                "'\(images.pool.name)' has a witness: run 'rbd mirror pool witness --remove' first, or give --site-is-off \(peer.name)"
+                "'\(images.pool.name)' has a witness: run 'rbd mirror pool witness --remove \(images.pool.name)' first, or give --site-is-off \(peer.name)"
             )
         }
         try await withdrawKeys()

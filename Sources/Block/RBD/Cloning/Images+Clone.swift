@@ -174,7 +174,7 @@ extension Images {
             // A clone without a name is in the trash.
             names.append(
                 spec?.name.map { "\(pool)/\(ImageSpec.shown($0))" }
-                    ?? "\(pool)/\(child.id) in the trash ('rbd trash rm \(pool)/\(child.id)')")
+                    ?? "\(pool)/\(child.id) in the trash ('rbd trash restore \(pool)/\(child.id)' brings it back)")
         }
         return names.joined(separator: ", ") + (children.count > 4 ? " and \(children.count - 4) more" : "")
     }

@@ -146,7 +146,8 @@ extension Images {
         guard snapshot.service != .mirror || info.header.mirror == nil || Self.mirrorTask != nil else {
             throw RBDError(
                 errno: Errno.busy,
-                "snapshot '\(shown(info.name))@\(snapshot.name)' belongs to the mirror: see 'rbd mirror image disable'")
+                "snapshot '\(shown(info.name))@\(snapshot.name)' belongs to the mirror, which removes it when a newer one is copied"
+            )
         }
         try await deleteSnapshot(snapshot, info)
         // A client that misses the notification sees the change at its next watch renewal.

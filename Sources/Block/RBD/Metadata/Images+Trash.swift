@@ -163,7 +163,8 @@ extension Images {
         } catch {
             guard error.errno == Errno.notEmpty else { throw error }
             throw RBDError(
-                errno: error.errno, "\(error.description); its snapshots can be removed after 'trash restore \(id)'")
+                errno: error.errno,
+                "\(error.description); its snapshots can be removed after 'rbd trash restore \(pool.name)/\(id)'")
         }
         try await forgetTrash(id, entry.name)
         progress?(1, 1)

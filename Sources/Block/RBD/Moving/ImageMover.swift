@@ -113,7 +113,8 @@ public struct ImageMover: Sendable {
         guard info.header.mirror == nil else {
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(images.shown(info.name))' is mirrored: run 'rbd mirror image disable' before it is moved")
+                "image '\(images.shown(info.name))' is mirrored: run 'rbd mirror image disable' before it is moved. The other site then moves its copy to the trash"
+            )
         }
         guard !info.header.snapshots.contains(where: \.isOfGroup) else {
             throw RBDError(

@@ -38,7 +38,7 @@ extension DaemonOption {
             .monitors,
             "mon_warn_on_pool_no_redundancy mon_warn_on_pool_no_app mon_warn_on_insecure_global_id_reclaim "
                 + "mon_warn_on_insecure_global_id_reclaim_allowed mon_pg_warn_min_per_osd mon_warn_on_osd_down_out_interval_zero",
-            "there is no such health check; `health mute` hides others")
+            "`health mute` hides a health check")
         + unused(
             .monitors,
             "auth_allow_insecure_global_id_reclaim auth_cluster_required auth_service_required auth_client_required",

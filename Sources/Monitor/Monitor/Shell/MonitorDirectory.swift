@@ -125,7 +125,7 @@ final class MonitorDirectory {
             errno: EIO,
             "the log of maps in \(storePath) is damaged: epochs \(last.next) to \(newest) cannot be read, and "
                 + "others know them. Nothing was changed; if other monitors have a quorum, run `nacre mon rm` for "
-                + "this one, remove \(path), and start again (`nacre mon` with --join). Otherwise restore a copy of "
+                + "this one, move \(path) away, and start again (`nacre mon` with --join, then `nacre mon add`). Otherwise restore a copy of "
                 + "\(path) that has them. If there is none, see --accept-lost-epochs \(newest)"
         )
     }

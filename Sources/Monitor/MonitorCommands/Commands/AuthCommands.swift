@@ -161,7 +161,8 @@ enum AuthCommands {
         let services = Set(there.capabilities.keys).union(wanted.keys).sorted()
         guard let other = services.first(where: { there.capabilities[$0] != wanted[$0] }) else { return }
         throw CommandFailure(
-            EINVAL, "\(what) exists but cap \(other) does not match: `auth caps \(there.name)` changes what it may do")
+            EINVAL,
+            "\(what) exists but cap \(other) does not match: `auth caps \(there.name) CAPS` changes what it may do")
     }
 
     // MARK: Changing

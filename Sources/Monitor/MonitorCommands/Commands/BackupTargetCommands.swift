@@ -55,7 +55,7 @@ enum BackupTargetCommands {
         guard target.encryptionKey == nil || arguments.flag("yes-i-really-mean-it") else {
             throw CommandFailure(
                 EPERM,
-                "without its key, nobody can restore from '\(target.name)': if you have a copy of the key, add "
+                "without its key, nobody can restore from '\(target.name)': keep what `nacre backup target key \(target.name)` shows, and add "
                     + "--yes-i-really-mean-it")
         }
         if !arguments.flag("dry-run") { draft.setRecord(MonitorRecords.backupTargetKey(target.name), to: nil) }

@@ -19,7 +19,8 @@ enum BlocklistEntry: Hashable {
         // A range must not be mistaken for one client: the user would believe that the whole range is fenced.
         let hasPort = NumericAddress(String(text.prefix { $0 != "/" })) == nil
         guard hasPort || BlockedAddress(host, prefix: Int(address.nonce)) == nil else {
-            throw CommandFailure(EINVAL, "'\(Text.short(text))' is a range: use `osd blocklist range`")
+            throw CommandFailure(
+                EINVAL, "'\(Text.short(text))' is a range: use `osd blocklist range add` or `osd blocklist range rm`")
         }
         if CephInstance.names(address) { return .client(client) }
         guard address.port == 0 else {

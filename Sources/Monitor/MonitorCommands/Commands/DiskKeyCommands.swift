@@ -27,7 +27,8 @@ enum DiskKeyCommands {
     static func get(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let id = try diskID(arguments)
         guard let key = view.records.diskKey(id) else {
-            throw CommandFailure(ENOKEY, "the monitors have no key for the disk \(id): use `nacre disk key import`")
+            throw CommandFailure(
+                ENOKEY, "the monitors have no key for the disk \(id): use `nacre disk key import -i FILE`")
         }
         return CommandResult(key)
     }

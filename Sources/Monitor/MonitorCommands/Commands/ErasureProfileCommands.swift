@@ -105,7 +105,10 @@ enum ErasureProfileCommands {
         }
         try guardUnused(name, draft.map, "it can be removed after the pool")
         guard name != ErasureProfile.defaultName else {
-            throw CommandFailure(EPERM, "erasure code profile '\(name)' always exists: change it with `set --force`")
+            throw CommandFailure(
+                EPERM,
+                "erasure code profile '\(name)' always exists: change it with `osd erasure-code-profile set \(name) KEY=VALUE --force`"
+            )
         }
         draft.setErasureProfile(name, to: nil)
         return CommandResult("erasure code profile '\(name)' removed")

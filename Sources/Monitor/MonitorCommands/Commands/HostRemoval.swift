@@ -104,7 +104,7 @@ extension HostCommands {
         for (osd, record) in view.map.osdsInOrder where record.machine == host.name && !host.osds.contains(osd) {
             throw CommandFailure(
                 EBUSY,
-                "\(osd) is on this machine, too, in another host of the CRUSH map: `nacre osd purge \(osd.rawValue)` first"
+                "\(osd) is on this machine, too, in another host of the CRUSH map: `nacre osd crush move \(osd) host=\(host.name)` first"
             )
         }
         let places = Set(host.osds.compactMap { osd in view.map.isUp(osd) ? view.map.osds[osd]?.endpoint?.host : nil })

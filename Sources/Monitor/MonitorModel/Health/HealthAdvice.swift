@@ -2,8 +2,10 @@
 package enum HealthAdvice {
     package static let byCheck = {
         let space = "add OSDs, or remove images or snapshots"
-        let quota = "raise the quota with `nacre osd pool set-quota`, or remove images or snapshots"
-        let scaling = "set its pg_num, or run `nacre osd pool set POOL pg_autoscale_mode on`"
+        let quota = "raise the quota with `nacre osd pool set-quota POOL LIMIT VALUE`, or remove images or snapshots"
+        let scaling =
+            "run `nacre osd pool set POOL pg_num NUMBER`. With several monitors, "
+            + "`nacre osd pool set POOL pg_autoscale_mode on` does that in steps"
         return [
             "OSD_NEARFULL": space, "OSD_FULL": "writes that need space are refused: " + space,
             "PG_RECOVERY_FULL": "copies stay missing until there is space: " + space,
@@ -18,28 +20,36 @@ package enum HealthAdvice {
             "OSD_CLASSES_DIFFER": "give all OSDs the same libraries in their --class-dir, and restart them",
             "MDS_ALL_DOWN": "start `nacre up` or `nacre mds` on a host; each file system needs a server of its own",
             "FS_WITH_FAILED_MDS": "start `nacre up` or `nacre mds` on a host; the rank's subvolumes wait until then",
-            "MDS_UP_LESS_THAN_MAX": "start more servers with `nacre mds`, or lower max_mds with `nacre fs set`",
+            "MDS_UP_LESS_THAN_MAX":
+                "start more servers with `nacre mds`, or run `nacre fs set NAME max_mds NUMBER`",
             "FS_DEGRADED": "this ends by itself: clients that are gone are evicted after session_timeout",
-            "MDS_CLIENT_LATE_RELEASE": "check the client's host, or run `nacre fs client evict NAME ID`",
+            "MDS_CLIENT_LATE_RELEASE":
+                "check the client's host, and the OSDs that it writes to. As a last resort, run "
+                + "`nacre fs client evict NAME ID`: its unsent writes are lost",
             "MDS_CLIENT_RECALL": "close files on the client's host, or drop its caches",
-            "MDS_DAMAGE": "run `nacre fs check NAME --repair`",
+            "MDS_DAMAGE": "run `nacre fs check NAME --repair`; it removes the names of files that cannot be read",
             "MDS_SLOW_METADATA_IO": "check the OSDs of the metadata pool",
             "SNAP_SCHEDULE_FAILED": "see `nacre rbd snap schedule status`",
             "SNAP_SCHEDULE_LATE": "a gateway must run whose key may write to the pool, and whose clock is right",
             "BACKUP_FAILED": "see `nacre backup schedule status`; the services retry by themselves",
             "BACKUP_LATE":
-                "see `nacre backup schedule status`; raise the target's rate limit, or lengthen the interval",
+                "see `nacre backup schedule status`; raise the target's rate limit and restart the backup services, or "
+                + "lengthen the interval",
             "BACKUP_IDLE": "start `nacre-backup` on a host; `journalctl -u 'nacre*'` there shows why it does not work",
-            "BACKUP_TARGET_AWAY": "mount the share or start the server; `nacre backup target set` changes credentials",
+            "BACKUP_TARGET_AWAY":
+                "mount the share, start the server, or run `nacre backup target set TARGET --credentials FILE`",
             "BACKUP_FOREIGN_COMMIT": "remove the backup schedules of the other cluster; this one has begun a new chain",
-            "BACKUP_DAMAGED": "run `nacre backup verify`, and remove the damaged backups with `nacre backup rm`",
-            "MIRROR_LAG": "see `nacre rbd mirror pool status`; check the link and its rate limit",
+            "BACKUP_DAMAGED":
+                "`nacre backup verify TARGET` names the backups. If their files cannot be put back, save the rest with "
+                + "`nacre backup export TARGET IMAGE FILE --at BACKUP --skip-damaged`, and then run "
+                + "`nacre backup rm TARGET IMAGE --at BACKUP`. The next scheduled run checks again",
+            "MIRROR_LAG": "see `nacre rbd mirror pool status POOL`; check the link and its rate limit",
             "MIRROR_PEER_AWAY": "check the link, and the monitors of the other site",
             "MIRROR_SPLIT": "run `nacre rbd mirror pool resync POOL` at the site that gives way; it keeps its writes",
             "MIRROR_SPACE": "snapshots wait for the other site: restore the link, or " + space,
             "MIRROR_NO_WITNESS":
-                "name a monitor at a third place with `nacre rbd mirror pool witness`, or mute this check",
-            "MIRROR_FAILED": "see `nacre rbd mirror pool status --verbose`; the services retry by themselves",
+                "name a monitor at a third place with `nacre rbd mirror pool witness POOL TOKEN-FILE`, or mute this check",
+            "MIRROR_FAILED": "see `nacre rbd mirror pool status POOL --verbose`; the services retry by themselves",
             "MIRROR_IDLE": "start `nacre-mirror` on a host; `journalctl -u 'nacre*'` there shows why it does not work",
             "MON_DISK_LOW": "free space there: a monitor exits when its disk is full",
             "OSDMAP_FLAGS": "`nacre osd unset FLAG` clears the flag",
@@ -52,10 +62,10 @@ package enum HealthAdvice {
             "DAEMON_OLD_VERSION": "upgrade them: new features stay off until all daemons and clients support them",
             "OSD_OTHER_HISTORY":
                 "restore the newest copy of the monitors' maps; if there is none, see docs/troubleshooting.md",
-            "MON_EVEN": "`nacre mon add` another, or `nacre mon rm` one: an odd number is best",
+            "MON_EVEN": "start another monitor and run `nacre mon add NAME`, or run `nacre mon rm NAME`",
             "MON_CLOCK_SKEW":
                 "synchronize the clocks, preferably with NTP: schedules and S3 do not work on a host with a wrong one",
-            "S3_SHORT_DAY": "when the trial is over: `nacre config rm global s3_lifecycle_day_seconds`",
+            "S3_SHORT_DAY": "when the trial is over: `nacre config rm WHO s3_lifecycle_day_seconds`",
             "CLIENT_DISPLACED":
                 "stop these clients, or unmount and disconnect their disks; `nacre rbd status IMAGE` shows the writer",
             "CLIENT_AWAITS_SPACE": "remove images or snapshots, raise the quota, or add OSDs; see `nacre df`",
@@ -66,14 +76,14 @@ package enum HealthAdvice {
             "RECENT_CRASH":
                 "see `nacre crash ls` and `nacre crash info ID`; `nacre crash archive-all` ends this warning",
             "POOL_NO_REDUNDANCY":
-                "one failed disk loses data: run `nacre osd pool set POOL size 3`, or mute this check",
+                "one failed disk loses data: with three OSDs, run `nacre osd pool set POOL size 3`, or mute this check",
             "GATEWAY_DOWN": "start them; `nacre gateway rm NAME` forgets one that is gone for good",
-            "GATEWAY_REFUSED": "give them their new keys: `nacre auth get ENTITY -o KEYRING`",
+            "GATEWAY_REFUSED": "restart them with their new keys: `nacre auth get ENTITY -o KEYRING`",
             "HOST_TURN_SILENT":
                 "start its daemons; if its maintenance is over, `nacre turn end HOST` lets other hosts continue",
-            "TOO_FEW_OSDS": "add OSDs with `nacre disk add`, or lower the size of the pools",
-            "DEVICE_HEALTH": "run `nacre disk replace` on its host soon",
-            "DEVICE_WORN": "run `nacre disk replace` on its host before the wear reaches 100 %",
+            "TOO_FEW_OSDS": "add OSDs with `nacre disk add DISK`, or lower the size of the pools",
+            "DEVICE_HEALTH": "run `nacre disk replace OSD NEW-DISK` on its host soon",
+            "DEVICE_WORN": "run `nacre disk replace OSD NEW-DISK` on its host before the wear reaches 100 %",
             "DEVICE_ERRORS": "replace the disk if `nacre disk ls` shows a growing number; otherwise mute this check",
             "OSD_DOWN":
                 "start the host or the OSD; `journalctl -u 'nacre*'` there shows why it has stopped. If it runs, check "
@@ -93,7 +103,7 @@ package enum HealthAdvice {
             "POOL_SHARDS_SHARE_HOST":
                 "run `nacre osd crush rule create-erasure RULE PROFILE` and `nacre osd pool set POOL crush_rule RULE`",
             "PG_DAMAGED": "repair the copies or find the objects, and check the disks with `nacre disk ls`",
-            "OSD_SCRUB_ERRORS": "`nacre pg ls inconsistent` lists the PGs, and `nacre pg repair` repairs them",
+            "OSD_SCRUB_ERRORS": "`nacre pg ls inconsistent` lists the PGs, and `nacre pg repair PGID` repairs them",
             "OBJECT_UNFOUND": "start the OSDs that may have them; if these are gone, see docs/troubleshooting.md",
             "POOL_TOO_FEW_PGS": scaling, "POOL_TOO_MANY_PGS": scaling,
         ]

@@ -237,7 +237,8 @@ struct UnfoundOutcome: Report {
         if kept > 0 {
             parts.append(
                 "\(kept) stay unfound, since the primary does not have their newest older version: "
-                    + "`nacre pg list-unfound \(pgid)` shows who does, `delete` removes them")
+                    + "`nacre pg list-unfound \(pgid)` shows who does. Make that OSD the primary with "
+                    + "`nacre osd primary-affinity`, and revert again")
         }
         if left > 0 { parts.append("\(left) are in use or still being searched for, and stay unfound for now") }
         let losses = (partial > 0 ? salvaged ?? [] : []).compactMap(\.loss).map { "\nLost until overwritten, in \($0)" }

@@ -74,7 +74,9 @@ extension HostDisks {
             disk.osds.contains(where: { map.has($0) && map.osds[$0.id]?.upFrom != Epoch.none })
         else { return }
         throw CommandError(
-            errno: EBUSY, "the disk \(path) serves \(disk.title) already: give a new one, or use `nacre disk rm`")
+            errno: EBUSY,
+            "the disk \(path) serves \(disk.title) already: give a new one, or remove \(old.title) with `nacre disk rm`"
+        )
     }
 
     /// Stops using a disk that is to be formatted again. All data must be available without it.

@@ -49,7 +49,7 @@ package struct HostDisks: Sendable {
         guard HostUnits.areInstalled else {
             throw CommandError(
                 errno: EOPNOTSUPP,
-                "this host has no service for each daemon: run `nacre upgrade --services` first. Without the package, use `nacre up --osd-disk`"
+                "this host has no service for each daemon: run `nacre up --setup` on a new host, or else `nacre upgrade --services`. Without the package, use `nacre up --osd-disk`"
             )
         }
         try await ClusterConnection.with(monitors: monitors, key: key) { connection throws(CommandError) in

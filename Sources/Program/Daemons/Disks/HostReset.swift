@@ -55,7 +55,7 @@ package struct HostReset {
         throw CommandError(
             errno: EBUSY,
             "the cluster needs the \(own > 0 ? "disks" : "vote") of this host: run `nacre host drain \(HostName.current)` "
-                + "and `nacre host rm` on another one. \(Self.advice)")
+                + "and `nacre host rm \(HostName.current)` on another one. \(Self.advice)")
     }
 
     /// Nil if no monitor answers, or if they refuse this host's key, as they do after its removal. Each one is asked alone,
