@@ -60,11 +60,14 @@ public protocol Gatekeeper: AnyObject, SendableMetatype {
     func admission(for label: Bytes) -> Admission?
     /// Whether peers on this host may connect without authentication. True until authentication is enabled.
     var admitsUnauthenticated: Bool { get }
+    /// True while it admits nobody, because it still has to learn the keys. Its refusals then show no fault.
+    var isLearningKeys: Bool { get }
     /// False when the credential of a connected peer has expired: the peer has to reconnect, with a newer one.
     func isStillValid(_ peer: AuthenticatedPeer) -> Bool
 }
 
 extension Gatekeeper {
+    public var isLearningKeys: Bool { false }
     public func credential(for service: Service, at address: String) -> Credential? { credential(for: service) }
     public func isStillValid(_ peer: AuthenticatedPeer) -> Bool { true }
 }

@@ -166,9 +166,10 @@ def test_each_disk_gets_an_osd_and_a_missing_disk_is_not_replaced(hosts, first, 
     disk, directory = new_disk(workspace, "disk", "2G"), workspace / "directory"
     directory.mkdir()
     third.join(second, "--osd-disk", disk.path, "--osd-disk", directory)
-    assert sorted(path.name for path in third.path.glob("osd.*")) == ["osd.0", "osd.1"]
+    assert sorted(path.name for path in third.path.glob("osd.*")) == ["osd.3", "osd.4"]
+    assert "refused" not in second.process.output + third.process.output
     # The disk is mounted only in the namespace of the process, so the mount ends with it, as at a reboot.
-    assert (directory / "block").exists() and not (third.path / "osd.0/block").exists()
+    assert (directory / "block").exists() and not (third.path / "osd.3/block").exists()
     third.wait_until_healthy()
     assert "chooseleaf_firstn" in third.nacre("osd", "crush", "rule", "dump", "--format", "json")
 
@@ -180,5 +181,5 @@ def test_each_disk_gets_an_osd_and_a_missing_disk_is_not_replaced(hosts, first, 
     disk.detach()
     wait_until("the disk is detached", lambda: not Command(workspace, "losetup")("--associated", "disk"))
     third.up()
-    third.process.wait_for_output(f"the OSD in {third.path}/osd.0 has ended: its disk is not there")
-    assert not (third.path / "osd.0/block").exists()
+    third.process.wait_for_output(f"the OSD in {third.path}/osd.3 has ended: its disk is not there")
+    assert not (third.path / "osd.3/block").exists()

@@ -221,7 +221,7 @@ extension MessengerCore {
     func fail(_ connection: Connection, _ why: Interruption) {
         guard connection.phase != .ended else { return }
         if case .violation = why { shell.report("closed \(connection.address): \(why)") }
-        if case .handshakeRefused = why, connection.phase == .awaitingHello {
+        if case .handshakeRefused = why, connection.phase == .awaitingHello, gatekeeper?.isLearningKeys != true {
             shell.report("refused \(connection.address): \(why)")
         }
         end(connection)

@@ -74,6 +74,7 @@ package final class MonitorGatekeeper: Gatekeeper {
         return former
     }
 
+    package var isLearningKeys: Bool { records() == nil }
     package var admitsUnauthenticated: Bool { records().map { !$0.requiresAuth } ?? false }
 
     /// The keys that seal tickets for OSDs; nil until authentication is prepared.

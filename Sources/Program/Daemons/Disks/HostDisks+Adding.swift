@@ -277,28 +277,14 @@ extension HostDisks {
         switch candidate {
         case .known(let name): return name
         case .empty(let disk), .wiped(let disk):
-            names = try freeNames(count, disks, map)
+            names = try disks.freeNames(count, in: map)
             try disks.assign(disk, to: names)
         case .moved(let disk, let used):
-            names = try freeNames(used.stores.count, disks, map, preferring: used.osds)
+            names = try disks.freeNames(used.stores.count, in: map, preferring: used.osds)
             let folders = used.stores.compactMap(\.folder)
             try disks.assign(disk, to: names, folders: folders.isEmpty ? nil : folders)
         }
         return disks.sharedDisk(of: names[0]) ?? names[0]
-    }
-
-    /// Names for the directories of new OSDs, preferably with the numbers that these will get.
-    private func freeNames(_ count: Int, _ disks: OSDDisks, _ map: OSDMap, preferring ids: [OSDID] = [])
-        throws(CommandError) -> [String]
-    {
-        let known = try Membership(in: directory)?.known.stores ?? [:]
-        let taken = Set(try LocalFile.entries(of: directory)).union(disks.disks.keys).union(known.keys)
-        let unused = (0..<Int32(MapLimits.osds)).lazy.map { OSDID($0) }.filter { map.osds[$0] == nil }
-        let names = (ids + unused.prefix(count + taken.count)).map(\.description).filter { !taken.contains($0) }
-        guard names.count >= count else {
-            throw CommandError(errno: ENOSPC, "all numbers of OSDs are in use: remove one")
-        }
-        return Array(names.prefix(count))
     }
 
     /// Creates OSDs in the data directory itself, until the host has this many.
@@ -307,7 +293,7 @@ extension HostDisks {
         defer { withExtendedLifetime(lock) {} }
         let map = try await newestMap(), disks = try OSDDisks(in: directory)
         let present = try await localDisks().flatMap(\.osds).count(where: map.has)
-        let names = try freeNames(max(0, count - present), disks, map)
+        let names = try disks.freeNames(max(0, count - present), in: map)
         for name in names { try await createOSD(name, on: disks, nil, options, besides: names) }
         try await start(try await localDisks().filter { names.contains($0.name) })
     }

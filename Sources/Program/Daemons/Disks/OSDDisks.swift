@@ -1,5 +1,7 @@
 import CSupport
+import ClusterMap
 import CommandSupport
+import Commands
 import Glibc
 import Wire
 
@@ -234,6 +236,29 @@ package struct OSDDisks: Sendable {
         }
         try save()
         if disk.kind.id == nil { nacre_give_to_owner(directory, disk.path) }
+    }
+
+    /// Names for the directories of new OSDs, preferably with the numbers that these will get.
+    func freeNames(_ count: Int, in map: OSDMap, preferring ids: [OSDID] = []) throws(CommandError) -> [String] {
+        let known = try Membership(in: directory)?.known.stores ?? [:]
+        let taken = Set(try LocalFile.entries(of: directory)).union(disks.keys).union(known.keys)
+        let unused = (0..<Int32(MapLimits.osds)).lazy.map { OSDID($0) }.filter { map.osds[$0] == nil }
+        let names = (ids + unused.prefix(count + taken.count)).map(\.description).filter { !taken.contains($0) }
+        guard names.count >= count else {
+            throw CommandError(errno: ENOSPC, "all numbers of OSDs are in use: remove one")
+        }
+        return Array(names.prefix(count))
+    }
+
+    /// Gives OSDs that are not created yet the names of `freeNames`, and returns these.
+    mutating func rename(new osds: [String], in map: OSDMap) throws(CommandError) -> [String] {
+        let records = osds.map { disks.removeValue(forKey: $0) }
+        let names = try freeNames(osds.count, in: map)
+        for (name, record) in zip(names, records) {
+            disks[name] = record?.shared.map { Disk(path: "\($0)/\(name)", kind: .directory) } ?? record
+        }
+        try save()
+        return names
     }
 
     /// Records that a device which is not formatted yet is to be encrypted.

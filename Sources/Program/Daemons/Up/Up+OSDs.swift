@@ -20,6 +20,16 @@ extension Up {
         case late(waiting: Int)
     }
 
+    /// A mount point cannot be renamed later, so it gets the number that the cluster will give to its OSD.
+    func nameNewDisks(_ plan: inout Plan, _ clusterContext: ClusterContext) async throws(CommandError) {
+        guard clusterContext.isOfSeveral, let first = plan.names.firstIndex(where: plan.newDisks.contains),
+            let map = await map(clusterContext)
+        else { return }
+        let names = try plan.disks.rename(new: Array(plan.names[first...]), in: map)
+        plan.names.replaceSubrange(first..., with: names)
+        plan.newDisks = Set(names.prefix(plan.newDisks.count))
+    }
+
     func startOSDs(
         _ plan: Plan, _ clusterContext: ClusterContext, _ serving: @escaping @Sendable (RunningDaemon) -> Void
     ) async throws(CommandError) {

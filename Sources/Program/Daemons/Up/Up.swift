@@ -113,6 +113,7 @@ package struct Up: Sendable {
         var plan = try prepare()
         let clusterContext = try await findCluster(plan, serving)
         try rememberNetworks()
+        try await nameNewDisks(&plan, clusterContext)
         try await encryptNewDisks(&plan, clusterContext)
         try await startOSDs(plan, clusterContext, serving)
         let (server, cluster) = try await startNBD(clusterContext)
