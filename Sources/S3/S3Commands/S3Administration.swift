@@ -55,6 +55,7 @@ package struct S3Administration: Sendable {
     /// What a store needs from this cluster.
     package static func services(of cluster: Cluster, _ index: RADOSPool) -> ClusterServices {
         var services = ClusterServices()
+        services.noteFailure = cluster.noteFailure
         services.freeSpace = { await freeSpace(in: cluster) }
         services.settings = { await cluster.clientSettings() ?? DaemonSettings() }
         services.announce = { bucket throws(RADOSError) in

@@ -197,6 +197,11 @@ import Wire
         let line = try #require(lines.first { $0.contains("client.\(stuck.id) has not released /file") })
         #expect(line.hasSuffix("waiting: client.\(other.id)"))
         #expect(content == nil && world.blocklist.isEmpty)
+        let third = world.addClient()
+        third.request(.mkdir, "new") { _ in }
+        world.run(seconds: 30)
+        let wait = try #require(world.core.oldestWait)
+        #expect(wait.seconds >= 29 && wait.reason?.contains("waits for client.\(stuck.id) to release /") == true)
         #expect(try world.command("fs client evict", ["id": "\(stuck.id)"]).errno == 0)
         world.run { content != nil }
     }

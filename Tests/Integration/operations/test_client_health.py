@@ -5,7 +5,7 @@ from harness import truth
 from harness.connections import Connection
 from harness.images import Images
 from harness.processes import wait_until
-from harness.s3 import S3Gateway
+from harness.s3 import S3Gateway, error_code
 
 
 def details(nacre, check):
@@ -99,6 +99,18 @@ def test_s3_gateway_is_listed_and_missed(own_cluster, workspace):
     wait_until("it is missed", lambda: gateway.url in details(cluster.nacre, "GATEWAY_DOWN"))
     gateway.process.resume()
     cluster.wait_until_healthy()
+
+
+@pytest.mark.long
+def test_internal_error_of_s3_is_shown(own_cluster):
+    cluster = own_cluster()
+    client = S3Gateway(cluster).client()
+    client.create_bucket(Bucket="box")
+    client.put_object(Bucket="box", Key="a", Body=bytes(2 << 20))
+    for name in cluster.nacre.lines("rados", "-p", "s3.data", "ls"):
+        cluster.nacre("rados", "-p", "s3.data", "rm", name)
+    assert error_code(client.get_object, Bucket="box", Key="a") == "InternalError"
+    wait_until("health shows it", lambda: "is gone" in details(cluster.nacre, "CLIENT_REQUESTS_FAIL"))
 
 
 def test_pool_with_one_copy_warns(own_cluster):

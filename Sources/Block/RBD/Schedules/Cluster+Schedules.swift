@@ -16,12 +16,16 @@ extension Cluster {
             }
         }
         async let snapshots: Void = forEachPoolEveryMinute("snapshot schedules") { pool in
+            var firstError: (any Error)?
             for images in try await poolAndNamespaces(in: pool) {
-                for failure in (try? await SnapshotSchedules(images).workOff()) ?? [] {
-                    report("scheduled snapshot: \(failure)")
-                }
+                do {
+                    for failure in try await SnapshotSchedules(images).workOff() {
+                        report("scheduled snapshot: \(failure)")
+                    }
+                } catch { firstError = firstError ?? error }
             }
             try await reportSchedules(of: pool)
+            if let firstError { throw firstError }
         }
         _ = await (purges, snapshots)
     }

@@ -3,6 +3,7 @@ import Protocol
 /// The errors of the last seconds that are not the fault of a request. Times are milliseconds of a monotonic clock.
 package struct RecentFailures {
     private var lastTimes: [Int32: UInt64] = [:]
+    private var lastOther: (text: String, time: UInt64)?
     private static let duration: UInt64 = 20_000
 
     package init() {}
@@ -11,7 +12,11 @@ package struct RecentFailures {
         if errno == Errno.inputOutput || errno == Errno.noSpace || errno == Errno.timedOut { lastTimes[errno] = now() }
     }
 
+    /// A failure that its errno alone does not show. Only the last one is kept.
+    package mutating func note(other text: String, now: UInt64) { lastOther = (String(text.prefix(300)), now) }
+
     package func texts(now: UInt64) -> [String] {
         lastTimes.filter { now < $0.value + Self.duration }.map { RADOSError.text($0.key) }.sorted()
+            + (lastOther.map { now < $0.time + Self.duration ? [$0.text] : [] } ?? [])
     }
 }

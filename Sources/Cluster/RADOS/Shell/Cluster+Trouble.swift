@@ -15,4 +15,7 @@ extension Cluster {
         let state = state
         return (try? await loop.submit { state.value.trouble() }.get()) ?? ClientTrouble()
     }
+
+    /// Adds a failure of a gateway's request to `trouble`.
+    package func noteFailure(_ text: String) { loop.execute { [state] in state.value.noteFailure(text) } }
 }

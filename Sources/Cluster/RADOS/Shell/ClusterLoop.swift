@@ -119,6 +119,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     private static var nowMilliseconds: UInt64 { NIODeadline.now().uptimeNanoseconds / 1_000_000 }
 
+    func noteFailure(_ text: String) { failures.note(other: text, now: Self.nowMilliseconds) }
+
     func trouble() -> ClientTrouble {
         var oldest = ages.sample(objecter, now: Self.nowMilliseconds)
         if let index = oldest?.osd.map({ Int($0.rawValue) }), sessions.indices.contains(index) {
@@ -203,7 +205,13 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     }
 
     func completed(_ token: RequestToken, _ reply: OperationReply) {
-        if case .done(let errno) = reply.outcome, errno != 0 { failures.note(errno, now: Self.nowMilliseconds) }
+        if case .done(let errno) = reply.outcome, errno != 0 {
+            failures.note(errno, now: Self.nowMilliseconds)
+            // Single requests also try pools that the key may not use. Channels carry the I/O of clients.
+            if errno == Errno.notPermitted, token.owner != 0 {
+                noteFailure("the OSDs refuse its key: " + String(reply.outputs.first ?? .empty))
+            }
+        }
         if token.owner == 0 {
             promises.removeValue(forKey: token.value)?.succeed(reply)
         } else if Int(token.owner) < receivers.count {

@@ -17,17 +17,21 @@ package final class PeriodicJobs: Sendable {
     package var all: [Status] { jobs.withLock { $0.values.sorted { $0.name < $1.name } } }
 
     /// Runs `body` until the task is cancelled, with a pause after each run. `pause` is evaluated each time.
-    package func run(_ name: String, every pause: @autoclosure () -> Duration, _ body: () async throws -> Void) async {
-        jobs.withLock { $0[name] = Status(name: name) }
+    /// A simulation passes its own `sleep`.
+    package func run(
+        _ name: String, every pause: @autoclosure () -> Duration,
+        sleep: (Duration) async -> Void = { try? await Task.sleep(for: $0) }, _ body: () async throws -> Void
+    ) async {
         defer { jobs.withLock { $0[name] = nil } }
-        repeat {
-            jobs.withLock { $0[name]?.runningSince = .now }
+        while !Task.isCancelled {
+            jobs.withLock { $0[name, default: Status(name: name)].runningSince = .now }
             var failure: String?
             do { try await body() } catch { failure = "\(error)" }
             jobs.withLock { jobs in
                 let since = jobs[name]?.failure?.since ?? .now
                 jobs[name] = Status(name: name, failure: failure.map { ($0, since) })
             }
-        } while (try? await Task.sleep(for: pause())) != nil
+            await sleep(pause())
+        }
     }
 }

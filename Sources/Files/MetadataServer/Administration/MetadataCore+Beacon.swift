@@ -50,6 +50,28 @@ extension MetadataCore {
         return figures
     }
 
+    /// The oldest request of a client, and what it waits for. Programs may wait for each other's locks for any time.
+    package var oldestWait: DaemonReport.Wait? {
+        let requests = sessions.values.lazy.flatMap(\.requests.values).filter { !$0.hasWaitedForLock }
+        guard let oldest = requests.min(by: { $0.arrival < $1.arrival }) else { return nil }
+        let reason = "\(oldest.session?.name ?? "") waits for \(cause(of: oldest))"
+        return .init(seconds: (now - oldest.arrival) / 1000, reason: reason)
+    }
+
+    private func cause(of operation: Operation) -> String {
+        for need in operation.needs {
+            if let holder = capabilities[need.inode].first(where: { $0.has != $0.meant }) {
+                return "\(holder.session.name) to release \(shortPath(of: need.inode))"
+            }
+            if fileWork.inodes.contains(need.inode) { return "the objects of \(shortPath(of: need.inode))" }
+        }
+        return "the server: see `nacre fs status`"
+    }
+
+    private func shortPath(of inode: InodeNumber) -> String {
+        String(((try? describe(inode)) ?? "inode \(inode)").suffix(400))
+    }
+
     /// The oldest revocations, with the paths and the clients that wait.
     private func waits(longerThan milliseconds: UInt64) -> [String] {
         let late = capabilities.revoking.filter { now - $0.revokedSince >= milliseconds }
@@ -61,7 +83,7 @@ extension MetadataCore {
                 $0 !== capability.session
             }
             let names = Set(others.map(\.name)).sorted().prefix(5).joined(separator: ", ")
-            let path = String(((try? describe(capability.inode)) ?? "inode \(capability.inode)").suffix(400))
+            let path = shortPath(of: capability.inode)
             return "\(capability.session.name) has not released \(path) for \((now - capability.revokedSince) / 1000) s"
                 + (names.isEmpty ? "" : "; waiting: \(names)")
         }

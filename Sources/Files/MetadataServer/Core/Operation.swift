@@ -25,6 +25,8 @@ final class Operation {
     fileprivate(set) var needs: [Need] = []
     /// The inodes that the current attempt has changed.
     var changed: [InodeNumber] = []
+    /// When a client's request has arrived.
+    var arrival: UInt64 = 0
     /// How often it has waited for rows.
     fileprivate(set) var loads = 0
     /// The result of its request for a snap id.

@@ -143,7 +143,7 @@ extension MetadataCore {
             answeredRequests += 1
             if let error { send(FileReply(errno: error.errno).message(to: message, from: rank), over: session.link) }
         }
-        session.requests[message.tid] = operation
+        (session.requests[message.tid], operation.arrival) = (operation, now)
         run(operation)
     }
 }

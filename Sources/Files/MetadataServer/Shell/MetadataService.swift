@@ -3,6 +3,7 @@ import Glibc
 import Logging
 import NIOCore
 import RADOS
+import Reports
 import Wire
 
 /// A running metadata server. It lasts as long as its client instance: once it has been replaced, its owner connects
@@ -59,6 +60,10 @@ package struct MetadataService: Sendable {
     package func run() async {
         for await _ in ended {}
         await stop()
+    }
+
+    package func oldestWait() async -> DaemonReport.Wait? {
+        try? await loop.submit { [shell] in shell.value.core.oldestWait }.get()
     }
 
     /// Tells the monitors, so that a standby takes over at once.

@@ -13,12 +13,15 @@ enum DaemonCommands {
         let table = Layout.table(
             [("KIND", .left), ("NAME", .left), ("WAITS", .right), ("JOBS", .left)],
             reports.map { report in
-                let jobs = report.jobs.map { job in
+                // Each mirrored pool has several jobs.
+                let shown = report.jobs.enumerated().filter { $0 < 4 || $1.failure != nil }.map(\.element)
+                let more = shown.count < report.jobs.count ? " and \(report.jobs.count - shown.count) more" : ""
+                let jobs = shown.map { job in
                     job.name + (job.failure != nil ? " (fails)" : (job.runningSeconds ?? 0) > 0 ? " (runs)" : "")
                 }
                 return [
                     report.kind, report.name, report.wait.map { "\($0.seconds) s" } ?? "-",
-                    jobs.joined(separator: ", "),
+                    jobs.joined(separator: ", ") + more,
                 ]
             })
         return CommandResult(CephReport(reports.map { JSONText($0) }, text: table))

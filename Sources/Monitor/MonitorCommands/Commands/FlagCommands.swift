@@ -49,7 +49,9 @@ enum FlagCommands {
         if let word = arguments.optional("key"), Self.ineffectiveFlags[word] != nil {
             return CommandResult("\(word) is unset")
         }
-        let flags = try flags(arguments)
+        // Health shows `pause` under these names.
+        let isPause = ["pauserd", "pausewr", "pauserd,pausewr"].contains(arguments.optional("key"))
+        let flags = isPause ? .pause : try flags(arguments)
         if !draft.map.flags.isDisjoint(with: flags) { draft.set(draft.map.flags.subtracting(flags)) }
         return CommandResult("\(flags.words.joined(separator: ",")) is unset")
     }

@@ -108,7 +108,7 @@ enum MonCommands {
                     ENOENT,
                     "no monitor '\(Text.short(name))' is connected and up to date: "
                         + (others.isEmpty
-                            ? "start it with `nacre mon --name \(Text.short(name)) --join HOST:PORT` first"
+                            ? "start it with `nacre mon --name \(Text.short(name)) --data DIR --join HOST:PORT` first"
                             : "there are \(others.joined(separator: ", "))"))
             }
             deciding.removeAll { $0.monitor.name == name }

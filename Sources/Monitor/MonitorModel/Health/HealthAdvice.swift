@@ -78,7 +78,7 @@ package enum HealthAdvice {
             "POOL_NO_REDUNDANCY":
                 "one failed disk loses data: with three OSDs, run `nacre osd pool set POOL size 3`, or mute this check",
             "GATEWAY_DOWN": "start them; `nacre gateway rm NAME` forgets one that is gone for good",
-            "GATEWAY_REFUSED": "restart them with their new keys: `nacre auth get ENTITY -o KEYRING`",
+            "GATEWAY_REFUSED": "give them their new keys: `nacre auth get ENTITY -o KEYRING`",
             "HOST_TURN_SILENT":
                 "start its daemons; if its maintenance is over, `nacre turn end HOST` lets other hosts continue",
             "TOO_FEW_OSDS": "add OSDs with `nacre disk add DISK`, or lower the size of the pools",

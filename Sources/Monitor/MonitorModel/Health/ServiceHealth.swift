@@ -26,7 +26,7 @@ extension ServiceReport.Check {
         case .backupForeignCommit: "image(s) also backed up by a copy of this cluster"
         case .backupDamaged: "image(s) with a damaged backup"
         case .mirrorLag: "mirrored image(s) behind"
-        case .mirrorPeerAway: "mirror peer(s) not answering"
+        case .mirrorPeerAway: "problem(s) with mirror peers that do not answer"
         case .mirrorSplit: "mirrored image(s) written at both sites"
         case .mirrorSpace: "mirrored pool(s) nearly full"
         case .mirrorNoWitness: "mirrored pool(s) without a witness"

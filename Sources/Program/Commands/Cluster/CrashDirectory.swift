@@ -17,7 +17,8 @@ package struct CrashDirectory: Sendable {
         func variable(_ name: String) -> String? {
             getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
         }
-        let state = variable("XDG_STATE_HOME") ?? variable("HOME").map { $0 + "/.local/state" }
+        let home = variable("HOME") ?? getpwuid(geteuid()).map { String(cString: $0.pointee.pw_dir) }
+        let state = variable("XDG_STATE_HOME") ?? home.map { $0 + "/.local/state" }
         // systemd sets LOGS_DIRECTORY.
         let parent = variable("LOGS_DIRECTORY") ?? state.map { $0 + "/nacre" }
         return (variable("NACRE_CRASH_DIR") ?? parent.map { $0 + "/crash" }).map(CrashDirectory.init)

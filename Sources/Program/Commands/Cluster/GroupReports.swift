@@ -238,7 +238,7 @@ struct UnfoundOutcome: Report {
             parts.append(
                 "\(kept) stay unfound, since the primary does not have their newest older version: "
                     + "`nacre pg list-unfound \(pgid)` shows who does. Make that OSD the primary with "
-                    + "`nacre osd primary-affinity`, and revert again")
+                    + "`nacre osd primary-affinity`, and revert again. If no OSD has one, `delete` removes them")
         }
         if left > 0 { parts.append("\(left) are in use or still being searched for, and stay unfound for now") }
         let losses = (partial > 0 ? salvaged ?? [] : []).compactMap(\.loss).map { "\nLost until overwritten, in \($0)" }

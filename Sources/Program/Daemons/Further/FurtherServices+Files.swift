@@ -24,7 +24,11 @@ extension FurtherServices {
                 name: configuration.name, on: cluster, host: host,
                 ports: port == 0 ? anyPort : port...port, cacheBytes: configuration.cacheMiB << 20, logger: logger)
             return {
-                await DaemonReporter.during(cluster, kind: "mds", name: configuration.name) { await server.run() }
+                let reporter = DaemonReporter(cluster, kind: "mds", name: configuration.name) {
+                    .init(wait: await server.oldestWait())
+                }
+                await server.run()
+                await reporter.end()
                 await cluster.shutdown()
             }
         } catch {

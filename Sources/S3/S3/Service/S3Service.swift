@@ -46,7 +46,10 @@ public final class S3Service: Sendable {
         do throws(S3Error) {
             response = try await route(request, body, &record)
         } catch {
-            if error.code == .internalError { store.report("\(request.method) \(record.path): \(error)") }
+            if error.code == .internalError {
+                store.report("\(request.method) \(record.path): \(error)")
+                store.services.noteFailure(error.description)
+            }
             let isHead = request.method == "HEAD"
             response =
                 record.isSwift

@@ -10,6 +10,8 @@ package struct ClusterServices: Sendable {
     package var settings: @Sendable () async -> DaemonSettings = { DaemonSettings() }
     /// Returns when every gateway has called `invalidate` for the bucket, or its cache has expired.
     package var announce: @Sendable (_ bucket: Name) async throws(RADOSError) -> Void = { _ in }
+    /// Tells health of a request that has failed through no fault of its client.
+    package var noteFailure: @Sendable (String) -> Void = { _ in }
 
     package init() {}
 }
