@@ -88,6 +88,7 @@ def test_pool_fails_over_and_back_with_its_namespaces(sites, pool):
     b.rbd("rm", "--no-progress", old)
     sites.repair()
     wait_until("all are split", lambda: len(a.health("MIRROR_SPLIT", pool)) == 3)
+    assert "--force" not in a.mirror.refused("pool", "promote", pool)
     assert "Resynced 3 " in a.mirror("pool", "resync", pool)
     assert "Resynced 0 " in a.mirror("pool", "resync", pool)
     assert [each["name"] for each in a.rbd.json("trash", "ls", pool)] == ["old"]
@@ -100,3 +101,15 @@ def test_pool_fails_over_and_back_with_its_namespaces(sites, pool):
         a.check(image, data)
     assert a.rbd.lines("ls", pool) == b.rbd.lines("ls", pool) == ["db"]
     wait_until("health is quiet", lambda: not a.health("MIRROR_SPLIT", pool))
+
+
+def test_handover_takes_a_new_image_and_names_an_unmirrored_namespace(sites, pool):
+    a, b, data = sites.a, sites.b, random_bytes(MIB)
+    sites.pair(pool, "pool")
+    a.rbd("namespace", "create", f"{pool}/t1")
+    for image in f"{pool}/t1/vm", f"{pool}/new":
+        a.create(image, data)
+    result = a.mirror.attempt("pool", "demote", pool)
+    assert result.returncode == 0 and f"'{pool}/t1' are not mirrored" in result.stderr
+    assert "Promoted 1 " in b.mirror("pool", "promote", pool)
+    b.check(f"{pool}/new", data)

@@ -100,6 +100,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
                     status.add(try await report(inner, cluster), of: inner)
                 }
                 clientOptions.output.show(status, as: XMLNames("status"), plain: \.text)
+                try await noteUnmirroredNamespaces(of: place, cluster)
             }
         }
 
@@ -172,7 +173,8 @@ struct MirrorPoolCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await change("Demoted", in: try place.spec, clientOptions, where: { $0 == .primary }) {
-                images, mirror in
+                try await $0.enableNewImages()
+            } then: { images, mirror in
                 await concurrently(images) { image async -> RBDError? in
                     do throws(RBDError) { try await mirror.demote(image.info.name) } catch { return error }
                     return nil
@@ -191,8 +193,10 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await change("Promoted", in: try place.spec, clientOptions, where: { $0 != .primary }) {
-                [promotion] images, mirror in try await promotion.promote(images, of: mirror)
+            try await change("Promoted", in: try place.spec, clientOptions, where: { $0 != .primary }) { [promotion] in
+                promotion.force ? [] : try await $0.awaitNewCopies()
+            } then: { [promotion] images, mirror in
+                try await promotion.promote(images, of: mirror)
             }
         }
     }
@@ -207,7 +211,10 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await change("Resynced", in: try place.spec, clientOptions, where: { $0 == .split }) { images, mirror in
+            try await change("Resynced", in: try place.spec, clientOptions, where: { $0 == .split }) {
+                try await $0.findSplits()
+                return []
+            } then: { images, mirror in
                 var failures: [RBDError] = []
                 for image in images {
                     do throws(RBDError) {
@@ -221,20 +228,23 @@ struct MirrorPoolCommand: AsyncParsableCommand {
     }
 
     /// Changes the images with a role. The namespaces of a pool run together, so that their waits overlap. Prints how many
-    /// images have changed, and each failure. Throws the last one.
+    /// images have changed, and each failure. Throws the last one. `prepare` returns the failures of images that are left out.
     private static func change(
         _ verb: String, in place: PoolSpec, _ clientOptions: ClientOptions,
         where isChosen: @escaping @Sendable (ImageMirror.Role) -> Bool,
-        _ body: @escaping @Sendable ([MirroredImage], PoolMirror) async throws -> [RBDError]
+        prepare: @escaping @Sendable (PoolMirror) async throws -> [RBDError],
+        then body: @escaping @Sendable ([MirroredImage], PoolMirror) async throws -> [RBDError]
     ) async throws {
         try await clientOptions.rbd { cluster in
             _ = try await cluster.withMirror(in: place) { try await $0.requireMode() }
             let places = place.namespace.isEmpty ? try await cluster.mirroredPlaces(in: place.pool) : [place]
+            try await noteUnmirroredNamespaces(of: place, cluster)
             let tasks = places.map { place in
                 Task {
                     try await cluster.withMirror(in: place) { mirror in
+                        let missing = try await prepare(mirror)
                         let images = try await mirror.mirroredImages().filter { isChosen($0.mirror.role) }
-                        return (images.count, try await body(images, mirror))
+                        return (missing.count + images.count, missing + (try await body(images, mirror)))
                     }
                 }
             }
@@ -249,6 +259,18 @@ struct MirrorPoolCommand: AsyncParsableCommand {
             clientOptions.output.show(line: "\(verb) \(changed) mirrored images")
             for failure in failures.dropLast() { Notice.printMessage("\(failure)") }
             if let last = failures.last { throw last }
+        }
+    }
+
+    /// The mode `pool` does not cover the namespaces, which is easy to miss.
+    private static func noteUnmirroredNamespaces(of pool: PoolSpec, _ cluster: Cluster) async throws {
+        guard pool.namespace.isEmpty, try await MirrorDirectory(try await cluster.images(in: pool)).mode() == .pool
+        else { return }
+        for place: PoolSpec in try await cluster.poolAndNamespaces(in: pool.pool) {
+            let images = try await cluster.images(in: place)
+            guard try await MirrorDirectory(images).mode() == nil, try await !images.list().isEmpty else { continue }
+            Notice.printMessage(
+                "the images of '\(place)' are not mirrored: run 'rbd mirror pool enable \(place) pool' at both sites")
         }
     }
 }

@@ -80,6 +80,12 @@ package struct Promotion {
             throw RBDError(errno: Errno.busy, "image '\(image.label)' is primary at \(peerName): demote it there first")
         }
         guard isForced else {
+            guard image.mirror.role != .split || remote == nil else {
+                throw RBDError(
+                    errno: Errno.busy,
+                    "image '\(image.label)' lacks what \(peerName) has written since its promotion: run "
+                        + "'rbd mirror image resync \(image.label)' first")
+            }
             let reason =
                 link?.peer == nil
                 ? "the pool has no peer"
@@ -105,7 +111,9 @@ package struct Promotion {
         }
         for member in all where try await mirror.newestCompleteRound(of: member) == nil {
             throw RBDError(
-                errno: Errno.busy, "image '\(member.label)' cannot be promoted: its first copy is not complete")
+                errno: Errno.busy,
+                "image '\(member.label)' cannot be promoted: its first copy is not complete. If \(peerName) is lost, "
+                    + "'rbd mirror image disable --force \(member.label)' lets you remove it")
         }
         return all
     }

@@ -59,7 +59,7 @@ package struct MirrorService: Sendable {
     private func start(_ pool: RADOSPool) -> Running {
         let connections = SiteConnections(pool)
         let worker = PlaceWorker(ClusterSites(pool, connections), name: name, log: log)
-        return Running(worker: worker, task: Task { await worker.run() }, connections: connections)
+        return Running(worker: worker, task: Task { await worker.run(among: cluster.jobs) }, connections: connections)
     }
 
     private func mirroredPlaces() async throws -> [Place: RADOSPool] {

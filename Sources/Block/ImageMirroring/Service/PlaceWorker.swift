@@ -25,6 +25,8 @@ package final class PlaceWorker: Sendable {
         /// The fences of the witness and of the other site.
         var fences: [Bool: [SiteTerm]] = [:]
         var enablingProblems: [String] = []
+        /// Why the last search for due images has failed.
+        var listingError: RBDError?
         var queue = LookQueue()
     }
 
@@ -47,18 +49,21 @@ package final class PlaceWorker: Sendable {
     private var directory: MirrorDirectory { MirrorDirectory(images) }
 
     /// Works until the task is cancelled. Each loop waits for other daemons, so that none delays another.
-    package func run() async {
+    package func run(among jobs: PeriodicJobs = PeriodicJobs()) async {
         await withDiscardingTaskGroup { tasks in
-            await beat()
-            tasks.addTask {
-                await self.repeating(every: MirrorLimits.heartbeatSeconds, startsWithPause: true, self.beat)
+            func start(_ name: String, every seconds: Int, _ body: @escaping @Sendable () async throws -> Void) {
+                tasks.addTask { [images] in
+                    await jobs.run("\(images.pool.name): \(name)", every: .seconds(seconds), sleep: images.pause, body)
+                }
             }
-            tasks.addTask { await self.repeating(every: MirrorLimits.pollSeconds, self.pollPeer) }
-            tasks.addTask { await self.repeating(every: MirrorLimits.heartbeatSeconds, self.askPeer) }
-            tasks.addTask { await self.repeating(every: MirrorLimits.heartbeatSeconds, self.askWitness) }
-            tasks.addTask { await self.repeating(every: MirrorLimits.heartbeatSeconds, self.enableNewImages) }
-            tasks.addTask { await self.repeating(every: MirrorLimits.pollSeconds, self.wake) }
-            tasks.addTask { await self.repeating(every: MirrorLimits.purgeSeconds, self.purgeTrash) }
+            await beat()
+            start("heartbeat", every: MirrorLimits.heartbeatSeconds, beat)
+            start("peer's images", every: MirrorLimits.pollSeconds, pollPeer)
+            start("peer's fences", every: MirrorLimits.heartbeatSeconds, askPeer)
+            start("witness", every: MirrorLimits.heartbeatSeconds, askWitness)
+            start("new images", every: MirrorLimits.heartbeatSeconds, enableNewImages)
+            start("rounds", every: MirrorLimits.pollSeconds, scheduleLooks)
+            start("trash", every: MirrorLimits.purgeSeconds, purgeTrash)
             for await _ in alarm.stream where !Task.isCancelled {
                 for look in await dueLooks() { tasks.addTask { await self.perform(look) } }
                 await images.pause(.milliseconds(MirrorLimits.passMilliseconds))
@@ -68,16 +73,13 @@ package final class PlaceWorker: Sendable {
 
     private func wake() { alarm.continuation.yield() }
 
+    private func scheduleLooks() throws {
+        wake()
+        if let error = state.withLock(\.listingError) { throw error }
+    }
+
     /// Lets the other services take over at once.
     package func leave() async { try? await directory.leave(name) }
-
-    private func repeating(every seconds: Int, startsWithPause: Bool = false, _ body: () async -> Void) async {
-        if startsWithPause { await images.pause(.seconds(seconds)) }
-        while !Task.isCancelled {
-            await body()
-            await images.pause(.seconds(seconds))
-        }
-    }
 
     // MARK: This site
 
@@ -97,18 +99,9 @@ package final class PlaceWorker: Sendable {
         return state.withLock { ($0.services + [name]).max { (weight($0), $0) < (weight($1), $1) } } == name
     }
 
-    private func enableNewImages() async {
-        guard (try? await directory.mode()) == .pool, let all = try? await images.identities(),
-            let listed = try? await Set(directory.entries().values.map(\.id))
-        else { return state.withLock { $0.enablingProblems = [] } }
-        var problems: [String] = []
-        for (name, id) in all where !listed.contains(id) && isResponsible(for: id) && !Task.isCancelled {
-            do { try await PoolMirror(sites).enable(name) } catch {
-                // An image that is being created or removed does not exist.
-                if error.errno != Errno.noEntry { problems.append("'\(images.shown(name))' is not mirrored: \(error)") }
-            }
-        }
-        state.withLock { $0.enablingProblems = problems }
+    private func enableNewImages() async throws {
+        let failures = try await PoolMirror(sites).enableNewImages(where: isResponsible)
+        state.withLock { $0.enablingProblems = failures.map(\.description) }
     }
 
     private func purgeTrash() async {
@@ -191,7 +184,7 @@ package final class PlaceWorker: Sendable {
             hasher.combine(link.witness)
             let settings = hasher.finalize(), remote = remote
             let (all, known) = state.withLock { state in
-                (state.link, state.services) = (link, services)
+                (state.link, state.services, state.listingError) = (link, services, nil)
                 return (state.fences.values.flatMap(\.self), state.remote?.entries ?? [:])
             }
             let fences = Dictionary(all.map { ($0.image, $0) }) { $0.number > $1.number ? $0 : $1 }
@@ -207,7 +200,10 @@ package final class PlaceWorker: Sendable {
                     copies: $0.copies, isConflictOld: $0.isConflictOld,
                     onData: { self.state.withLock { [now = self.now] in $0.lastData = now } })
             }
-        } catch { return [] }
+        } catch {
+            state.withLock { $0.listingError = error }
+            return []
+        }
     }
 
     /// Runs a look. A copy is cancelled when the other site falls silent, or another service gets the image.

@@ -31,10 +31,10 @@ import Wire
             try await mirrors[0].enable(name)
         }
         await serve()
-        for name in names { try await mirrors[0].disable(name) }
+        for name in names { try await mirrors[0].disable(name, isForced: false) }
         await serve()
         try await copies.restore(try #require(try await copies.trash().first { $0.entry.name == "kept" }).id)
-        try await copies.moveToTrash("kept")
+        try await copies.moveToTrash("kept", keptUntil: copies.now())
         var found: [[Name]] = []
         for days in [0, 6, 2] {
             await sites.time.pause(days * 86_400_000)

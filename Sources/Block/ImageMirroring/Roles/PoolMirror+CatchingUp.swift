@@ -1,0 +1,68 @@
+import Protocol
+import RADOS
+import RBD
+import Sites
+import Wire
+
+/// The services notice changes after some seconds. A command for a whole pool must not miss the images in between.
+extension PoolMirror {
+    /// In the mode `pool`, mirrors the images that are not mirrored yet. Returns the failures.
+    package func enableNewImages(where isChosen: (_ id: String) -> Bool = { _ in true }) async throws(RBDError)
+        -> [RBDError]
+    {
+        guard try await directory.mode() == .pool else { return [] }
+        let (all, listed) = (try await images.identities(), Set(try await directory.entries().values.map(\.id)))
+        var failures: [RBDError] = []
+        for (name, id) in all where !listed.contains(id) && isChosen(id) && !Task.isCancelled {
+            do { try await enable(name) } catch {
+                // An image that is being created or removed does not exist.
+                guard error.errno != Errno.noEntry else { continue }
+                failures.append(RBDError(errno: error.errno, "'\(images.shown(name))' is not mirrored: \(error)"))
+            }
+        }
+        return failures
+    }
+
+    /// Marks the images that the other site has taken over.
+    package func findSplits() async throws(RBDError) {
+        let (peer, own) = (try await pairedLink().peer, try await mirroredImages().filter(\.isSource))
+        guard !own.isEmpty else { return }
+        let remote: Images
+        do { remote = try await sites.remote(at: peer.address).images } catch { throw error.at(peer.name) }
+        let fences = try await network.fences(
+            .ask(own.map(\.mirror.globalID), by: try await network.site()), at: peer.address)
+        let byImage = Dictionary(fences.map { ($0.image, $0) }) { $1 }
+        for image in own {
+            let (id, source) = (image.mirror.globalID, try await ListedImage(image.mirror.globalID, in: remote).image)
+            do { _ = try await yieldIfSuperseded(image, by: source, fence: byImage[id]) } catch {
+                // The service may have been faster.
+                if try await image.reloaded().isSource { throw error }
+            }
+        }
+    }
+
+    /// Waits until each image that the other site has demoted has a copy here. Returns a failure for each of its
+    /// images that has none; nothing if it does not answer.
+    package func awaitNewCopies() async throws(RBDError) -> [RBDError] {
+        guard let peer = try await network.link()?.peer, let remote = try? await sites.remote(at: peer.address).images,
+            let theirs = try? await MirrorDirectory(remote).entries()
+        else { return [] }
+        var (failures, seconds) = ([RBDError](), 0)
+        for id in Set(theirs.keys).subtracting(try await directory.entries().keys) {
+            guard let source = try await ListedImage(id, in: remote).image, source.isSource else { continue }
+            while try await ListedImage(id, in: images).image == nil {
+                guard source.mirror.role == .demoted, seconds < MirrorLimits.demotionSeconds else {
+                    failures.append(
+                        RBDError(
+                            errno: Errno.busy,
+                            "image '\(source.label)' of \(peer.name) has no copy here yet: see 'rbd mirror pool status'"
+                        ))
+                    break
+                }
+                seconds += 1
+                try await wait(.seconds(1))
+            }
+        }
+        return failures
+    }
+}
