@@ -128,7 +128,11 @@ struct BackupTargetCommand: AsyncParsableCommand {
                 if isNewKey, let keyFile, let key = target.encryptionKey {
                     try BackupKeyFile.create(keyFile, with: key)
                 }
-                do { try await target.probe() } catch let error as BackupError
+                do { try await target.probe() } catch let error as BackupError where error.kind == .wrongKey {
+                    // The new key has encrypted nothing, and could be taken for the right one.
+                    if isNewKey, let keyFile { unlink(keyFile) }
+                    throw error
+                } catch let error as BackupError
                     where !readOnly && [EROFS, EACCES].contains(error.errno)
                 {
                     throw BackupError(errno: error.errno, "\(error). If you only want to restore, add --read-only")

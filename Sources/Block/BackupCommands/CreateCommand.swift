@@ -44,7 +44,9 @@ struct CreateCommand: BackupSubcommand {
                 throw error.about(scope.subject)
             }
             let results = try await progress.result(of: "Backing up") { [backupName, full] in
-                try await backups.create(scope, name: backupName, isFull: full, progress: $0)
+                try await backups.create(scope, name: backupName, isFull: full, progress: $0) { copy in
+                    Notice.printMessage("'\(copy)' is left out: back it up at its primary site")
+                }
             }
             if results.allSatisfy(\.wasDone), let backup = results.first?.backup {
                 throw CommandError(errno: EEXIST, "\(backup) already exists: choose another name")

@@ -60,6 +60,7 @@ struct RestoreCommand: BackupSubcommand {
                     plan.images, groups: plan.groups, dataPool: dataPool, skipsObstacles: isPool, progress: report)
             }
         }
+        result.groupFailures += plan.refusedGroups
         let done = plan.images.filter { result.failures[$0.backup] == nil }
         let failures = plan.images.compactMap { result.failures[$0.backup] }
         if done.isEmpty { return try fail(with: failures) }
@@ -76,7 +77,8 @@ struct RestoreCommand: BackupSubcommand {
             }.joined()
         }
         guard let first = (failures + plan.refused).first else { return try fail(with: result.groupFailures) }
-        let count = "\(failures.count + plan.refused.count) of \(plan.images.count + plan.refused.count) images"
+        let missing = plan.refused.count + plan.unnamed
+        let count = "\(failures.count + missing) of \(plan.images.count + missing) images"
         let rest =
             plan.groups.isEmpty || failures.isEmpty
             ? "" : ", and \(isPool ? "no group of theirs was" : "the group was not") created"
@@ -98,6 +100,8 @@ struct RestoreCommand: BackupSubcommand {
         var groups: [ImageSpec: [Name]] = [:]
         /// Why images of a pool have no backup to restore.
         var refused: [BackupError] = []
+        var refusedGroups: [BackupError] = []
+        var unnamed = 0
     }
 
     private func plan(_ scope: BackupScope, _ catalog: BackupCatalog) throws -> Plan {
@@ -120,7 +124,7 @@ struct RestoreCommand: BackupSubcommand {
                 ?? catalog.selection(in: "\(place)", name: name, id: id)
             var plan = Plan(
                 images: try selection.backups.map { Restoration($0, as: try new(for: $0.head.image.name, in: place)) },
-                refused: selection.failures)
+                refused: selection.failures, refusedGroups: selection.groupFailures, unnamed: selection.unnamed)
             for group in selection.groups {
                 plan.groups[try new(for: group.name, in: place)] = try group.images.map {
                     try new(for: $0, in: place).image

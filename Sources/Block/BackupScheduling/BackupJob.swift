@@ -1,3 +1,4 @@
+import Backups
 import RBD
 import Reports
 import Wire
@@ -16,6 +17,7 @@ package struct BackupJob: Sendable {
     package let outcome: BackupOutcome?
 
     package var progress: ScheduleProgress { stored.record }
+    var scope: BackupScope { isGroup ? .group(spec) : .image(spec) }
     package var label: String { isGroup ? "group \(spec)" : spec.description }
 }
 

@@ -45,17 +45,31 @@ struct BackupRound: Sendable {
             if !failures.isEmpty, await open() == nil { return false }
         }
         for schedule in Dictionary(jobs.map { ($0.schedule.record.id, $0.schedule) }, uniquingKeysWith: { $1 }).values {
-            do { try await expireRemovedImages(of: schedule, backups) } catch {
-                if !Task.isCancelled { log("backups of removed images stay at \(target): \(error)") }
+            do {
+                try await pruneFormerRun(of: schedule, backups)
+                try await expireRemovedImages(of: schedule, backups)
+            } catch {
+                if !Task.isCancelled { log("old backups stay at \(target): \(error)") }
             }
         }
         return false
     }
 
+    /// Once a pool's run is complete, removes the backups that its jobs have spared.
+    private func pruneFormerRun(of schedule: BackupSchedule, _ backups: Backups) async throws {
+        let jobs = try await schedule.jobs()
+        guard jobs.count > 1, let time = jobs.compactMap(schedule.lastRun).max(),
+            jobs.allSatisfy({ $0.progress.done >= time })
+        else { return }
+        for job in jobs where try await !isCopy(job) {
+            _ = try await prune(job.scope, of: schedule, at: time, sparing: time, backups)
+        }
+    }
+
     private func expireRemovedImages(of schedule: BackupSchedule, _ backups: Backups) async throws {
         guard let kept = schedule.record.keepRemovedSeconds else { return }
         let removed = try await backups.ofRemovedImages(
-            in: schedule.place, except: schedule.otherNamespaces, schedule: schedule.tag)
+            in: schedule.place, except: schedule.otherNamespaces, schedule: schedule.tag, keep: schedule.keep)
         let (times, now) = (try await schedule.removalTimes(of: Set(removed.keys)), UInt64(Images.systemTime().seconds))
         for (id, catalog) in removed {
             // A copy of this cluster may still make backups of the image.
@@ -103,8 +117,7 @@ struct BackupRound: Sendable {
     ) async throws -> BackupOutcome? {
         note(.began(schedule: schedule.record.id))
         guard try await !isCopy(job) else { return nil }
-        let scope: BackupScope = job.isGroup ? .group(job.spec) : .image(job.spec),
-            name = schedule.backupName(for: time)
+        let scope = job.scope, name = schedule.backupName(for: time)
         let check = try await verifyIfDue(job, scope, of: schedule, at: time, backups)
         // Images that were created after the scheduled time are not part of the run.
         let count = all.filter { $0.progress.done <= time }.reduce(0) { $0 + $1.imageCount }
@@ -116,14 +129,16 @@ struct BackupRound: Sendable {
             guard result.failure == nil, !result.wasDone else { continue }
             log("backed up \(result.image) to \(target) as \(name): sent \(Layout.bytes(result.bytesSent))")
         }
+        // The last complete run of a pool stays until there is another.
+        let complete = all.filter { $0.key != job.key }.map(\.progress.done).min()
         guard let failure = results.compactMap(\.failure).first else {
-            var outcome = try await prune(scope, of: schedule, at: time, backups)
+            var outcome = try await prune(scope, of: schedule, at: time, sparing: complete, backups)
             outcome?.verified = check.verified
             outcome?.problems += check.failures.map { .init(.backupDamaged, "\(job.label) to \(target): \($0)") }
             return outcome
         }
         // The target may be full of backups that are no longer kept.
-        if !failure.isAway { _ = try? await prune(scope, of: schedule, at: time, backups) }
+        if !failure.isAway { _ = try? await prune(scope, of: schedule, at: time, sparing: complete, backups) }
         throw failure
     }
 
@@ -155,11 +170,15 @@ struct BackupRound: Sendable {
         try await cluster.backupScheduleRecords().contains { $0.id == schedule.record.id }
     }
 
-    private func prune(_ scope: BackupScope, of schedule: BackupSchedule, at time: UInt64, _ backups: Backups)
+    private func prune(
+        _ scope: BackupScope, of schedule: BackupSchedule, at time: UInt64, sparing: UInt64? = nil, _ backups: Backups
+    )
         async throws -> BackupOutcome?
     {
         guard try await exists(schedule) else { return nil }
-        return outcome(of: try await backups.prune(scope, schedule: schedule.tag, keep: schedule.keep, now: time))
+        return outcome(
+            of: try await backups.prune(scope, schedule: schedule.tag, keep: schedule.keep, now: time, sparing: sparing)
+        )
     }
 
     /// The backup is complete even if old ones could not be removed. The next run tries that again.

@@ -23,14 +23,21 @@ extension Backups {
 
     /// Makes backups. One image's failure does not stop the others. Without a name, a backup is named by its time. An
     /// image that has a backup of this name gets no other, so an interrupted call can be repeated. With `isFull`, all
-    /// data is sent again. `pool` is for a part of a pool's run.
+    /// data is sent again. `pool` is for a part of a pool's run. `skipped` gets the images of a pool that another site
+    /// writes to, unless the pool has only such images.
     package func create(
         _ scope: BackupScope, name: Name?, run: ScheduledRun? = nil, isFull: Bool = false, pool: BackedUpPool? = nil,
-        progress: Progress? = nil
+        progress: Progress? = nil, skipped: (ImageSpec) -> Void = { _ in }
     ) async throws -> [BackupResult] {
         if let name { try Self.check(name) }
         try await requireLevel()
-        let found = try await Self.images(in: scope, of: cluster, for: target.name)
+        var found = try await Self.images(in: scope, of: cluster, for: target.name)
+        let copies = found.filter { (try? $0.image.get())?.info.header.mirror?.role ?? .primary != .primary }.map(
+            \.spec)
+        if case .pool = scope, copies.count < found.count {
+            found.removeAll { [copies = Set(copies)] in copies.contains($0.spec) }
+            copies.forEach(skipped)
+        }
         try await target.requireWritable()
         var job = Job(name: name, run: run, time: target.environment.now(), progress: progress, count: found.count)
         job.isFull = isFull
@@ -205,10 +212,16 @@ extension Backups {
         }
         if job.snapshot != nil { subject.snapshotTime = UInt64(snapshot.created.seconds) }
         let written = try await SnapshotSource.with(snapshot, of: image) { source in
-            try await ImageBackups(of: image, at: target).write(
-                subject, from: source, isFull: job.isFull,
-                isDone: { job.hasMade($0) && (job.group == nil || $0.token == token) },
-                progress: job.report, sent: { result.bytesSent += UInt64($0) })
+            func upload() async throws -> ImageBackups.Written {
+                try await ImageBackups(of: image, at: target).write(
+                    subject, from: source, isFull: job.isFull,
+                    isDone: { job.hasMade($0) && (job.group == nil || $0.token == token) },
+                    progress: job.report, sent: { result.bytesSent += UInt64($0) })
+            }
+            do { return try await upload() } catch let error as BackupError where error.errno == ENOSPC {
+                guard (try? await abandonUnfinishedOfRemovedImages()) == true else { throw error }
+                return try await upload()
+            }
         }
         (result.backup, result.wasDone, result.findings) = (written.backup, written.wasDone, written.findings)
         // Newer snapshots belong to other workers. What stays after a failure is removed by the next backup.

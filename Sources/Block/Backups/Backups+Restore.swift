@@ -74,9 +74,16 @@ extension Backups {
         var before: UInt64 = 0
         for one in missing {
             do {
+                // A target that is away is not tried again for each image.
+                guard !result.failures.values.contains(where: \.isAway) else {
+                    throw BackupError(
+                        errno: EHOSTUNREACH, "\(one.backup): \(target.label) is not available", kind: .away)
+                }
                 try await restore(one, dataPool: dataPool) { done, _ in progress?((before + done) << 20, total << 20) }
             } catch let error as BackupError where error.kind == .damaged || error.kind == .archived {
                 result.failures[one.backup] = error
+            } catch  where skipsObstacles && !Task.isCancelled {
+                result.failures[one.backup] = error as? BackupError ?? BackupError(error).about("\(one.backup)")
             }
             before += UInt64(one.backup.head.blocks)
         }

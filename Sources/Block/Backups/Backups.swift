@@ -31,8 +31,9 @@ package struct Backups: Sendable {
     package init(_ cluster: Cluster, _ target: BackupTarget) { (self.cluster, self.target) = (cluster, target) }
 
     /// Removes the backups of a schedule that `keep` no longer keeps, but never the newest of an image. Then frees the
-    /// space that no backup needs. One image's failure does not stop the others.
-    package func prune(_ scope: BackupScope, schedule: String, keep: Retention, now: UInt64) async throws
+    /// space that no backup needs. One image's failure does not stop the others. The last backup up to the time `sparing` stays.
+    package func prune(_ scope: BackupScope, schedule: String, keep: Retention, now: UInt64, sparing: UInt64? = nil)
+        async throws
         -> [PruneResult]
     {
         try await target.requireWritable()
@@ -43,7 +44,9 @@ package struct Backups: Sendable {
                 if let away = results.last?.failure, away.isAway { throw away }
                 let pruned = try await ImageBackups(of: try found.get(), at: target).prune { backups in
                     let own = backups.filter { $0.head.run?.schedule == schedule }
-                    return keep.expiredIndices(own.map { $0.head.run?.time ?? 0 }, now: now).map { own[$0] }
+                    let times = own.map { $0.head.run?.time ?? 0 }
+                    let spared = sparing.flatMap { limit in times.lastIndex { $0 <= limit } }
+                    return keep.expiredIndices(times, now: now).filter { $0 != spared }.map { own[$0] }
                 }
                 (result.removed, result.findings) = (pruned.removed.map(\.head.name), pruned.findings)
                 result.newest = pruned.newest?.head.time
@@ -83,7 +86,8 @@ package struct Backups: Sendable {
         }
     }
 
-    /// The images of a scope. Only those of a pool can be failures. A pool's incomplete images are left out.
+    /// The images of a scope. Only those of a pool can be failures. A pool's incomplete images are left out,
+    /// unless they are being restored.
     static func images(
         in scope: BackupScope, of cluster: Cluster, for targetName: String
     ) async throws -> [(spec: ImageSpec, image: Result<ClusterImage, BackupError>)] {
@@ -98,11 +102,19 @@ package struct Backups: Sendable {
                 case .pool: try await images.list()
                 }
             for (name, info) in zip(names, await images.infos(names)) {
+                let spec = try ImageSpec(in: place, image: name)
                 if case .failure(let error) = info {
                     guard case .pool = scope else { throw error }
+                    if error.errno == ENOENT, try await images.isBeingFilled(name) {
+                        found.append(
+                            (
+                                spec,
+                                .failure(
+                                    BackupError(errno: EBUSY, "its restore is incomplete: finish that, or remove it"))
+                            ))
+                    }
                     if error.errno == ENOENT { continue }
                 }
-                let spec = try ImageSpec(in: place, image: name)
                 let image = info.map {
                     ClusterImage(spec: spec, pool: pool, info: $0, clusterID: clusterID, targetName: targetName)
                 }

@@ -35,6 +35,13 @@ def back_up(target, name):
     return target.backup.json("create", "--pool", target.images.pool, "--to", target.name, "--as", name)
 
 
+def back_up_earlier(target, name):
+    """The next backup has a later time than these."""
+    back_up(target, name)
+    second = int(time.time())
+    wait_until("the next second begins", lambda: int(time.time()) > second)
+
+
 def restore(target, pool, *options):
     """Returns the result of the command, and the names of the restored images."""
     target.images.cluster.create_pool(pool, 1)
@@ -74,11 +81,44 @@ def test_run_has_the_images_of_its_time_and_gaps_fail(images, target):
 def test_run_of_a_namespace_is_no_run_of_the_pool(images, target):
     images.rbd("namespace", "create", "--namespace", "inner")
     images.nacre("rbd", "create", "--size", "1M", f"{images.pool}/inner/vm")
-    first = back_up(target, "whole")[0]["time"]
-    wait_until("a second has passed", lambda: time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time() - 2)) > first)
+    back_up_earlier(target, "whole")
     target.backup("create", "--pool", f"{images.pool}/inner", "--to", target.name, "--as", "part")
     result, restored = restore(target, "new", "--run", "latest")
     assert (result.returncode, restored) == (0, ["data", "log", "web"]) and "'whole'" in result.stderr
+
+
+def test_namespace_notices_a_gap_in_the_run_of_its_pool(images, target):
+    images.rbd("namespace", "create", "--namespace", "inner")
+    for name in "u", "v":
+        images.nacre("rbd", "create", "--size", "1M", f"rbd/inner/{name}")
+    for name in "one", "two":
+        back_up_earlier(target, name)
+    target.backup("rm", target.name, "rbd/inner/v", "--at", "two")
+    command = ("restore", target.name, "--pool", "rbd/inner", "--as")
+    assert "rbd/inner/v" in target.backup.refused(*command, "rbd/gap", "--run", "two", status=errno.ENOENT)
+    assert len(target.backup.json(*command, "rbd/whole", "--run", "latest")) == 2
+
+
+def test_latest_run_may_have_the_name_of_an_older_one(images, target):
+    for name in "one", "two":
+        back_up_earlier(target, name)
+    images.rbd("group", "rm", "db")
+    for name in "data", "log", "web":
+        images.rbd("rm", name)
+    target.backup("restore", target.name, "--pool", "rbd")
+    images.io("web", "write -P 9 0 4k")
+    back_up(target, "one")
+    assert restore(target, "new", "--run", "latest")[0].returncode == 0 and images.cluster.content("new/web")[0] == 9
+
+
+def test_unreadable_block_stops_only_its_image(images, target):
+    back_up(target, "one")
+    block = next(path for path in target.files("blocks") if images.rbd.json("info", "data")["id"] in str(path))
+    block.unlink()
+    block.symlink_to(block)
+    result, restored = restore(target, "new")
+    assert result.returncode != 0 and {"log", "web"} <= set(restored) and "1 of 3 images" in result.stderr
+    assert "restore is incomplete" in target.backup.refused("create", "--pool", "new", "--to", target.name)
 
 
 def test_lost_image_fails_every_form_of_restore(images, target):
@@ -138,6 +178,16 @@ def test_trial_restore_does_not_succeed_an_image_that_goes_on(images, target):
     assert "--image-id" in target.backup.refused("export", target.name, target.spec("web"), "file")
 
 
+def test_latest_run_is_not_that_of_a_trial_cluster(images, target, own_cluster, workspace):
+    back_up_earlier(target, "one")
+    trial = Target(Images(own_cluster(), "rbd", workspace), workspace / "target")
+    trial.backup("restore", trial.name, "--pool", "rbd", "--run", "latest")
+    for each, name in (trial, "two"), (target, "three"), (trial, "four"):
+        back_up_earlier(each, name)
+    result, restored = restore(target, "new", "--run", "latest")
+    assert (result.returncode, restored) == (errno.EINVAL, []) and "--image-id" in result.stderr
+
+
 def test_no_command_loses_the_key(images, workspace):
     (workspace / "target").mkdir()
     add = ("backup", "target", "add", "offsite", workspace / "target", "--encrypt")
@@ -145,10 +195,13 @@ def test_no_command_loses_the_key(images, workspace):
         assert images.nacre(*add, "--key-file", "backup.key") == ""
         assert images.nacre("backup", "target", "key", "offsite") == (workspace / "backup.key").read_text()
     assert "target key" in images.nacre.refused(*add, status=errno.EEXIST)
+    images.nacre("backup", "target", "rm", "offsite", "--yes-i-really-mean-it")
+    images.nacre.refused(*add, "--key-file", "wrong.key", status=errno.EACCES)
+    assert not (workspace / "wrong.key").exists()
 
 
-@pytest.mark.parametrize("has_base", [False, True])
-def test_interrupted_backup_does_not_block_its_target(images, workspace, has_base):
+def interrupt_backup(images, workspace, has_base):
+    """Returns a small target that an interrupted backup of `big` has half filled, and the data of that image."""
     (workspace / "small").mkdir()
     Command(workspace, "mount")("-t", "tmpfs", "-o", "size=64M", "none", "small")
     workspace.callback(Command(workspace, "umount"), "--lazy", "small")
@@ -161,6 +214,21 @@ def test_interrupted_backup_does_not_block_its_target(images, workspace, has_bas
     wait_until("most is sent", lambda: shutil.disk_usage(workspace / "small").used > 27 * MIB)
     killed.kill()
     target.backup("target", "set", target.name, "--rate-limit", "none")
+    return target, data
+
+
+def test_interrupted_backup_of_a_removed_image_does_not_block_its_target(images, workspace):
+    target, data = interrupt_backup(images, workspace, has_base=True)
+    wait_until("the image is removed", lambda: images.rbd.succeeds("rm", "big"))
+    images.create("other", "40M", data)
+    target.create("other", "next")
+    assert target.names("big") == ["base"] and target.content("other", "next") == data
+    target.backup("verify", target.name)
+
+
+@pytest.mark.parametrize("has_base", [False, True])
+def test_interrupted_backup_does_not_block_its_target(images, workspace, has_base):
+    target, data = interrupt_backup(images, workspace, has_base)
     target.create("big", "next")
     assert target.names("big") == ["base"] * has_base + ["next"] and target.content("big", "next") == data
     target.backup("verify", target.name)

@@ -78,7 +78,7 @@ package struct BackupCatalog: Sendable {
     }
 
     /// Throws unless these backups are of one image and its successors: restored and migrated images, and copies in a mirror.
-    private static func requireOneLineage(_ backups: [StoredBackup], of image: Name) throws {
+    static func requireOneLineage(_ backups: [StoredBackup], of image: Name) throws {
         // Equal ids of images alone connect nothing, because a copy of a cluster has them too.
         let named = Set(backups.flatMap { $0.head.origins ?? [] })
         var rest = Dictionary(grouping: backups, by: \.head.id).map { id, own in

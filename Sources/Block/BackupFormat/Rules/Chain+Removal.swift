@@ -10,7 +10,11 @@ extension Chain {
         // A worker may be building on the newest backup. It must not win the next number once the blocks can go.
         if try await highest() == number {
             let end = Commit(attempt: Attempt(number: number + 1, id: target.environment.random()), isEnd: true)
-            _ = try await win(end)
+            do { _ = try await win(end) } catch let error as BackupError where error.errno == ENOSPC {
+                throw BackupError(
+                    errno: ENOSPC,
+                    "\(target.label) is full, and removing an image's newest backup needs a few KiB: free these first")
+            }
         }
         // Another worker may have died before its commit was durable.
         try await store.sync([path("commits")])
@@ -19,6 +23,15 @@ extension Chain {
             if try await !store.remove(path(attempt.manifest)) { isRemoved = false }
         }
         return isRemoved
+    }
+
+    /// Ends a chain whose last backup is unfinished, and deletes the blocks of that. False if there is none.
+    func abandonUnfinished() async throws -> Bool {
+        let next = try await highest() + 1
+        let attempts = try await store.list(path("blocks")).sorted().compactMap(Attempt.init)
+        guard let unfinished = attempts.first(where: { $0.number == next }) else { return false }
+        _ = try await win(Commit(attempt: unfinished, isEnd: true))
+        return try await collect() == nil
     }
 
     /// Deletes the blocks and manifests that no backup needs. Locked ones stay for a later call. Deletes nothing if a

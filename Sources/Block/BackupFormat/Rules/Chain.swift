@@ -12,6 +12,13 @@ struct Chain: Sendable {
     /// See `Packing`.
     func label(_ inner: String) -> String { "\(name.id)/\(inner)" }
 
+    /// Reads something once more if it seems damaged, because the download may be at fault.
+    private func retryingOnDamage<Value>(_ read: () async throws -> Value) async throws -> Value {
+        do { return try await read() } catch let error as BackupError where error.isUnreadable {
+            return try await read()
+        }
+    }
+
     // MARK: Commits
 
     /// The highest number that has a commit; 0 if none has.
@@ -21,11 +28,13 @@ struct Chain: Sendable {
 
     /// The commit of a number that is known to have one.
     func commit(_ number: UInt64) async throws -> Commit {
-        let bytes = try await store.read(path(Commit.name(number)), first: BackupLimits.noteBytes)
-        guard let commit = bytes.flatMap({ Commit($0, number: number) }) else {
-            throw BackupError.damaged("its commit is \(bytes == nil ? "missing" : "damaged")")
+        try await retryingOnDamage {
+            let bytes = try await store.read(path(Commit.name(number)), first: BackupLimits.noteBytes)
+            guard let commit = bytes.flatMap({ Commit($0, number: number) }) else {
+                throw BackupError.damaged("its commit is \(bytes == nil ? "missing" : "damaged")")
+            }
+            return commit
         }
-        return commit
     }
 
     /// Tries to win a number, and returns the commit that has won it.
@@ -52,32 +61,31 @@ struct Chain: Sendable {
 
     /// Nil if the manifest does not exist.
     func head(_ attempt: Attempt) async throws -> BackupHead? {
-        let name = path(attempt.manifest)
-        guard var bytes = try await store.read(name, first: BackupLimits.firstReadBytes) else { return nil }
-        if case let needed = Manifest.bytesOfHead(bytes), needed > bytes.count {
-            guard let more = try await store.read(name, first: needed) else { return nil }
-            bytes = more
+        try await retryingOnDamage {
+            let name = path(attempt.manifest)
+            guard var bytes = try await store.read(name, first: BackupLimits.firstReadBytes) else { return nil }
+            if case let needed = Manifest.bytesOfHead(bytes), needed > bytes.count {
+                guard let more = try await store.read(name, first: needed) else { return nil }
+                bytes = more
+            }
+            return try Manifest.head(bytes, target.packing, label: label(attempt.manifest), path: name)
         }
-        return try Manifest.head(bytes, target.packing, label: label(attempt.manifest), path: name)
     }
 
     /// Nil if it does not exist.
     func manifest(_ attempt: Attempt) async throws -> Manifest? {
-        let name = path(attempt.manifest)
-        guard let bytes = try await store.read(name, first: BackupLimits.manifestBytes) else { return nil }
-        return try Manifest(bytes, target.packing, label: label(attempt.manifest), path: name)
+        try await retryingOnDamage {
+            let name = path(attempt.manifest)
+            guard let bytes = try await store.read(name, first: BackupLimits.manifestBytes) else { return nil }
+            return try Manifest(bytes, target.packing, label: label(attempt.manifest), path: name)
+        }
     }
 
     // MARK: Blocks
 
-    /// The contents of a block, after they were compared with its digest. A bad one is read again, because the download
-    /// may be at fault.
+    /// The contents of a block, after they were compared with its digest.
     func read(_ block: BlockEntry, count: Int) async throws -> Bytes {
-        do { return try await readOnce(block, count: count) } catch let error as BackupError
-            where error.kind == .damaged
-        {
-            return try await readOnce(block, count: count)
-        }
+        try await retryingOnDamage { try await readOnce(block, count: count) }
     }
 
     private func readOnce(_ block: BlockEntry, count: Int) async throws -> Bytes {

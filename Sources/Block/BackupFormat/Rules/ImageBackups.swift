@@ -147,6 +147,15 @@ extension BackupTarget {
         try await catalog(of: try await chains().filter { $0.clusterID == clusterID && !imageIDs.contains($0.imageID) })
     }
 
+    /// Deletes the unfinished backups that a cluster has begun of other images than these. False if there are none.
+    package func abandonUnfinished(ofCluster clusterID: String, except imageIDs: Set<String>) async throws -> Bool {
+        var hasFreed = false
+        for chain in try await chains() where chain.clusterID == clusterID && !imageIDs.contains(chain.imageID) {
+            if try await self[chain].abandonUnfinished() { hasFreed = true }
+        }
+        return hasFreed
+    }
+
     /// Finishes interrupted removals: collects in the chains of an image, and in those that have no backup any more.
     package func collect(for image: Name, in catalog: BackupCatalog) async throws {
         try await requireWritable()

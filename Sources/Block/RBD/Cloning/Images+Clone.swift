@@ -246,9 +246,13 @@ extension Images {
                 "image '\(shown(info.name))' has snapshots with clones: remove or flatten \(await shown(children)) first"
             )
         }
+        let advice =
+            left.allSatisfy(\.isOfGroup)
+            ? "'group snap rm', which also removes those of the group's other images. 'trash mv' keeps them"
+            : "'snap purge'"
         throw RBDError(
             errno: Errno.notEmpty,
-            "image '\(shown(info.name))' has \(left.count) snapshots: remove them first with 'snap purge'")
+            "image '\(shown(info.name))' has \(left.count) snapshots: remove them first with \(advice)")
     }
 
     /// Removes the snapshots of an image that were kept for clones that do not exist any more.

@@ -66,6 +66,12 @@ extension Images {
         try await note(Self.sourceNote, ofID: id, name) == Bytes(source)
     }
 
+    /// Whether a call of `createResumably` has begun this image, and has not completed it.
+    package func isBeingFilled(_ name: Name) async throws(RBDError) -> Bool {
+        guard let claim = try await claim(name), claim.isCreating else { return false }
+        return try await note(Self.sourceNote, ofID: claim.id, name) != nil
+    }
+
     private func isUnfinished(_ id: String, _ name: Name) async throws(RBDError) -> Bool {
         try await claim(name).map { $0.id == id && $0.isCreating } ?? false
     }
