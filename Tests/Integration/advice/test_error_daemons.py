@@ -1,0 +1,185 @@
+"""The advice in errors about monitors, OSDs and hosts leads out."""
+
+import re
+import shutil
+
+import pytest
+from harness.commands import Command
+from harness.error_advice import eventual_refusal, follow, printed, recommended
+from harness.processes import wait_until
+from harness.single_host import SingleHost
+from harness.workspace import NACRE, SMALL_JOURNAL
+
+pytestmark = pytest.mark.soak("advice")
+
+QUIET = ("--busy-poll", 0)
+
+
+def store_object(nacre, workspace):
+    (workspace / "object").write_text("kept")
+    nacre("rados", "-p", "rbd", "put", "object", workspace / "object")
+
+
+def check_object(nacre):
+    assert nacre("rados", "-p", "rbd", "get", "object", "-") == "kept"
+
+
+def test_no_monitor_answers(workspace):
+    host = SingleHost(workspace, *QUIET)
+    message = host.nacre.refused("status", "--connect-timeout", 1)
+    monitor = host.nacre.spawn("mon", *recommended(message, "mon", "--data", "mon", "--listen", host.monitor))
+    monitor.wait_for_output("^ready")
+    host.nacre("status")
+    monitor.stop()
+    assert recommended(message, "up") == ["up"]
+    host.up()
+    host.nacre("status")
+    host.process.stop()
+
+
+def test_last_monitor(own_cluster, workspace):
+    cluster = own_cluster(monitors=1, osds=0, encrypted=False)
+    cluster.stop("nbd")
+    nacre, address = cluster.nacre, workspace.address()
+    add = recommended(nacre.refused("mon", "rm", "a"), "mon add", "b")
+    start = recommended(nacre.refused(*add), "mon", cluster.path / "mon.b", cluster.monitors["a"])
+    cluster.start_daemon("mon.b", *start, "--listen", address)
+    cluster.env["NACRE_MON"] += f",{address}"
+    wait_until("the new monitor votes", lambda: nacre.succeeds(*add))
+    nacre("mon", "rm", "a")
+    cluster.kill("mon.a")
+    wait_until("it is alone", lambda: nacre.json("quorum_status")["quorum_names"] == ["b"])
+
+
+def test_keys_are_introduced(own_cluster, workspace):
+    cluster = own_cluster(encrypted=False)
+    nacre, keyring = cluster.nacre, workspace / "keyring"
+    cluster.stop("nbd", "osd.2")
+    nacre("auth", "get-or-create", "client.admin", "mon", "allow r")
+    enable = recommended(nacre.refused("auth", "invite"), "auth enable", "--keyring", keyring)
+    follow(nacre, nacre.refused(*enable), "auth caps")
+    message = printed(nacre, *enable)
+    cluster.env["NACRE_KEYRING"] = keyring
+    assert "auth enable" not in nacre.attempt("auth", "invite").stderr
+    follow(nacre, message, "auth get", cluster.path / "osd.2")
+    cluster.start_again("osd.2")
+
+    keyring.chmod(0o644)
+    follow(Command(workspace), printed(nacre, "status"), "chmod")
+    assert "chmod" not in printed(nacre, "status")
+
+    key = ("client.vms", "mon", "allow r", "-o", "vms.keyring")
+    nacre("auth", "get-or-create", *key)
+    nacre("auth", "rm", "client.vms")
+    status = nacre.extended("status", "--id", "vms", "--keyring", "vms.keyring")
+    follow(nacre, status.refused(), "auth get-or-create", *key)
+    status()
+
+
+def test_dead_osd_is_replaced(own_cluster, workspace):
+    cluster = own_cluster(encrypted=False)
+    nacre = cluster.nacre
+    store_object(nacre, workspace)
+    start = recommended(nacre.refused("osd", "create"), "osd", cluster.path / "osd.3")
+    cluster.start_daemon("osd.3", *start, *SMALL_JOURNAL)
+    cluster.wait_until_healthy()
+    cluster.stop("osd.0")
+    question = recommended(nacre.refused("osd", "destroy", 0), "osd safe-to-destroy")
+    follow(nacre, eventual_refusal(nacre, "osd out", *question), "osd out")
+    wait_until("the OSD can be destroyed", lambda: nacre.succeeds(*question))
+    nacre("osd", "purge", 0)
+    check_object(nacre)
+
+
+def test_pool_without_osds_is_deleted(own_cluster):
+    cluster = own_cluster(osds=0)
+    cluster.nacre("osd", "pool", "create", "lost", 1)
+    cluster.nacre("osd", "pool", "application", "enable", "lost", "rbd")
+    arguments = ("lost", "lost", "--yes-i-really-really-mean-it")
+    message = cluster.nacre.refused("osd", "pool", "delete", *arguments)
+    follow(cluster.nacre, message, "osd pool delete", *arguments, re.search(r"add (--\S+)", message)[1])
+    assert "lost" not in cluster.nacre.json("osd", "pool", "ls")
+
+
+def test_ended_osd_of_a_host(workspace):
+    host = SingleHost(workspace, *QUIET)
+    host.up("--osds", 4)
+    store_object(host.nacre, workspace)
+    host.process.stop()
+    (workspace / "data/osd.3/block").write_bytes(b"")
+    host.up()
+    purge = recommended(host.process.output, "osd purge", 3)
+    follow(host.nacre, eventual_refusal(host.nacre, "osd out", *purge), "osd out")
+    wait_until("the OSD is removed", lambda: host.nacre.succeeds(*purge))
+    host.process.stop()
+    host.up()
+    assert "osd purge" not in host.process.output
+    check_object(host.nacre)
+    host.process.stop()
+
+
+def test_host_is_replaced(hosts, workspace):
+    first, second, third = hosts
+    first.up("--mon-listen", first.address, "--osds", 1, *QUIET)
+    nacre = first.nacre
+    nacre("osd", "pool", "set", "rbd", "size", 2)
+    second.join(first, *QUIET)
+    store_object(nacre, workspace)
+    remove = nacre.extended("host", "rm", second.name)
+    nacre("osd", "crush", "move", "osd.1", "root=default", "host=elsewhere")
+    follow(nacre, remove.refused(), "osd crush move")
+    drain = recommended(remove.refused(), "host drain")
+    invitation = follow(nacre, nacre.refused(*drain), "auth invite")
+    third.process = third.run.spawn(third.name, NACRE, *recommended(invitation, "up", third.path), *SMALL_JOURNAL)
+    third.wait_until_ready()
+    first.wait_for_quorum(3)
+    follow(nacre, printed(nacre, *drain), "host rm")
+    second.process.kill()
+    assert second.name not in wait_until("the host has its new key", lambda: nacre("host", "ls"))
+    check_object(nacre)
+
+
+def test_lost_and_unwanted_monitor(hosts):
+    first, second, third = hosts
+    first.up("--mon-listen", first.address, "--osds", 0, *QUIET)
+    for host in second, third:
+        host.join(first, "--osds", 0, *QUIET)
+    first.wait_for_quorum(3)
+    third.process.stop()
+    shutil.rmtree(third.path / "mon.host3")
+    third.up()
+    follow(first.nacre, third.process.output, "mon rm")
+    third.restart()
+    first.wait_for_quorum(3)
+
+    third.process.stop()
+    follow(first.nacre, third.run.refused(NACRE, "up", "--data", third.path, "--no-mon"), "mon rm")
+    shutil.rmtree(third.path / "mon.host3")
+    third.up("--no-mon")
+    assert third.name not in third.voters()
+
+
+def test_older_copy_of_a_disk_on_another_host(hosts, workspace):
+    first, second, _ = hosts
+    first.up("--mon-listen", first.address, *QUIET)
+    second.join(first, "--osds", 0, "--no-mon", *QUIET)
+    nacre = first.nacre
+
+    def start(host, directory):
+        return host.nacre.spawn("osd", "osd", "--data", directory, "--listen", f"{host.address}:7000", *SMALL_JOURNAL)
+
+    def run_once(host, directory):
+        osd = start(host, directory)
+        osd.wait_for_output("^ready osd.3")
+        store_object(nacre, workspace)
+        osd.stop()
+
+    run_once(first, "newest")
+    Command(workspace, "cp", "-a")("newest", "older")
+    run_once(first, "newest")
+    message = start(second, "older").wait_for_output("this disk is an older copy.*")[0]
+    lost = recommended(message, "osd lost", 3)
+    assert "gives up every write" in nacre.refused(*lost)
+    nacre(*lost, "--yes-i-really-mean-it")
+    run_once(second, "older")
+    check_object(nacre)
