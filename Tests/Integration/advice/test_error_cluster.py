@@ -4,6 +4,7 @@ import itertools
 import json
 import re
 import string
+import uuid
 
 import pytest
 from harness.ceph import CephClients, admit
@@ -24,7 +25,7 @@ ERASURE_POOL = "osd pool create {name} 1 1 erasure {name}"
 KEY = "auth get-or-create client.{name} mon 'allow r'"
 
 CASES = {
-    "missing-pool": Case("", "rados -p {name} ls", "pool create"),
+    "missing-pool": Case("", "rbd create --size 1M {name}/disk", "pool create"),
     "forbidden-deletion": Case(CREATE + "; config set mon mon_allow_pool_delete false", DELETE, "config set"),
     "forbidden-size": Case(
         CREATE + "; config set mon mon_allow_pool_size_one false",
@@ -44,13 +45,12 @@ CASES = {
     "other-rule": Case(
         f"{RULE}; {PROFILE}", ERASURE_POOL, "osd crush rule create-erasure: other {name}", "{refused} other"
     ),
-    "device-class": Case("", "osd crush set-device-class fast osd.0", "osd crush rm-device-class"),
-    "other-capabilities": Case(KEY, "auth get-or-create client.{name} mon 'allow rw'", "auth caps: \"mon 'allow rw'\""),
-    "other-rights-to-files": Case(
-        KEY + "; fs volume create {name}",
-        "fs authorize {name} client.{name} / rw",
-        "auth rm: client.{name}",
+    "device-class": Case(
+        "osd crush rm-device-class osd.0; osd crush set-device-class slow osd.0",
+        "osd crush set-device-class fast osd.0",
+        "osd crush rm-device-class",
     ),
+    "other-capabilities": Case(KEY, "auth get-or-create client.{name} mon 'allow rw'", "auth caps: \"mon 'allow rw'\""),
     "no-ceph-clients": Case(
         "config set osd ceph_clients false",
         "fs volume create {name}",
@@ -98,7 +98,7 @@ def nacre(cluster, workspace):
     yield nacre
     for system in nacre.json("fs", "ls"):
         nacre("fs", "volume", "rm", system["name"], "--yes-i-really-mean-it")
-    for name in set(nacre.json("osd", "pool", "ls")) - {"rbd"}:
+    for name in set(nacre.lines("osd", "pool", "ls")) - {"rbd"}:
         nacre("osd", "pool", "set", name, "nodelete", "false")
         nacre(*DELETE.format(name=name).split())
 
@@ -123,12 +123,40 @@ def test_blocklisted_range(nacre):
         assert ("192.0.2.0" in nacre("osd", "blocklist", "ls")) == (verb == "add")
 
 
-def test_too_many_mutes(nacre):
-    mute = nacre.extended("health", "mute", "--sticky")
-    codes = map("".join, itertools.product(string.ascii_uppercase, repeat=2))
-    refused = next(code for code in codes if not mute.succeeds(code))
-    follow(nacre, mute.refused(refused), "health unmute", "AA")
-    mute(refused)
+def test_forgotten_flag(cluster, nacre):
+    nacre("osd", "add-noout", "osd.0")
+    follow(nacre, cluster.health_checks()["OSD_FLAGS"]["detail"][0]["message"], "osd unset-group")
+    assert "OSD_FLAGS" not in cluster.health_checks()
+
+
+def test_option_for_a_warning(nacre):
+    nacre("config", "set", "mon", "mon_allow_pool_size_one", "true")
+    nacre("osd", "pool", "create", "single", 1)
+    nacre("osd", "pool", "set", "single", "size", 1, "--yes-i-really-mean-it")
+    assert "no replicas" in nacre("health")
+    message = printed(nacre, "config", "set", "mon", "mon_warn_on_pool_no_redundancy", "false")
+    follow(nacre, message, "health mute", "POOL_NO_REDUNDANCY")
+    assert "no replicas" not in nacre("health")
+    nacre("health", "unmute", "POOL_NO_REDUNDANCY")
+
+
+def test_too_many_mutes(cluster, nacre, workspace):
+    with CephClients(cluster, workspace).connect() as connection:
+        for letters in itertools.product(string.ascii_uppercase[:16], repeat=2):
+            command = {"prefix": "health mute", "code": "".join(letters), "sticky": True}
+            assert connection.mon_command(json.dumps(command), b"")[0] == 0
+    mute = nacre.extended("health", "mute", "OSD_DOWN", "--sticky")
+    follow(nacre, mute.refused(), "health unmute", "AA")
+    mute()
+
+
+def test_wrong_file_of_disk_keys(nacre, workspace):
+    (workspace / "keys").write_text(f"{uuid.uuid4()} {'ab' * 32} disk\n")
+    load = nacre.extended("disk", "key", "import", "-i")
+    load("keys")
+    (workspace / "wrong").write_text(nacre("disk", "key", "ls"))
+    follow(nacre, load.refused("wrong"), "disk key export", "-o", "right")
+    load("right")
 
 
 def test_balancer_as_a_module(nacre):
@@ -138,10 +166,11 @@ def test_balancer_as_a_module(nacre):
 
 
 def test_setting_told_to_a_daemon(cluster, nacre, workspace):
-    clients, setting = CephClients(cluster, workspace), ("osd_max_backfills", 7)
-    message = clients.ceph.refused("tell", "osd.0", "config", "set", *setting)
-    follow(clients.run, message, "ceph config set", "osd.0", *setting)
-    assert nacre("config", "get", "osd.0", setting[0]) == "7\n"
+    clients, setting = CephClients(cluster, workspace), ("mon_osd_down_out_interval", 700)
+    with clients.connect() as connection:
+        *_, message = connection.mon_command(json.dumps({"prefix": "injectargs"}), b"", target="a")
+    follow(clients.run, message, "ceph config set", "mon", *setting)
+    assert nacre("config", "get", "mon", setting[0]) == "700\n"
 
 
 @pytest.mark.parametrize(
@@ -184,6 +213,10 @@ def test_wrong_master_keys(nacre, workspace):
 def files(cluster, nacre, workspace):
     yield FileSystem(cluster, workspace)
     cluster.stop("mds.a")
+
+
+def test_other_rights_to_files(nacre, files):
+    Case(KEY, "fs authorize files client.{name} / rw", "auth rm: client.{name}").run(nacre, name="web")
 
 
 def test_object_without_a_file(nacre, files):

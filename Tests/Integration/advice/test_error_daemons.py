@@ -5,8 +5,12 @@ import shutil
 
 import pytest
 from harness.commands import Command
+from harness.erasure import CHUNK, ErasurePool
 from harness.error_advice import eventual_refusal, follow, printed, recommended
+from harness.images import Images
+from harness.osd_disks import corrupt
 from harness.processes import wait_until
+from harness.repairs import OBJECT, Disk, destroy, stop_osds
 from harness.single_host import SingleHost
 from harness.workspace import NACRE, SMALL_JOURNAL
 
@@ -91,14 +95,92 @@ def test_dead_osd_is_replaced(own_cluster, workspace):
     check_object(nacre)
 
 
-def test_pool_without_osds_is_deleted(own_cluster):
-    cluster = own_cluster(osds=0)
+def test_unavailable_pool_is_deleted(own_cluster):
+    cluster = own_cluster()
     cluster.nacre("osd", "pool", "create", "lost", 1)
     cluster.nacre("osd", "pool", "application", "enable", "lost", "rbd")
+    cluster.wait_until_healthy()
+    cluster.stop("osd.1", "osd.2")
     arguments = ("lost", "lost", "--yes-i-really-really-mean-it")
     message = cluster.nacre.refused("osd", "pool", "delete", *arguments)
     follow(cluster.nacre, message, "osd pool delete", *arguments, re.search(r"add (--\S+)", message)[1])
-    assert "lost" not in cluster.nacre.json("osd", "pool", "ls")
+    assert "lost" not in cluster.nacre.lines("osd", "pool", "ls")
+
+
+@pytest.mark.parametrize("command", ["osd balance", "balancer on"])
+def test_uneven_data(own_cluster, command):
+    nacre = own_cluster().nacre
+    nacre("balancer", "off")
+    nacre("config", "set", "mon", "mon_rebalance_interval", 1)
+    nacre("osd", "pool", "set", "rbd", "size", 2)
+    follow(nacre, nacre.json("balancer", "status")["optimize_result"], command)
+    wait_until("the data is even", lambda: nacre.json("balancer", "status")["no_optimization_needed"])
+
+
+def test_older_version_on_another_osd(own_cluster, workspace):
+    cluster = own_cluster()
+    nacre = cluster.nacre
+    nacre("osd", "pool", "delete", "rbd", "rbd", "--yes-i-really-really-mean-it")
+    cluster.create_pool("rbd", groups=1)
+
+    def group():
+        return nacre.json("pg", "ls")["pg_stats"][0]
+
+    store_object(nacre, workspace)
+    stop_osds(cluster, 2)
+    nacre("rados", "-p", "rbd", "truncate", "object", 1)
+    nacre("osd", "set", "norecover")
+    cluster.start_again()
+    wait_until("osd.2 has the log", lambda: group()["state"] == "active+recovering+degraded")
+    destroy(cluster, 0, 1)
+    for osd in 0, 1:
+        cluster.start_osd(osd)
+    nacre("osd", "unset", "norecover")
+    nacre("osd", "primary-affinity", 2, 0)
+    wait_until("another OSD leads", lambda: "unfound" in group()["state"] and cluster.primary("rbd", "object") != 2)
+
+    def revert_until(text):
+        def attempt():
+            result = nacre.attempt("pg", "mark-unfound-lost", group()["pgid"], "revert")
+            return re.search(f".*{text}.*", result.stdout + result.stderr)
+
+        return wait_until(f"the revert says '{text}'", attempt)[0]
+
+    message = revert_until("newest older version")
+    assert "osd.2" in follow(nacre, message, "pg list-unfound")
+    for osd in cluster.osds:
+        follow(nacre, message, "osd primary-affinity", osd, int(osd == 2))
+    revert_until("were reverted")
+    check_object(nacre)
+
+
+def test_stop_with_a_damaged_shard(own_cluster, workspace):
+    cluster = own_cluster(osds=4)
+    nacre = cluster.nacre
+    nacre("config", "set", "osd", "osd_scrub_auto_repair", "false")
+    pool = ErasurePool(nacre, "coded", m=2, groups=1)
+    disk = Disk.create(Images(cluster, pool.name, workspace), size=OBJECT)
+    pool.fold()
+    good, bad, *_ = pool.keepers(disk.object_at(0))
+    stop_osds(cluster, bad)
+    corrupt(cluster, bad, disk.content, CHUNK)
+    cluster.start_again()
+    assert pool.deep_scrub()
+    follow(nacre, eventual_refusal(nacre, "pg repair", "osd", "ok-to-stop", good), "pg repair")
+    wait_until("the OSD may stop", lambda: nacre.succeeds("osd", "ok-to-stop", good))
+    stop_osds(cluster, good)
+    disk.check()
+
+
+def test_class_directory_of_another_user(own_cluster, workspace):
+    cluster, directory = own_cluster(osds=0), workspace / "classes"
+    directory.mkdir()
+    directory.chmod(0o777)
+    shutil.chown(directory, "nobody")
+    message = cluster.nacre.refused("osd", "--data", cluster.path / "osd.0", *SMALL_JOURNAL, "--class-dir", directory)
+    for command in "chown root", "chmod go-w":
+        follow(Command(workspace), message, command, directory)
+    cluster.add_osd("--class-dir", directory)
 
 
 def test_ended_osd_of_a_host(workspace):
@@ -133,9 +215,15 @@ def test_host_is_replaced(hosts, workspace):
     third.process = third.run.spawn(third.name, NACRE, *recommended(invitation, "up", third.path), *SMALL_JOURNAL)
     third.wait_until_ready()
     first.wait_for_quorum(3)
-    follow(nacre, printed(nacre, *drain), "host rm")
+    follow(nacre, printed(nacre, *drain), f"host drain {second.name} --undo")
+    assert nacre.json("osd", "stat")["num_in_osds"] == 3
+    exposed = nacre("auth", "get-or-create-key", "client.vms", "mon", "allow r")
+    message = printed(nacre, *recommended(printed(nacre, *drain), "host rm"))
     second.process.kill()
     assert second.name not in wait_until("the host has its new key", lambda: nacre("host", "ls"))
+    follow(nacre, message, "auth rotate", "vms.keyring")
+    assert exposed.strip() not in (workspace / "vms.keyring").read_text()
+    nacre("status", "--id", "vms", "--keyring", "vms.keyring")
     check_object(nacre)
 
 

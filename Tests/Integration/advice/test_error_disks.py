@@ -37,6 +37,14 @@ def test_new_host(workspace, hosts, package):
     setup("--osd-disk", second)
 
 
+def test_host_without_services(workspace, hosts, package):
+    system = Container(workspace, hosts[0], package)
+    disk = plug_new(system, "sdb")
+    up = recommended(system.nacre.refused("disk", "add", disk), "up --osd-disk", disk, "--data", "/srv/data", *SMALL)
+    system.nacre.spawn("up", *up).wait_for_output("^ready$")
+    assert system.run("findmnt", "-no", "TARGET", disk) == "/srv/data/osd.0\n"
+
+
 def test_disk_moves_and_its_former_host_is_reset(workspace, hosts, package):
     first, second = (Container(workspace, host, package) for host in hosts[:2])
     first.set_up("--mon-listen", first.address, "--osd-disk", plug_new(first, "sdb"))
@@ -121,3 +129,12 @@ def test_backup_directory_of_root(system):
     add = ("backup", "target", "add", "nas", "/srv/backups")
     follow(system.run, printed(system.nacre, *add), "chown")
     assert "chown" not in printed(system.nacre, *add)
+
+
+def test_key_for_a_new_file_system(system):
+    system.nacre("auth", "enable")
+    system.systemctl("restart", "nacre")
+    # Ceph's packages, which have the mount helper, create it.
+    system.run("mkdir", "-p", "/etc/ceph")
+    follow(system.nacre, printed(system.nacre, "fs", "volume", "create", "files"), "fs authorize")
+    system.nacre("fs", "ls", "--id", "files", "--keyring", "/etc/ceph/ceph.client.files.keyring")

@@ -14,6 +14,7 @@ pytestmark = pytest.mark.soak("advice")
 
 DATA = random_bytes(MIB)
 GROUPED = "rbd group create {pool}/g; rbd group image add {pool}/g {disk}"
+FORMER_MEMBER = GROUPED + "; rbd group snap create {pool}/g@s; rbd group image rm {pool}/g {disk}"
 MIRRORED = "rbd mirror pool enable {pool} image; rbd mirror image enable {disk}"
 PREPARE = "rbd migration prepare {disk} --object-size 1M"
 GROW = "rbd resize --size 2M {disk}"
@@ -34,14 +35,9 @@ CASES = {
     ),
     "empty-file": Case("", "rbd import empty {pool}/new", "rbd create --size 0: {pool}/new", "rbd info {pool}/new"),
     "grouped-image": Case(GROUPED, "rbd rm {disk}", "rbd group image rm: {pool}/g {disk}"),
-    "migration-with-group-snapshot": Case(
-        GROUPED + "; rbd group snap create {pool}/g@s; rbd group image rm {pool}/g {disk}",
-        PREPARE,
-        "rbd group snap rm: {pool}/g@s",
-    ),
-    "removal-with-group-snapshot": Case(
-        GROUPED + "; rbd group snap create {pool}/g@s", "rbd rm {disk}", "rbd group image rm: {pool}/g {disk}"
-    ),
+    "migration-with-group-snapshot": Case(FORMER_MEMBER, PREPARE, "rbd group snap rm: {pool}/g@s"),
+    "removal-with-group-snapshot": Case(FORMER_MEMBER, "rbd rm {disk}", "rbd group snap rm: {pool}/g@s"),
+    "kept-group-snapshot": Case(FORMER_MEMBER, "rbd rm {disk}", "rbd trash mv: {disk}", "rbd create --size 1M {disk}"),
     "unprepared-migration": Case("", "rbd migration execute {disk}", "rbd migration prepare: {disk} {pool}/new"),
     "early-commit": Case(PREPARE, "rbd migration commit {disk}", "rbd migration execute: {disk}"),
     "finished-migration": Case(PREPARE, GROW, "rbd migration execute: {disk}; rbd migration commit: {disk}"),
@@ -202,6 +198,6 @@ def test_schedule_of_a_removed_image(images, nacre, target, disk):
     images.rbd("rm", disk)
     service = target.backup.spawn("backup", "serve")
     message = wait_until("the run fails", lambda: re.search("no longer exists.*", nacre("health", "detail")), 240)[0]
-    follow(nacre, message, "backup schedule rm", "--image", disk)
+    follow(nacre, message, "backup schedule rm", disk)
     wait_until("the error has ended", lambda: message not in nacre("health", "detail"))
     service.stop()
