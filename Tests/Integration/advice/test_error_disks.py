@@ -120,7 +120,7 @@ def test_disk_of_a_purged_osd(system):
 
 def test_ejected_directory(system):
     system.run("mkdir", "/srv/osd")
-    system.nacre("disk", "add", "/srv/osd", "--capacity", "1G", *SMALL)
+    system.nacre("disk", "add", "/srv/osd", *SMALL)
     follow(system.nacre, system.nacre.refused("disk", "eject", "/srv/osd"), "disk rm", "/srv/osd")
 
 
