@@ -101,3 +101,16 @@ def test_wrong_seed(sites):
     sites.exchange_token("seeded")
     send(a, image)
     b.check(image, DATA)
+
+
+def test_incomplete_first_copy(sites):
+    a, b, image = sites.a, sites.b, "half/disk"
+    sites.enable("half")
+    a.create(image, DATA)
+    a.mirror("image", "enable", image)
+    a.mirror("image", "export", image, "whole")
+    (sites.workspace / "half").write_bytes((sites.workspace / "whole").read_bytes()[: MIB // 2])
+    b.mirror.refused("image", "import", "half", "half")
+    follow(b.nacre, b.mirror.refused("image", "promote", "--force", image), "rbd mirror image disable")
+    b.rbd("rm", image)
+    b.create(image, DATA)
