@@ -70,6 +70,10 @@ struct LookQueue {
         var outcome = outcome
         // While the other site is away, a copy cannot ask for its schedule.
         if outcome.interval == 0, outcome.isCutOff { outcome.interval = image.outcome.interval }
+        // A look that only finds the copy behind does not show that copying works again.
+        if image.copies == false, outcome.isBehind, outcome.report?.problem.isEmpty == true {
+            outcome.report?.problem = image.outcome.report?.problem ?? ""
+        }
         let hasFailed = outcome.report?.problem.isEmpty == false
         image.failingSince = hasFailed ? image.failingSince ?? now : nil
         // A problem that lasts is not retried at the short interval for ever.

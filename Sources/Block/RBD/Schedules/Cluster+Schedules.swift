@@ -23,6 +23,7 @@ extension Cluster {
                         report("scheduled snapshot: \(failure)")
                     }
                 } catch { firstError = firstError ?? error }
+                try Task.checkCancellation()
             }
             try await reportSchedules(of: pool)
             if let firstError { throw firstError }
@@ -59,7 +60,8 @@ extension Cluster {
         guard (try? await Task.sleep(for: restOfMinute())) != nil else { return }
         await jobs.run(job, every: restOfMinute()) {
             var failure: RBDError?
-            for pool in try await pools() {
+            // After a cancellation, the connection may have ended.
+            for pool in try await pools() where !Task.isCancelled {
                 do { try await body(pool.name) } catch {
                     let errno = (error as? RBDError)?.errno ?? (error as? RADOSError)?.errno ?? Errno.inputOutput
                     guard ![Errno.notPermitted, Errno.accessDenied, Errno.noEntry].contains(errno) else { continue }

@@ -90,7 +90,9 @@ extension ClusterMetric {
             ("BACKUP_IDLE", .warning), ("MIRROR_IDLE", .warning), ("PG_BACKFILL_FULL", .warning),
             ("PG_RECOVERY_FULL", .error),
             ("PG_NOT_DEEP_SCRUBBED", .warning), ("SPARE_SPACE_LOW", .warning), ("CLIENT_DISPLACED", .warning),
-            ("CLIENT_AWAITS_SPACE", .warning),
+            ("CLIENT_AWAITS_SPACE", .warning), ("CLIENT_REQUESTS_WAIT", .warning), ("CLIENT_REQUESTS_FAIL", .warning),
+            ("JOB_FAILING", .warning), ("OSD_NETWORK_FAULT", .warning), ("RECENT_CRASH", .warning),
+            ("POOL_NO_REDUNDANCY", .warning),
         ] + ServiceReport.Check.allCases.map { ($0.rawValue, $0.severity) }
 
     private static func number(_ severity: HealthReport.Severity) -> Double {

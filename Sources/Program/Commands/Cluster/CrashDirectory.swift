@@ -7,7 +7,7 @@ package struct CrashDirectory: Sendable {
     package let path: String
 
     /// That of the package's services.
-    static let ofServices = CrashDirectory(path: "/var/log/nacre/crash")
+    package static let ofServices = CrashDirectory(path: "/var/log/nacre/crash")
     private static let ending = ".crash"
     /// A daemon that keeps crashing must not fill the disk.
     private static let fileLimit = 100

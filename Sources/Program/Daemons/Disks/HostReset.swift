@@ -34,6 +34,8 @@ package struct HostReset {
         }
         for (name, disk) in disks.disks { if let id = disk.kind.id { try clear(name, id, of: disks) } }
         try empty(directory, except: disks.disks.values.filter { $0.kind == .mounted }.map(\.path))
+        // A new cluster would warn of these crashes.
+        for (name, _) in CrashDirectory.ofServices.reports { CrashDirectory.ofServices.remove(name) }
         for link in [MonitorAddresses.defaultFile(), KeyFiles.defaultFile]
         where LocalFile.target(ofLink: link)?.hasPrefix(directory + "/") == true { unlink(link) }
         printMessage("this host can be set up again")
