@@ -35,7 +35,7 @@ enum DiskMount {
     }
 
     /// Makes the safe repairs if the kernel has recorded an error. Otherwise, this only replays the journal.
-    private static func check(_ device: String) throws(CommandError) {
+    static func check(_ device: String) throws(CommandError) {
         guard let end = Subprocess.run(["e2fsck", "-p", device]) else {
             throw CommandError(errno: ENOENT, "there is no e2fsck to check \(device) with: install e2fsprogs")
         }
