@@ -1,0 +1,115 @@
+"""The advice about monitors, gateways and the places of OSDs leads out."""
+
+import pytest
+from harness.disks import assert_same
+from harness.health_advice import KEPT, Advice, check_image, renew_pool, store_image
+from harness.processes import wait_until
+
+pytestmark = pytest.mark.soak("advice")
+
+
+def start(own_cluster, monitors):
+    cluster = own_cluster(monitors, encrypted=False, osd_options=("--busy-poll", 0))
+    renew_pool(cluster.nacre)
+    store_image(cluster.nacre)
+    return cluster
+
+
+def test_monitors(own_cluster, workspace):
+    cluster = start(own_cluster, 3)
+    nacre = cluster.nacre
+
+    def start_new(daemon, name):
+        place = ("--data", daemon, "--listen", address := workspace.address(), "--join", cluster.monitors["a"])
+        cluster.start_daemon(daemon, "mon", "--name", name, *place)
+        wait_until("the others know it", lambda: address in nacre("mon", "dump"))
+
+    cluster.kill("mon.c")
+    advice = Advice(nacre, "MON_DOWN")
+    advice.run("mon rm", name=advice.find(r"mon\.(\w+) at"))
+    advice.wait_for_end()
+
+    advice = Advice(nacre, "MON_EVEN")
+    start_new("mon.d", "d")
+    wait_until("it has all epochs", lambda: nacre.succeeds(*advice.words("mon add", name="d")))
+    advice.wait_for_end()
+
+    cluster.kill("mon.b")
+    down = Advice(nacre, "MON_DOWN", "mon.b")
+    start_new("mon.copy", "b")
+    copy = Advice(nacre, "MON_COPY")
+    copy.run("mon add")
+    copy.wait_for_end()
+    down.wait_for_end()
+
+    nacre("mon", "rm", "d")
+    Advice(nacre, "MON_EVEN").run("mon rm", name="b")
+    cluster.wait_until_healthy()
+    check_image(nacre)
+
+
+@pytest.mark.parametrize("monitors", [1, 3])
+def test_number_of_groups(own_cluster, monitors):
+    """Automatic pg_num needs several monitors."""
+    cluster = start(own_cluster, monitors)
+    nacre, pool = cluster.nacre, cluster.nacre.extended("osd", "pool")
+    nacre("config", "set", "mon", "mon_rebalance_interval", 1)
+    for check, count in ("POOL_TOO_MANY_PGS", 2), ("POOL_TOO_FEW_PGS", 8):
+        pool("set", "rbd", "pg_autoscale_mode", "warn")
+        pool("set", "rbd", "pg_num_max", count)
+        advice = Advice(nacre, check)
+        number = {"number": advice.find(r"should have (\d+)")} if monitors == 1 else {}
+        advice.run("osd pool set", pool=advice.find("pool '(.+)'"), **number)
+        advice.wait_for_end()
+        wait_until("the pool has that many", lambda count=count: len(nacre.json("pg", "ls")["pg_stats"]) == count)
+        cluster.wait_until_healthy()
+        check_image(nacre)
+
+
+def test_gateways(own_cluster, workspace):
+    cluster = start(own_cluster, 1)
+    nacre, keyring = cluster.nacre, workspace / "gateway.keyring"
+    cluster.stop("nbd")
+    cluster.enable_auth()
+    nacre("config", "set", "mon", "mon_gateway_grace", 20)
+    nacre("auth", "get-or-create", "client.gateway", "mon", "profile rbd", "osd", "profile rbd", "-o", keyring)
+    cluster.start_gateway("nbd", "--id", "gateway", "--keyring", keyring)
+    wait_until("it has reported", lambda: cluster.gateways["nbd"] in nacre("gateway", "ls"))
+    nacre("auth", "rotate", "client.gateway")
+    cluster.restart("mon.a")
+    advice = Advice(nacre, "GATEWAY_REFUSED")
+    advice.run("auth get", entity=advice.find(r"the key of (\S+)"), keyring=keyring)
+    cluster.restart("nbd")
+    advice.wait_for_end()
+    assert_same(cluster.read_image("rbd/kept"), KEPT)
+
+    cluster.kill("nbd")
+    advice = Advice(nacre, "GATEWAY_DOWN")
+    advice.run("gateway rm", name=advice.find(r"gateway (\S+) at"))
+    cluster.wait_until_healthy()
+    check_image(nacre)
+
+
+def test_copies_on_one_machine(hosts):
+    first, *others = hosts
+    nacre, options = first.nacre, ("--osds", 3, "--busy-poll", 0)
+    first.up("--mon-listen", first.address, *options)
+    renew_pool(nacre, 8)
+    nacre("osd", "erasure-code-profile", "set", "small", "k=2", "m=1")
+    nacre("osd", "pool", "create", "coded", 4, 4, "erasure", "small")
+    store_image(nacre, "rbd/kept", "--data-pool", "coded")
+    for host in others:
+        host.join(first, *options)
+
+    advice = Advice(nacre, "POOL_SHARDS_SHARE_HOST")
+    advice.run("osd crush rule create-erasure", rule="spread", profile="small")
+    advice.run("osd pool set", pool=advice.find("pool '(.+)'"), rule="spread")
+    first.wait_until_healthy()
+    for group in nacre.json("pg", "ls", "--pool", "coded")["pg_stats"]:
+        assert sorted(osd // 3 for osd in group["up"]) == [0, 1, 2]
+
+    nacre("osd", "crush", "move", "osd.0", "host=shelf", "root=default")
+    advice = Advice(nacre, "OSD_SHARED_MACHINE")
+    advice.run("osd crush move", n=advice.find(r"osd\.(\d+) of host shelf"), name=first.name)
+    first.wait_until_healthy()
+    check_image(nacre)
