@@ -71,11 +71,13 @@ def test_quota(nacre, pool, check, quota):
 
 
 def test_writes_without_space(cluster, nacre, pool, workspace):
-    cluster.create_image(f"{pool}/disk")
-    plain, patient = (connect(cluster, workspace, f"{pool}/disk{each}") for each in ("", "@@wait-for-space"))
-    assert plain.write(1, 0, MIB) == "ok"
+    for name in "plain", "patient":
+        cluster.create_image(f"{pool}/{name}")
+    plain, patient = (connect(cluster, workspace, f"{pool}/{each}") for each in ("plain", "patient@@wait-for-space"))
+    assert [plain.write(1, 0, MIB), patient.write(1)] == ["ok", "ok"]
     nacre("osd", "pool", "set-quota", pool, "max_bytes", "1K")
-    wait_until("writes fail", lambda: plain.write(1, 4 * MIB) == "ENOSPC")
+    Advice(nacre, "POOL_FULL")
+    assert plain.write(1, 4 * MIB) == "ENOSPC"
     failing = Advice(nacre, "CLIENT_REQUESTS_FAIL")
     request = patient.start_write(2, 8 * MIB)
     waiting = Advice(nacre, "CLIENT_AWAITS_SPACE")
@@ -84,7 +86,7 @@ def test_writes_without_space(cluster, nacre, pool, workspace):
     assert patient.finish(request) == "ok"
     failing.wait_for_end()
     waiting.wait_for_end()
-    assert [plain.read(), plain.read(8 * MIB)] == [1, 2]
+    assert [plain.read(), patient.read(8 * MIB)] == [1, 2]
 
 
 def test_pause(cluster, nacre, workspace):
@@ -125,7 +127,7 @@ def test_crash(cluster, nacre):
 def test_late_scrubs(nacre):
     nacre("osd", "set", "nodeep-scrub")
     nacre("config", "set", "osd", "osd_deep_scrub_interval", 10)
-    advice = Advice(nacre, "PG_NOT_DEEP_SCRUBBED", "4 pgs")
+    advice = Advice(nacre, "PG_NOT_DEEP_SCRUBBED", "4 pgs", timeout=200)
     for group in re.findall(r"pg (\S+) was not", advice.text):
         advice.run("pg deep-scrub", pgid=group)
     wait_until("no PG is late", lambda: advice.check not in nacre("health", "detail"))
@@ -186,7 +188,7 @@ def test_failed_snapshots(cluster, nacre):
     cluster.rbd("snap", "create", "kept@manual")
     cluster.rbd("snap", "limit", "set", "kept", "--limit", 1)
     cluster.rbd("snap", "schedule", "add", "--image", "kept", "1m", "--keep", 1)
-    advice = Advice(nacre, "SNAP_SCHEDULE_FAILED")
+    advice = Advice(nacre, "SNAP_SCHEDULE_FAILED", timeout=300)
     assert "limit" in advice.run("rbd snap schedule status")
     cluster.rbd("snap", "limit", "clear", "kept")
     advice.wait_for_end()

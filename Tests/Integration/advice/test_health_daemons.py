@@ -79,7 +79,6 @@ def test_gateways(own_cluster, workspace):
     cluster.restart("mon.a")
     advice = Advice(nacre, "GATEWAY_REFUSED")
     advice.run("auth get", entity=advice.find(r"the key of (\S+)"), keyring=keyring)
-    cluster.restart("nbd")
     advice.wait_for_end()
     assert_same(cluster.read_image("rbd/kept"), KEPT)
 

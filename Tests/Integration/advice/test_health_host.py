@@ -137,7 +137,7 @@ def test_stopped_services(system):
     nacre("rbd", "mirror", "pool", "enable", "rbd", "image", "--site-name", "here")
     nacre("rbd", "mirror", "pool", "peer", "bootstrap", "create", "rbd")
     for check, service in services.items():
-        advice = Advice(nacre, check)
+        advice = Advice(nacre, check, timeout=300)
         assert f"Stopped {service}" in system.run(*advice.words("journalctl"))
         system.systemctl("start", *advice.words(service))
         advice.wait_for_end()

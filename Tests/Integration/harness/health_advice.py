@@ -5,7 +5,7 @@ import re
 import shlex
 
 from .disks import MIB, assert_same, random_bytes
-from .processes import wait_until
+from .processes import TIMEOUT, wait_until
 
 PLACEHOLDER = re.compile(r"\b[A-Z]+(?:-[A-Z]+)*\b")
 KEPT = random_bytes(MIB, "kept")
@@ -25,7 +25,7 @@ def name_of(command):
 class Advice:
     """Waits for a health check that mentions the subject. `text` is what `nacre health detail` prints for it."""
 
-    def __init__(self, nacre, check, subject="", timeout=300):
+    def __init__(self, nacre, check, subject="", timeout=TIMEOUT):
         self.nacre, self.check, self.subject, self.timeout = nacre, check, subject, timeout
         self.text = wait_until(f"health reports {check} {subject}", self._printed, timeout)
 
