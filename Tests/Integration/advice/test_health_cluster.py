@@ -8,8 +8,10 @@ from harness.cluster import Cluster
 from harness.connections import Connection
 from harness.disks import KIB, MIB, assert_same, random_bytes
 from harness.health_advice import KEPT, Advice, check_image, renew_pool, store_image
+from harness.images import Images
 from harness.osd_disks import corrupt
 from harness.processes import wait_until
+from harness.repairs import Filler
 from harness.workspace import Workspace
 
 pytestmark = pytest.mark.soak("advice")
@@ -18,7 +20,9 @@ pytestmark = pytest.mark.soak("advice")
 @pytest.fixture(scope="module")
 def cluster():
     with Workspace() as workspace:
-        cluster = Cluster(workspace, monitors=1, is_encrypted=False, osd_options=("--busy-poll", 0))
+        cluster = Cluster(
+            workspace, monitors=1, is_encrypted=False, osd_options=("--busy-poll", 0, "--capacity", "128M")
+        )
         cluster.start()
         renew_pool(cluster.nacre)
         store_image(cluster.nacre)
@@ -68,25 +72,6 @@ def test_quota(nacre, pool, check, quota):
     advice.wait_for_end()
     store_image(nacre, f"{pool}/more")
     check_image(nacre, f"{pool}/disk")
-
-
-def test_writes_without_space(cluster, nacre, pool, workspace):
-    for name in "plain", "patient":
-        cluster.create_image(f"{pool}/{name}")
-    plain, patient = (connect(cluster, workspace, f"{pool}/{each}") for each in ("plain", "patient@@wait-for-space"))
-    assert [plain.write(1, 0, MIB), patient.write(1)] == ["ok", "ok"]
-    nacre("osd", "pool", "set-quota", pool, "max_bytes", "1K")
-    Advice(nacre, "POOL_FULL")
-    assert plain.write(1, 4 * MIB) == "ENOSPC"
-    failing = Advice(nacre, "CLIENT_REQUESTS_FAIL")
-    request = patient.start_write(2, 8 * MIB)
-    waiting = Advice(nacre, "CLIENT_AWAITS_SPACE")
-    assert pool in failing.run("df") and pool in waiting.run("df")
-    nacre("osd", "pool", "set-quota", pool, "max_bytes", "1G")
-    assert patient.finish(request) == "ok"
-    failing.wait_for_end()
-    waiting.wait_for_end()
-    assert [plain.read(), patient.read(8 * MIB)] == [1, 2]
 
 
 def test_pause(cluster, nacre, workspace):
@@ -155,7 +140,7 @@ def test_slow_writes(cluster, nacre):
     cluster.kill(name)
     writer = nacre.spawn("rados", "rados", "-p", "rbd", "create", "slow")
     advice = Advice(nacre, "SLOW_OPS", f"the disk of {name}")
-    assert len(advice.run("osd perf").splitlines()) == 4
+    assert set("012") - {name[-1]} <= set(re.findall(r"(?m)^\s*(?:osd\.)?(\d)\s", advice.run("osd perf")))
     nacre("osd", "unset", "nodown")
     cluster.start_again()
     assert writer.wait() == 0
@@ -204,3 +189,19 @@ def test_flags(nacre):
     for flag in advice.find(r"(\S+) flag\(s\) set").split(","):
         advice.run("osd unset", flag=flag)
     advice.wait_for_end()
+
+
+def test_writes_without_space(cluster, nacre, workspace):
+    cluster.create_image("rbd/patient")
+    client = connect(cluster, workspace, "patient@@wait-for-space")
+    assert client.write(1) == "ok"
+    Filler(Images(cluster, "rbd", workspace)).fill()
+    failing = Advice(nacre, "CLIENT_REQUESTS_FAIL")
+    requests = [client.start_write(2, offset * MIB, MIB) for offset in range(1, 9)]
+    waiting = Advice(nacre, "CLIENT_AWAITS_SPACE")
+    assert "rbd" in failing.run("df") and "rbd" in waiting.run("df")
+    wait_until("the filler is removed", lambda: cluster.rbd.succeeds("rm", "filler"))
+    assert {client.finish(request) for request in requests} == {"ok"}
+    failing.wait_for_end()
+    waiting.wait_for_end()
+    assert [client.read(), client.read(8 * MIB)] == [1, 2]

@@ -73,7 +73,7 @@ def test_damaged_copy(system):
     name, _ = damage_replica(system)
     advice = Advice(system.nacre, "PG_DAMAGED")
     assert name in advice.run("pg list-inconsistent")
-    assert "osd.0" in advice.run("disk ls")
+    assert kernel_name(system) in advice.run("disk ls")
     advice.run("pg repair")
     advice.wait_for_end()
 
