@@ -149,20 +149,28 @@ def test_slow_writes(cluster, nacre):
 
 
 def test_unfound_object(cluster, nacre, workspace):
-    """Of the two OSDs with the newest version, one cannot read it, and the other is down."""
+    """osd.0 learns of a write, but the others stop before it gets the data."""
     data = random_bytes(64 * KIB, "unfound")
     cluster.create_image("rbd/unfound", "64K")
+    nacre("osd", "pool", "set", "rbd", "min_size", 1)
+    nacre("osd", "set", "norecover")
     cluster.stop("osd.0")
     cluster.write_image("rbd/unfound", data)
+    cluster.start_again()
+
+    def has_peered():
+        return all(len(pg["acting"]) == 3 and "active" in pg["state"] for pg in nacre.json("pg", "ls")["pg_stats"])
+
+    wait_until("osd.0 has the logs", has_peered)
     cluster.stop("osd.1", "osd.2")
-    corrupt(cluster, 1, data, 0)
-    cluster.start_again("osd.0", "osd.1")
+    nacre("osd", "unset", "norecover")
     unfound = Advice(nacre, "OBJECT_UNFOUND")
     reader = workspace.spawn("reader", "nbdcopy", cluster.uri("rbd/unfound"), "copy")
     waiting = Advice(nacre, "CLIENT_REQUESTS_WAIT")
     for advice in unfound, waiting:
         assert "osd.2" in advice.run("pg list-unfound")
-    cluster.start_again("osd.2")
+    cluster.start_again()
+    nacre("osd", "pool", "set", "rbd", "min_size", 2)
     unfound.wait_for_end()
     waiting.wait_for_end()
     assert reader.wait() == 0

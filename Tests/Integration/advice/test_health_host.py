@@ -97,7 +97,7 @@ def fail_disk(system):
     system.nacre("rados", "-p", "rbd", "put", "probe", "/etc/hostname")
 
 
-def test_failed_disk(system):
+def test_disk_that_works_again(system):
     before = set(system.disks())
     fail_disk(system)
     advice = Advice(system.nacre, "OSD_DISK_FAILED")
@@ -106,6 +106,8 @@ def test_failed_disk(system):
     system.wait_until_healthy()
     assert set(system.disks()) == before
 
+
+def test_failed_disk(system):
     fail_disk(system)
     advice = Advice(system.nacre, "OSD_DISK_FAILED")
     advice.run("disk replace", osd=advice.find(OSD), new_disk=plug_new(system))
