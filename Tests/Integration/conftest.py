@@ -13,6 +13,7 @@ pytest.register_assert_rewrite("harness")
 
 from harness.ceph import CephClients, RealCeph, admit  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
+from harness.debian import build_package  # noqa: E402
 from harness.hosts import Hosts  # noqa: E402
 from harness.mounts import isolate_mounts  # noqa: E402
 from harness.workspace import NACRE, SEED, Workspace  # noqa: E402
@@ -166,6 +167,13 @@ def hosts(workspace, request):
     yield hosts
     if FAILED not in request.node.stash:
         hosts.stop()
+
+
+@pytest.fixture(scope="session")
+def package():
+    """The Debian package of the program."""
+    with Workspace() as workspace:
+        yield build_package(workspace)
 
 
 @pytest.fixture

@@ -184,7 +184,9 @@ def test_versioned_bucket_without_conditions_or_rights(gateway, images, add_targ
     blind = add_target(f"s3://{bucket}/second", *options)
     for name in "old", "new":
         blind.create("db", name)
-    assert "frees no space" in blind.backup.error("rm", blind.name, blind.spec("db"), "--at", "old", status=errno.EACCES)
+    assert "frees no space" in blind.backup.error(
+        "rm", blind.name, blind.spec("db"), "--at", "old", status=errno.EACCES
+    )
 
 
 @pytest.mark.soak("backups")

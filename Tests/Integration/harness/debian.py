@@ -12,6 +12,7 @@ from pathlib import Path
 
 from .commands import Command
 from .loop_devices import unmount_at_exit
+from .osd_disks import new_disk
 from .processes import wait_until
 from .workspace import NACRE, TOP
 
@@ -61,7 +62,7 @@ def debian_root():
 
 def build_package(workspace, program=NACRE):
     """Packages a program with the tools of the sources that it was built from."""
-    directory = workspace / f"package-{len(list(workspace.path.glob('package-*')))}"
+    directory = workspace / workspace.unused_name("package")
     directory.mkdir()
     sources = TOP if program == NACRE else next(path for path in program.parents if (path / "tools/package").exists())
     Command(workspace, sources / "tools/package", env={"NACRE": program, "DPKG_DEB_COMPRESSOR_LEVEL": 1})(directory)
@@ -70,7 +71,8 @@ def build_package(workspace, program=NACRE):
 
 def new_root(workspace, name, package):
     """A writable view of the cached Debian, with the package installed."""
-    root, upper, work = (workspace / f"{name}.{part}" for part in ("root", "upper", "work"))
+    stem = workspace.unused_name(name)
+    root, upper, work = (workspace / f"{stem}.{part}" for part in ("root", "upper", "work"))
     for directory in root, upper, work:
         directory.mkdir()
     run = Command(workspace)
@@ -101,15 +103,19 @@ class System:
     def systemctl(self):
         return self.run.extended("systemctl")
 
-    def sh(self, script):
-        return self.run("sh", "-ec", script)
+    def sh(self, *lines):
+        """Runs each in a shell of its own."""
+        return "".join(self.run("sh", "-ec", line) for line in lines)
+
+    def invite(self):
+        return self.nacre.json("auth", "invite")["token"]
 
     def set_up(self, *options):
         self.nacre("up", "--setup", "--journal-size", "64M", *options)
         self.systemctl("enable", "--now", "nacre")
 
     def join(self, other, *options):
-        self.set_up("--join", other.nacre.json("auth", "invite")["token"], *options)
+        self.set_up("--join", other.invite(), *options)
 
     def processes(self):
         """The process of each running service of Nacre."""
@@ -122,6 +128,10 @@ class System:
     def disks(self):
         return {disk["osd"]: disk for disk in self.nacre.json("disk", "ls")}
 
+    def only_osd(self):
+        (osd,) = (osd for osd, disk in self.disks().items() if disk["host"] == self.name)
+        return osd
+
     def is_healthy(self):
         states = [state["state_name"] for state in self.nacre.json("status")["pgmap"]["pgs_by_state"]]
         return states == ["active+clean"] and self.nacre("health") == "HEALTH_OK\n"
@@ -131,13 +141,14 @@ class System:
 
 
 class Container(System):
-    """A system in the network namespace of a `Host`."""
+    """A newly installed system in the network namespace of a `Host`. `plugged` has its loop devices by name."""
 
     def __init__(self, workspace, host, package):
         self.workspace, self.host, self.name, self.address = workspace, host, host.name, host.address
         self.root = new_root(workspace, host.name, package)
         # An overlay does not suit the stores.
-        self.data, self.devices = workspace / f"{host.name}.data", workspace / f"{host.name}.dev"
+        self.data, self.devices = self.root.with_suffix(".data"), self.root.with_suffix(".dev")
+        self.plugged = {}
         Command(workspace, "cp", "-a")(self.root / "var/lib/nacre", self.data)
         for directory in "pts", "shm":
             (self.devices / directory).mkdir(parents=True)
@@ -146,10 +157,16 @@ class Container(System):
             os.mknod(self.devices / name, 0o20000, os.makedev(*number))
             (self.devices / name).chmod(0o666)
         groups = next(path for path in map(Path, ("/sys/fs/cgroup/unified", "/sys/fs/cgroup")) if path.exists())
-        self.group = groups / f"{workspace.path.name}-{host.name}"
+        self.group = groups / f"{workspace.path.name}-{self.root.stem}"
         self.group.mkdir()
+        workspace.callback(self._save_journal)
         workspace.callback(self._remove_group)
         self.boot()
+
+    def _save_journal(self):
+        if self.workspace.keeps_logs:
+            journal = self.workspace.attempt("journalctl", "--directory", self.root / "var/log/journal", text=False)
+            (self.workspace.logs / f"{self.root.stem}.journal.log").write_bytes(journal.stdout)
 
     def _remove_group(self):
         def is_removed():
@@ -185,10 +202,27 @@ class Container(System):
         """Makes a block device of this machine available as /dev/NAME."""
         (self.devices / name).unlink(missing_ok=True)
         os.mknod(self.devices / name, 0o60600, os.stat(device.path).st_rdev)
+        self.plugged[name] = device
         return f"/dev/{name}"
+
+    def plug_new(self, name, size="1G"):
+        device = new_disk(self.workspace, self.workspace.unused_name(f"{self.name}.{name}"), size)
+        self.plug(device, name)
+        return device
 
     def pull(self, name):
         (self.devices / name).unlink()
+        del self.plugged[name]
+
+    def confirm(self, line):
+        """Runs a command at a terminal. It must ask, and gets a yes."""
+        keyboard, terminal = os.openpty()
+        for descriptor in keyboard, terminal:
+            self.workspace.callback(os.close, descriptor)
+        process = self.run.spawn("terminal", "sh", "-ec", line, stdin=terminal)
+        process.wait_for_output("type yes")
+        os.write(keyboard, b"yes\n")
+        assert process.wait() == 0, process.output
 
     def install(self, package):
         shutil.copy(package, self.root / "nacre.deb")

@@ -110,6 +110,11 @@ class Hosts(list):
         switch = self._switch = Command(workspace, "ip", "-n", self.switch_namespace)
         switch("link", "add", "br0", "up", "type", "bridge")
         super().__init__(Host(workspace, number, switch) for number in (1, 2, 3))
+        self._workspace = workspace
+
+    def add(self):
+        self.append(Host(self._workspace, len(self) + 1, self._switch))
+        return self[-1]
 
     def add_second_network(self):
         """Gives each host an address in 10.77.2.0/24."""

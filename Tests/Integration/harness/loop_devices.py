@@ -23,10 +23,16 @@ class LoopDevice:
     def __init__(self, workspace, file):
         if os.geteuid() != 0:
             pytest.fail("loop devices need root: run this test with sudo")
+        self.file = file
         self.losetup = Command(workspace, "losetup")
         self.path = self.losetup("--find", "--show", file).strip()
         self.is_attached = True
         workspace.callback(self.detach)
+
+    def fail(self):
+        """Its data is gone, and all reads and writes fail."""
+        os.truncate(self.file, 0)
+        self.losetup("--set-capacity", self.path)
 
     def detach(self):
         # Afterwards, another test may get the same device.

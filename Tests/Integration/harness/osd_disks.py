@@ -24,10 +24,13 @@ def mount_new_disk(workspace, directory, size):
 
 def corrupt(cluster, osd, data, offset):
     """Inverts each copy of a block of the image in the store of a stopped OSD."""
-    block = data[offset : offset + BLOCK]
-    with open(cluster.path / f"osd.{osd}/block", "r+b") as file, mmap.mmap(file.fileno(), 0) as store:
+    invert_block(cluster.path / f"osd.{osd}/block", data[offset : offset + BLOCK])
+
+
+def invert_block(path, block):
+    with open(path, "r+b") as file, mmap.mmap(file.fileno(), 0) as store:
         position = store.find(block)
-        assert position >= 0, f"osd.{osd} does not have the block at {offset}"
+        assert position >= 0, f"{path} does not have the block"
         while position >= 0:
             store[position : position + BLOCK] = bytes(255 - byte for byte in block)
             position = store.find(block, position + BLOCK)

@@ -21,6 +21,7 @@ names = {}
 
 
 def register_gateway(cluster, name, address):
+    """`name` is that of the daemon, or None for a gateway that the test never suspends."""
     clusters[address], names[address] = cluster, name
 
 
@@ -33,6 +34,8 @@ def is_healthy(cluster):
 
 
 def is_running(cluster, address):
+    if names[address] is None:
+        return True
     with contextlib.suppress(OSError), open(f"/proc/{cluster.daemons[names[address]].child.pid}/stat") as stat:
         return stat.read().rpartition(") ")[2][0] not in "TZ"
     return False

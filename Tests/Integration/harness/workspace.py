@@ -64,6 +64,11 @@ class Workspace(contextlib.ExitStack):
     def __truediv__(self, name):
         return self.path / name
 
+    def unused_name(self, prefix):
+        """A name with which no file begins yet."""
+        names = (f"{prefix}-{number}" for number in itertools.count(1))
+        return next(name for name in names if not any(self.path.glob(f"{name}*")))
+
     def address(self):
         """A free address on loopback. No other workspace gets it while this one exists."""
         for port in PORTS:

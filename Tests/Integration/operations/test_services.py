@@ -12,7 +12,6 @@ from harness.commands import Command
 from harness.debian import Container, build_package
 from harness.osd_disks import new_disk
 from harness.processes import wait_until
-from harness.workspace import Workspace
 from harness.writers import Machine
 
 pytestmark = [pytest.mark.soak("services"), pytest.mark.timeout(900)]
@@ -27,29 +26,14 @@ SMART = {
 }
 
 
-@pytest.fixture(scope="module")
-def package():
-    with Workspace() as workspace:
-        yield build_package(workspace)
-
-
-def plug_new(system, name, size="1G"):
-    device = new_disk(system.workspace, f"{system.name}.{name}", size)
-    system.plug(device, name)
-    return device
-
-
 def start_cluster(workspace, hosts, package, journal=SMALL):
     """Three hosts with a disk each. `sdb` is the loop device of a host's disk."""
     systems = [Container(workspace, host, package) for host in hosts]
     for system in systems:
-        system.sdb = plug_new(system, "sdb")
+        system.sdb = system.plug_new("sdb")
         if not journal:
             (system.root / "etc/default/nacre").write_text("")
-        if system is systems[0]:
-            place = ("--mon-listen", system.address)
-        else:
-            place = ("--join", systems[0].nacre.json("auth", "invite")["token"])
+        place = ("--mon-listen", system.address) if system is systems[0] else ("--join", systems[0].invite())
         system.nacre("up", "--setup", *journal, *place, "--osd-disk", "/dev/sdb")
         system.systemctl("enable", "--now", "nacre")
     wait_until("three monitors vote", lambda: len(systems[0].nacre.json("quorum_status")["quorum_names"]) == 3)
@@ -78,7 +62,7 @@ def test_daemon_restarts_and_disks_are_added_replaced_and_removed(systems):
     Path("/sys/fs/ext4", Path(first.sdb.path).name, "trigger_fs_error").write_text("test")
     wait_until("the disk has failed", lambda: second.disks()[0]["state"] == "failed")
     for name in "sdc", "sdd":
-        plug_new(first, name)
+        first.plug_new(name)
     assert "removed osd.0" in first.nacre("disk", "replace", "osd.0", "/dev/sdc", *SMALL)
     first.nacre("disk", "add", "/dev/sdd", *SMALL)
     first.nacre("disk", "rm", "/dev/sdc")
@@ -167,7 +151,7 @@ def test_ejected_disk_is_replaced(systems):
     first = systems[0]
     first.nacre("disk", "eject", "osd.0")
     first.pull("sdb")
-    plug_new(first, "sdc")
+    first.plug_new("sdc")
     assert [(disk["path"], disk["available"]) for disk in first.nacre.json("disk", "scan")] == [("/dev/sdc", True)]
     assert "removed osd.0" in first.nacre("disk", "replace", "osd.0", "/dev/sdc", *SMALL)
     assert [disk["obstacle"] for disk in first.nacre.json("disk", "scan")] == ["in use"]
@@ -183,7 +167,7 @@ def test_reinstalled_host_keeps_its_disk_and_a_cluster_starts_again(systems):
         third.systemctl("disable", "--now", "nacre")
         third.sh("umount /var/lib/nacre/osd.*; rm -r /var/lib/nacre/* /etc/systemd/system/nacre.*.wants")
         third.sh("rm /etc/systemd/system/nacre.service.d/services.conf")
-        token = first.nacre.json("auth", "invite")["token"]
+        token = first.invite()
         assert "osd.2 is on" in third.nacre("up", "--setup", "--join", token, "--osd-disk", "/dev/sdb")
         third.systemctl("enable", "--now", "nacre")
         wait_until("three monitors vote", lambda: len(first.nacre.json("quorum_status")["quorum_names"]) == 3)
@@ -200,7 +184,7 @@ def test_reinstalled_host_keeps_its_disk_and_a_cluster_starts_again(systems):
             system.nacre("reset", "--yes-i-really-mean-it")
     first.nacre("up", "--setup", *SMALL, "--mon-listen", first.address, "--osd-disk", "/dev/sdb")
     first.systemctl("enable", "--now", "nacre")
-    token = first.nacre.json("auth", "invite")["token"]
+    token = first.invite()
     second.nacre("up", "--setup", *SMALL, "--join", token, "--osd-disk", "/dev/sdb")
     assert first.nacre.json("osd", "ls") == [0, 1]
 
@@ -208,7 +192,7 @@ def test_reinstalled_host_keeps_its_disk_and_a_cluster_starts_again(systems):
 def test_disk_is_added_moved_and_removed(systems):
     first, second, third = systems
     writer = start_writer(third)
-    disk, journal = plug_new(first, "sdc"), plug_new(first, "sdd")
+    disk, journal = first.plug_new("sdc"), first.plug_new("sdd")
     for _ in range(2):
         assert "osd.3 is up" in first.nacre("disk", "add", "/dev/sdc", "--journal", "/dev/sdd", *SMALL)
     first.wait_until_healthy()
@@ -255,8 +239,8 @@ def test_disk_is_rebuilt_in_place_from_the_other_copies(systems):
 
 def test_replacement_inherits_the_journal_of_a_disk_that_was_pulled_with_the_power_off(systems):
     first, second, _ = systems
-    plug_new(first, "sdc")
-    plug_new(first, "sdj")
+    first.plug_new("sdc")
+    first.plug_new("sdj")
     first.nacre("disk", "add", "/dev/sdc", "--journal", "/dev/sdj", *SMALL)
     assert "serves osd.0" in first.nacre.error("disk", "replace", "osd.3", "/dev/sdb", status=errno.EBUSY)
     assert "journal of osd.3" in first.nacre.error("disk", "rm", "/dev/sdj", status=errno.EBUSY)
@@ -270,11 +254,11 @@ def test_replacement_inherits_the_journal_of_a_disk_that_was_pulled_with_the_pow
 
 def test_grown_disk_is_not_taken_for_a_foreign_one(systems):
     first, second, _ = systems
-    disk = plug_new(first, "sdc")
+    disk = first.plug_new("sdc")
     first.nacre("disk", "add", "/dev/sdc", *SMALL)
     first.wait_until_healthy()
     first.nacre("disk", "eject", "osd.3")
-    larger = plug_new(second, "sdx", "2G")
+    larger = second.plug_new("sdx", "2G")
     Command(second.workspace)("dd", f"if={disk.path}", f"of={larger.path}", "bs=1M", "conv=sparse,fsync")
     assert "not wiped" in second.nacre.error("disk", "add", "/dev/sdx", "--wipe", "--yes-i-really-mean-it")
     # The command then extends the file system, which not every container may do.
@@ -283,7 +267,7 @@ def test_grown_disk_is_not_taken_for_a_foreign_one(systems):
 
 def test_failed_add_and_interrupted_wipe_can_be_finished(systems):
     first = systems[0]
-    plug_new(first, "sdc")
+    first.plug_new("sdc")
     before = (first.data / "disks").read_text()
     for program in "mkfs.ext4", "blkdiscard":
         failing = first.root / "usr/local/sbin" / program
@@ -301,9 +285,9 @@ def test_failed_add_and_interrupted_wipe_can_be_finished(systems):
 
 def test_disk_with_data_is_formatted_only_when_confirmed(systems):
     first = systems[0]
-    plug_new(first, "sdc")
-    plug_new(first, "sdd")
-    plug_new(first, "small", "100M")
+    first.plug_new("sdc")
+    first.plug_new("sdd")
+    first.plug_new("small", "100M")
     first.run("mkfs.ext4", "-q", "-L", "photos", "/dev/sdc")
     add, before = first.nacre.extended("disk", "add", *SMALL), (first.data / "disks").read_text()
     assert "'photos'" in add.error("/dev/sdd", "/dev/sdc", status=errno.EEXIST)
@@ -376,7 +360,7 @@ def test_package_and_upgrade_add_the_services_that_an_earlier_release_lacks(work
 
 def test_bundle_has_logs_and_crashes_but_no_key(systems):
     first = systems[0]
-    token = first.nacre.json("auth", "invite")["token"]
+    token = first.invite()
     secret = first.nacre.json("s3", "user", "create", "alice")["secret_key"]
     with (first.root / "etc/default/nacre").open("a") as file:
         file.write(f"#NACRE_UP_OPTIONS=--join {token}\n# {secret}\n")
@@ -412,7 +396,7 @@ def test_separately_enabled_services_move_under_the_target_without_a_restart(wor
     for unit in "nacre-mon", "nacre-nbd", "nacre-osd@0", "nacre-osd@1", "nacre-osd@2":
         system.systemctl("enable", "--now", unit)
     before = system.processes()
-    plug_new(system, "sdb", "50G")
+    system.plug_new("sdb", "50G")
     assert "upgrade --services" in system.nacre.error("disk", "add", "/dev/sdb", status=errno.EOPNOTSUPP)
     system.nacre("upgrade", "--services")
     assert system.processes() == before
