@@ -5,7 +5,7 @@ import shutil
 import time
 
 import pytest
-from harness.health import RECOVERY_TIMEOUT, wait_for_check, wait_for_health_ok
+from harness.health import RECOVERY_TIMEOUT, REPORT_INTERVAL, wait_for_check, wait_for_health_ok
 from harness.manual import Page, Shells
 from harness.processes import wait_until
 from harness.sites import Sites
@@ -48,7 +48,7 @@ class Drill:
         def are_copied():
             return all(site.progress(image).get("local_snapshot_timestamp", 0) > now for image in images)
 
-        wait_until(f"{site.name} has new copies", are_copied, RECOVERY_TIMEOUT)
+        wait_until(f"{site.name} has new copies", are_copied, RECOVERY_TIMEOUT, REPORT_INTERVAL)
 
     def lose_site_a(self):
         """Returns the number of each workload's writes that site b must have."""

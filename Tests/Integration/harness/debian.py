@@ -65,7 +65,9 @@ def build_package(workspace, program=NACRE):
     directory = workspace / workspace.unused_name("package")
     directory.mkdir()
     sources = TOP if program == NACRE else next(path for path in program.parents if (path / "tools/package").exists())
-    Command(workspace, sources / "tools/package", env={"NACRE": program, "DPKG_DEB_COMPRESSOR_LEVEL": 1})(directory)
+    tool = Command(workspace, sources / "tools/package", env={"NACRE": program, "DPKG_DEB_COMPRESSOR_LEVEL": 1})
+    # A debug build needs minutes to generate the man pages and the shell completion.
+    assert tool.spawn("package", directory).wait(MACHINE_TIMEOUT) == 0
     return next(directory.glob("nacre_*.deb"))
 
 

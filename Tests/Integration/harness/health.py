@@ -6,6 +6,8 @@ from .processes import CommandError, wait_until
 
 # Seconds. Some checks end only with the next run of a schedule.
 RECOVERY_TIMEOUT = 300
+# Seconds between two looks, at most. Daemons report no more often.
+REPORT_INTERVAL = 5
 
 
 def wait_for_check(nacre, name, *words):
@@ -17,7 +19,7 @@ def wait_for_check(nacre, name, *words):
             raise CommandError(checks)
         return True
 
-    wait_until(f"health has {' '.join((name, *words))}", is_raised)
+    wait_until(f"health has {' '.join((name, *words))}", is_raised, longest_pause=REPORT_INTERVAL)
 
 
 def wait_for_health_ok(nacre):
@@ -28,4 +30,4 @@ def wait_for_health_ok(nacre):
             raise CommandError(health)
         return [state["state_name"] for state in nacre.json("status")["pgmap"]["pgs_by_state"]] == ["active+clean"]
 
-    wait_until("health is OK", is_ok, RECOVERY_TIMEOUT)
+    wait_until("health is OK", is_ok, RECOVERY_TIMEOUT, REPORT_INTERVAL)

@@ -1,11 +1,16 @@
 """Loop devices and mounts that end with their workspace. They need root."""
 
+import fcntl
 import os
+import struct
 
 import pytest
 
 from .commands import Command
 from .processes import wait_until
+
+# From linux/loop.h: two requests, the size of `loop_info64`, and the offset of its `lo_sizelimit`.
+LOOP_SET_STATUS64, LOOP_GET_STATUS64, STATUS_SIZE, SIZE_LIMIT = 0x4C04, 0x4C05, 232, 32
 
 
 def unmount_at_exit(workspace, directory):
@@ -30,9 +35,13 @@ class LoopDevice:
         workspace.callback(self.detach)
 
     def fail(self):
-        """Its data is gone, and all reads and writes fail."""
-        os.truncate(self.file, 0)
-        self.losetup("--set-capacity", self.path)
+        """All later reads and writes fail, because the device shrinks to less than a sector."""
+        with open(self.path, "rb", buffering=0) as device:
+            status = bytearray(STATUS_SIZE)
+            fcntl.ioctl(device, LOOP_GET_STATUS64, status)
+            struct.pack_into("Q", status, SIZE_LIMIT, 1)
+            fcntl.ioctl(device, LOOP_SET_STATUS64, status)
+            assert device.seek(0, os.SEEK_END) == 0
 
     def detach(self):
         # Afterwards, another test may get the same device.

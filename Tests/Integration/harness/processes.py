@@ -22,7 +22,7 @@ class CommandError(AssertionError):
     """A command has failed."""
 
 
-def wait_until(what, condition, timeout=TIMEOUT):
+def wait_until(what, condition, timeout=TIMEOUT, longest_pause=0.5):
     """Polls until the condition returns something true, and returns that. Its commands may fail until then."""
     __tracebackhide__ = True
     start = time.monotonic()
@@ -37,7 +37,7 @@ def wait_until(what, condition, timeout=TIMEOUT):
         if now - start > timeout:
             pytest.fail(f"waited {timeout} s until {what}; last result: {result}")
         # Short waits end promptly. Long waits and costly conditions leave the processors to the cluster.
-        time.sleep(min(0.5, max(0.01, now - attempt, (now - start) / 10)))
+        time.sleep(min(longest_pause, max(0.01, now - attempt, (now - start) / 10)))
 
 
 class Process:
