@@ -27,6 +27,7 @@ def start_again(systems, broken):
     ((stop, reset),) = Page("install.md").blocks("Start again")
     for system in systems:
         system.sh(stop)
+        assert not [line for line in system.run.lines("journalctl", "-u", "nacre*") if "nacre has crashed" in line]
     for system in systems:
         system.confirm(reset)
     for system in broken:
