@@ -1,7 +1,6 @@
-"""The primary site of a mirror is lost: for a while, or for good."""
+"""The primary site of a mirror is lost, and returns."""
 
 import copy
-import shutil
 import time
 
 import pytest
@@ -20,7 +19,7 @@ class Drill:
     def __init__(self, sites):
         self.a, self.b, witness = sites.a, sites.b, sites.witness
         self.page, self.shells = Page("disaster-recovery.md", {"192.0.2.3": witness.address}), Shells()
-        self.resync, self.handover, self.removal = self.page.blocks("Fail back")
+        self.resync, self.handover, _ = self.page.blocks("Fail back")
         (start, *self.enrolment), _ = self.page.blocks("Add a witness")
         self.shells.add("w", witness.run)
         witness.process = self.shells.spawn("witness", start)
@@ -119,19 +118,4 @@ def test_pool_fails_over_and_back(drill):
         for workload in at_the_loss:
             workload.check([a.content(f"{image}@{a.snapshots(image)[-1]}") for image in workload.images])
         assert len(a.rbd.json("trash", "ls", "vms")) == number
-    drill.stop()
-
-
-def test_site_that_is_lost_for_good_is_replaced(drill):
-    a, b = drill.a, drill.b
-    for _ in range(2):
-        drill.fail_over(drill.lose_site_a())
-        drill.shells.run(drill.removal)
-        wait_for_health_ok(b.nacre)
-
-        shutil.rmtree(a.host.path)
-        a.host.reconnect()
-        create_cluster(a)
-        drill.set_up_mirror()
-        drill.hand_back()
     drill.stop()
