@@ -6,7 +6,8 @@ import Testing
 @Suite struct LastingFaultTests {
     @Test(arguments: LastingFault.allCases)
     func healthNamesTheFault(_ fault: LastingFault) throws {
-        #expect(try SimulatedCluster(seed: 15).check(fault) == [])
+        let problems = try SimulatedCluster(seed: 15).check(fault)
+        #expect(problems == [])
     }
 
     @Test(arguments: [LastingFault.blockedPort, .isolatedGateways])

@@ -13,7 +13,7 @@ import Wire
     private func serve() async {
         let processes = (0..<2).map { sites.process("service", at: $0) }
         for process in processes {
-            let worker = PlaceWorker(process, name: "service") { _ in }
+            let worker = PlaceWorker(process, name: "service") { #expect(!$0.contains("stays in the trash")) }
             process.task = sites.time.begin { await worker.run() }
         }
         await sites.time.pause(60_000)
@@ -22,6 +22,7 @@ import Wire
 
     /// The names in the trash of the second site: at first, after six days, and after eight.
     private func story() async throws -> [[Name]] {
+        for world in sites.worlds { world.level = .newest }
         let mirrors = (0..<2).map { PoolMirror(sites.process("operator", at: $0)) }, copies = mirrors[1].images
         for site in 0..<2 { try await mirrors[site].enable(.image, siteName: TwoSites.token(site).name) }
         try await mirrors[1].pair(with: TwoSites.token(0), as: TwoSites.token(1))

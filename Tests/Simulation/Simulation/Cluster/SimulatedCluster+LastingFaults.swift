@@ -41,7 +41,7 @@ extension SimulatedCluster {
         let shown = healthChecks
         var problems = shown?.contains(fault.check) == true ? [] : ["health shows \(shown ?? []), not \(fault.check)"]
         for disk in disks { disk?.device.heldBack = 0..<0 }
-        administrator.command("osd unpause")
+        administrator.command("osd unset", ["key": "pause"])
         try endFaults()
         if let checks = checks(after: 90) { problems.append("after the fault, health shows \(checks)") }
         return healthRule.violations + workload.violations + problems
@@ -58,7 +58,7 @@ extension SimulatedCluster {
         case .hangingDisks: for disk in disks { disk?.device.heldBack = 0..<UInt64.max }
         case .fullDisks: for disk in disks { disk?.device.isOutOfSpace = true }
         case .deadOSDs: existing.dropFirst().forEach(killOSD)
-        case .pausedOSDs: administrator.command("osd pause")
+        case .pausedOSDs: administrator.command("osd set", ["key": "pause"])
         }
     }
 
