@@ -66,6 +66,14 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case poolBackups = "this option of a backup schedule"
     /// The copy of a removed image has a note that lets the mirror remove it from the trash.
     case expiringCopies = "the expiry of a copy"
+    /// The index of S3 records its data pool, the check values of master keys, and the names of removed users.
+    case s3Registry = "the registry of S3"
+    case morePolicyConditions = "this condition of a policy"
+    /// The record of a file system's session says that the client has lost rights without confirming that.
+    case staleSessions = "a stale session"
+    /// A subvolume may have the name of a removed one that is kept for its snapshots.
+    case restoredSubvolumes = "restoring a subvolume in place"
+    case subvolumeKeys = "a key for a subvolume"
     case crashReports = "a crash report"
     case networkProbes = "a probe of the network"
     case s3GatewayRecords = "the record of an S3 gateway"
@@ -90,7 +98,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
         case .fileSystems: 10
         case .deltaTransfers, .writeRefusals, .primaryHandover, .lostBlocks, .shardsPerDomain, .autoscaleFlag,
             .attachments, .numberedConnections, .reopenedSessions, .groupsInTrash, .crashReports, .networkProbes,
-            .s3GatewayRecords, .poolBackups, .expiringCopies:
+            .s3GatewayRecords, .poolBackups, .expiringCopies, .s3Registry, .morePolicyConditions, .staleSessions,
+            .restoredSubvolumes, .subvolumeKeys:
             11
         }
     }
