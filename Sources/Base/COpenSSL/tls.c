@@ -225,6 +225,11 @@ int nacre_tls_show_certificate(nacre_tls_context *context, const char *certifica
         && SSL_CTX_use_PrivateKey_file(ctx, key_file, SSL_FILETYPE_PEM) == 1 && SSL_CTX_check_private_key(ctx) == 1;
 }
 
+int nacre_tls_has_expired(const nacre_tls_context *context) {
+    const X509 *own = SSL_CTX_get0_certificate((const SSL_CTX *)context);
+    return own && X509_cmp_current_time(X509_get0_notAfter(own)) < 0;
+}
+
 int nacre_tls_require_certificate(nacre_tls_context *context, const char *authorities_file) {
     SSL_CTX *ctx = (SSL_CTX *)context;
     ERR_clear_error();

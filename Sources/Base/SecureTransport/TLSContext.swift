@@ -52,6 +52,9 @@ public final class TLSContext: @unchecked Sendable {
         return context
     }
 
+    /// Whether its own certificate has expired.
+    package var hasExpired: Bool { nacre_tls_has_expired(pointer) == 1 }
+
     private func loadCertificate(_ role: String, in directory: String) throws(TLSError) {
         let certificate = "\(directory)/\(role)-cert.pem", key = "\(directory)/\(role)-key.pem"
         guard nacre_tls_show_certificate(pointer, certificate, key) == 1 else {

@@ -45,6 +45,9 @@ package struct DaemonReport: Report, Hashable, Sendable {
     /// The errors with which requests have failed in the last seconds, for the cluster's reasons.
     package var failures: [String] = []
     package var jobs: [Job] = []
+    /// Why an S3 gateway cannot serve correctly, and the rules of buckets that it has found invalid.
+    package var faults: [String]?
+    package var invalidRules: [String]?
     /// True for the last report of a daemon that shuts down.
     package var isLeaving: Bool?
 

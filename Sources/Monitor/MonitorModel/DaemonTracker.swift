@@ -3,7 +3,7 @@ package struct DaemonTracker {
     private var seen: [[String]: (report: DaemonReport, time: UInt64)] = [:]
 
     private static let reportLifetime: UInt64 = 30_000
-    /// The limit of the failures, and of the jobs, of a report.
+    /// The limit of each list in a report.
     private static let listLimit = 16
 
     package init() {}
@@ -27,6 +27,9 @@ package struct DaemonTracker {
             (job.name, job.failure) = (Text.short(job.name), job.failure.map(line))
             return job
         }
+        func wholeLine(_ text: String) -> String { Text.clean(String(text.prefix(MonitorBounds.line))) }
+        kept.faults = report.faults?.prefix(Self.listLimit).map(wholeLine)
+        kept.invalidRules = report.invalidRules?.prefix(Self.listLimit).map(wholeLine)
         seen[key] = (kept, now)
     }
 

@@ -9,6 +9,8 @@ struct DaemonReporter: Sendable {
         var connections: [Cluster] = []
         /// The oldest request that may not have been sent to the cluster.
         var wait: DaemonReport.Wait?
+        var faults: [String]?
+        var invalidRules: [String]?
     }
 
     private let task: Task<Void, Never>
@@ -45,6 +47,7 @@ struct DaemonReporter: Sendable {
     private static func fill(_ report: DaemonReport, _ cluster: Cluster, _ more: More) async -> DaemonReport {
         var report = report, troubles: [ClientTrouble] = []
         for connection in [cluster] + more.connections { troubles.append(await connection.trouble()) }
+        (report.faults, report.invalidRules) = (more.faults, more.invalidRules)
         report.failures = Set(troubles.flatMap(\.failures)).sorted()
         report.wait = troubles.compactMap(\.oldest).max { $0.milliseconds < $1.milliseconds }.map {
             .init(

@@ -48,6 +48,12 @@ public enum S3Limits {
     static let pieceOrder: UInt8 = 23
     /// The same for the data pool of a bucket, which gets each piece in one request.
     static let wholePieceOrder: UInt8 = 22
+    /// A stored time that is further ahead, in milliseconds, comes from a wrong clock.
+    static let clockTolerance: UInt64 = 60_000
+    /// How often a gateway checks itself.
+    static let checkPeriod: Duration = .seconds(5)
+    /// How many buckets with invalid rules a gateway names.
+    static let reportedBuckets = 50
     /// Smaller content stays in `s3.data`.
     static let minBytesInDataPool: UInt64 = 256 << 10
     /// The longest retention, in milliseconds.

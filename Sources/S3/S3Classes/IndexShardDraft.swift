@@ -79,7 +79,10 @@ struct IndexShardDraft {
             }
             if newest.kind == .entry { try move(newest, to: .version) }
             let older = try rows.history(name).count
-            guard older < S3FormatLimits.versions else { throw VersionRefusal.tooMany.failure }
+            // An object can always be deleted.
+            guard older < S3FormatLimits.versions || entry.isMarker && !newest.entry.isMarker else {
+                throw VersionRefusal.tooMany.failure
+            }
             guard content.isEmpty || !entry.isNumbered || older < S3FormatLimits.inlineVersions else {
                 throw VersionRefusal.notInline.failure
             }

@@ -31,6 +31,9 @@ package enum S3Class {
             rows.sums.subtract(change.leaving)
             return try context.perform(.setOmap(entries: [KeyValue(IndexShardRow.sums.prefix, rows.sums.encoded)]))
         }
+        classes.register(IndexShardRequest.className, IndexShardRequest.clockMethod, changes: false) { context, _ in
+            Bytes("\(context.wallNanoseconds / 1_000_000)")
+        }
         classes.register(IndexShardRequest.className, VersionLookup.method, changes: false) {
             context, input throws(ClassFailure) in
             let lookup = try decode { () throws(WireError) in try VersionLookup(decoding: input) }

@@ -15,7 +15,8 @@ extension S3Administration {
             owner: record.owner, versioning: "\(record.versioning)", objectLock: record.hasLock,
             dataPool: pool ?? S3Store.dataPool,
             settings: settings.documents.keys.filter { $0 != .dataPool }.map(\.rawValue).sorted(),
-            usage: S3BucketReport(usage))
+            usage: S3BucketReport(usage), acl: settings.acl?.rawValue,
+            policy: settings.documents[.policy].flatMap { JSONValue(parsing: $0) }.map { String($0.bytes) })
         output.show(report, as: XMLNames("bucket")) { $0.text }
     }
 
@@ -35,9 +36,7 @@ extension S3Administration {
             }
             // Neither must a cluster that cannot store the setting yet.
             try await withStore { store throws(S3Error) in try await store.require(.bucketSettings) }
-            let reply = try await cluster.command(
-                ["osd", "pool", "set"], arguments: ["pool": name.text, "var": "nodelete", "val": "true"])
-            guard reply.errno == 0 else { throw CommandError(errno: reply.errno, reply.message) }
+            try await S3Pools.protect(name, in: cluster)
         }
         try await withStore { store throws(S3Error) in
             try await store.setDataPool(name == S3Store.dataPool ? nil : id, of: bucket)

@@ -14,44 +14,6 @@ package struct S3Administration: Sendable {
 
     package init(cluster: Cluster, output: Output) { (self.cluster, self.output) = (cluster, output) }
 
-    /// The pools that store buckets and objects. Missing ones are created, if this client may do so.
-    package static func pools(of cluster: Cluster) async throws(CommandError) -> (index: RADOSPool, data: RADOSPool) {
-        (try await pool(S3Store.indexPool, 32, cluster), try await pool(S3Store.dataPool, 64, cluster))
-    }
-
-    private static func pool(_ name: Name, _ groups: Int, _ cluster: Cluster) async throws(CommandError) -> RADOSPool {
-        do throws(any Error) {
-            if let pool = try await cluster.pools().first(where: { $0.name == name }) {
-                guard pool.application == "s3" else {
-                    throw CommandError(
-                        errno: EPERM,
-                        """
-                        pool '\(name)' is not for s3: rename it, or enable that with `nacre pool application enable \
-                        \(name) s3`
-                        """
-                    )
-                }
-                return try await cluster.pool(named: name)
-            }
-            let reply = try await cluster.command(
-                ["osd", "pool", "create"],
-                arguments: ["pool": name.text, "pg_num": "\(groups)", "application": "s3"])
-            guard reply.errno == 0 else {
-                throw CommandError(errno: reply.errno, "pool '\(name)' cannot be made: \(reply.message)")
-            }
-            // The map with the new pool may arrive shortly after the reply.
-            let end = ContinuousClock.now + .seconds(10)
-            while true {
-                do throws(RADOSError) { return try await cluster.pool(named: name) } catch {
-                    guard error.errno == ENOENT, ContinuousClock.now < end else { throw error }
-                }
-                try await Task.sleep(for: .milliseconds(20))
-            }
-        } catch {
-            throw CommandError(error)
-        }
-    }
-
     /// What a store needs from this cluster.
     package static func services(of cluster: Cluster, _ index: RADOSPool) -> ClusterServices {
         var services = ClusterServices()
@@ -78,7 +40,7 @@ package struct S3Administration: Sendable {
     }
 
     private func run(_ body: (S3Users) async throws(RADOSError) -> Void) async throws(CommandError) {
-        let users = S3Users(index: try await Self.pools(of: cluster).index)
+        let users = S3Users(index: try await S3Pools(of: cluster).index)
         do throws(RADOSError) { try await body(users) } catch { throw CommandError(error) }
     }
 
@@ -86,7 +48,7 @@ package struct S3Administration: Sendable {
     func withStore<Result: Sendable>(
         settings: DaemonSettings = DaemonSettings(), _ body: (S3Store) async throws(S3Error) -> Result
     ) async throws(CommandError) -> Result {
-        let pools = try await Self.pools(of: cluster)
+        let pools = try await S3Pools(of: cluster)
         var services = Self.services(of: cluster, pools.index)
         services.settings = { settings }
         let store = S3Store(index: pools.index, data: pools.data, instance: 0, now: { Self.now }, services: services)
@@ -120,9 +82,12 @@ package struct S3Administration: Sendable {
     }
 
     /// The current time.
-    package static var now: S3Timestamp {
+    package static var now: S3Timestamp { time(of: CLOCK_REALTIME) }
+    package static var uptime: S3Timestamp { time(of: CLOCK_BOOTTIME) }
+
+    private static func time(of clock: clockid_t) -> S3Timestamp {
         var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
+        clock_gettime(clock, &time)
         return S3Timestamp(milliseconds: UInt64(time.tv_sec) * 1000 + UInt64(time.tv_nsec) / 1_000_000)
     }
 
@@ -136,8 +101,17 @@ package struct S3Administration: Sendable {
 
     /// Creates a user with a key. `endpoint` appears in the example client commands.
     package func createUser(
-        _ name: Name, displayName: String?, accessKey: String?, secretKey: String?, endpoint: String
+        _ name: Name, displayName: String?, accessKey: String?, secretKey: String?, endpoint: String, inherits: Bool
     ) async throws(CommandError) {
+        if !inherits,
+            let bucket = try await withStore({ store throws(S3Error) in try await store.bucket(namingFormerUser: name) }
+            )
+        {
+            throw CommandError(
+                errno: EEXIST,
+                "the policy of bucket '\(bucket)' still names the removed user '\(name)': choose another name, or add --inherit-policies"
+            )
+        }
         try await run { users throws(RADOSError) in
             let user = try await users.create(
                 name, displayName: displayName ?? name.text, key: Self.key(accessKey, secretKey), at: Self.now)
@@ -163,12 +137,14 @@ package struct S3Administration: Sendable {
         var found: S3Users.User?
         try await run { users throws(RADOSError) in found = try await users.user(name) }
         guard let user = found else { return }
+        let sharing = try await withStore { store throws(S3Error) in try await store.sharing(of: name) }
         let report = S3UserReport(
             user: user.name, displayName: user.displayName,
             keys: user.keys.map { S3KeyReport(name, $0) },
             buckets: user.buckets, maxObjects: user.quota.objects ?? 0, maxSize: user.quota.bytes ?? 0,
             usage: try await withStore { store throws(S3Error) in try await store.usage(of: name) }.map(
-                S3BucketReport.init))
+                S3BucketReport.init),
+            tempUrlKeys: sharing.urlKeys.map { .init(bucket: $0.bucket, key: $0.key) }, sharedBuckets: sharing.buckets)
         output.show(report, as: XMLNames("user")) { $0.text }
     }
 
@@ -181,7 +157,13 @@ package struct S3Administration: Sendable {
 
     /// Removes a user who has no buckets.
     package func removeUser(_ name: Name) async throws(CommandError) {
+        try await requireUser(name)
+        try await withStore { store throws(S3Error) in _ = try await store.registry.record(.formerUser(name)) }
         try await run { users throws(RADOSError) in try await users.remove(name) }
+    }
+
+    private func requireUser(_ name: Name) async throws(CommandError) {
+        try await run { users throws(RADOSError) in _ = try await users.user(name) }
     }
 
     /// Adds an access key to a user.
@@ -194,10 +176,30 @@ package struct S3Administration: Sendable {
             try await users.addKey(key, to: user)
             show(user, key, endpoint)
         }
+        if scope?.prefix.text.contains("*") == true {
+            Notice.printMessage("--prefix is no pattern: its * matches only a *")
+        }
+        if let bucket = scope?.bucket, try await !withStore({ store throws(S3Error) in try await store.exists(bucket) })
+        {
+            Notice.printMessage("bucket '\(bucket)' does not exist, and this key cannot create it")
+        }
     }
 
     /// Removes one of a user's keys.
     package func removeKey(_ accessKey: String, of user: Name) async throws(CommandError) {
         try await run { users throws(RADOSError) in try await users.removeKey(accessKey, from: user) }
+        let sharing = try await withStore { store throws(S3Error) in try await store.sharing(of: user) }
+        if !sharing.urlKeys.isEmpty {
+            Notice.printMessage("temporary URLs of '\(user)' still work: `nacre s3 key rm-temp-url \(user)` ends them")
+        }
+        if !sharing.buckets.isEmpty {
+            Notice.printMessage(
+                "policies or ACLs may still open buckets of '\(user)': see `nacre s3 user info \(user)`")
+        }
+    }
+
+    func removeURLKeys(of user: Name) async throws(CommandError) {
+        try await requireUser(user)
+        try await withStore { store throws(S3Error) in try await store.removeURLKeys(of: user) }
     }
 }

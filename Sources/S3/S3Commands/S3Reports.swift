@@ -38,6 +38,15 @@ struct S3UserReport: Report, Hashable, Sendable {
     var maxObjects: UInt64
     var maxSize: UInt64
     var usage: [S3BucketReport]
+    var tempUrlKeys: [URLKey]
+    /// The buckets with a policy or an ACL.
+    var sharedBuckets: [Name]
+
+    /// A key of Swift's temporary URLs.
+    struct URLKey: Codable, Hashable {
+        var bucket: Name?
+        var key: String
+    }
 
     var text: String {
         let keys = keys.map {
@@ -45,6 +54,10 @@ struct S3UserReport: Report, Hashable, Sendable {
                 + ($0.scope.map { "  may only    \($0)\n" } ?? "")
         }
         var text = "user          \(user)\ndisplay name  \(displayName)\n" + keys.joined()
+        for each in tempUrlKeys {
+            text += "temp URL key  \(Text.clean(each.key)) for \(each.bucket.map { "bucket \($0)" } ?? "all buckets")\n"
+        }
+        if !sharedBuckets.isEmpty { text += "policy or ACL \(sharedBuckets.map(\.text).joined(separator: " "))\n" }
         if maxObjects > 0 { text += "max objects   \(maxObjects)\n" }
         if maxSize > 0 { text += "max size      \(Layout.bytes(maxSize))\n" }
         text += "buckets       \(buckets.map(\.text).joined(separator: " "))\n"
@@ -89,6 +102,8 @@ struct S3BucketInfo: Report, Hashable, Sendable {
     /// The names of the settings that it has.
     var settings: [String]
     var usage: S3BucketReport
+    var acl: String?
+    var policy: String?
 
     var text: String {
         """
@@ -97,7 +112,7 @@ struct S3BucketInfo: Report, Hashable, Sendable {
         data pool    \(dataPool)
         settings     \(settings.joined(separator: " "))
         \(usage.line)
-        """
+        """ + (acl.map { "acl          \($0)\n" } ?? "") + (policy.map { "policy       \(Text.clean($0))\n" } ?? "")
     }
 }
 

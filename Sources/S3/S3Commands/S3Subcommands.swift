@@ -8,7 +8,9 @@ import Wire
 
 /// The commands of `nacre s3` that run no gateway.
 package enum S3Subcommands {
-    package static let all: [any ParsableCommand.Type] = [User.self, Key.self, Bucket.self, Sweep.self]
+    package static let all: [any ParsableCommand.Type] = [
+        User.self, Key.self, Bucket.self, MasterKeyCommand.self, Sweep.self,
+    ]
 
     struct Bucket: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -65,13 +67,15 @@ package enum S3Subcommands {
                 commandName: "create", abstract: "Create a user, and show its keys and the settings for clients.")
             @Argument(help: "The user's name.") var name: Name
             @Option(help: "The name of the user in lists. Default: the name.") var displayName: String?
+            @Flag(help: "Give it the rights that bucket policies still grant to a removed user of this name.")
+            var inheritPolicies = false
             @OptionGroup var key: S3KeyOptions
             @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 try await clientOptions.s3 {
                     try await $0.createUser(
                         name, displayName: displayName, accessKey: key.accessKey, secretKey: key.secretKey,
-                        endpoint: key.endpoint)
+                        endpoint: key.endpoint, inherits: inheritPolicies)
                 }
             }
         }
@@ -95,7 +99,7 @@ package enum S3Subcommands {
             static let configuration = CommandConfiguration(
                 commandName: "quota", abstract: "Limit what a user may store.",
                 discussion:
-                    "Gateways apply the limits within some seconds. Uploads in parts count when they are complete.")
+                    "Gateways apply the limits within some seconds. Versions, delete markers and uploads count too.")
             @Argument(help: "The user's name.") var name: Name
             @Option(help: ArgumentHelp("The number of objects. 0 removes the limit.", valueName: "n"))
             var maxObjects: UInt64?
@@ -126,13 +130,22 @@ package enum S3Subcommands {
     struct Key: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "key", abstract: "Add and remove keys of a user.",
-            subcommands: [Create.self, Remove.self])
+            subcommands: [Create.self, Remove.self, RemoveForURLs.self])
+
+        struct RemoveForURLs: AsyncParsableCommand {
+            static let configuration = CommandConfiguration(
+                commandName: "rm-temp-url", abstract: "Remove all keys of a user's temporary URLs of Swift.")
+            @Argument(help: "The user's name.") var name: Name
+            @OptionGroup var clientOptions: ClientOptions
+            func run() async throws { try await clientOptions.s3 { try await $0.removeURLKeys(of: name) } }
+        }
 
         struct Create: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "create", abstract: "Give a user one more key.",
                 discussion:
-                    "A key with --bucket, --prefix or --allow is restricted: it reaches only objects, and no settings.")
+                    "A key with --bucket, --prefix or --allow is restricted: it reaches objects, and changes no settings."
+            )
             @Option(help: ArgumentHelp("The only bucket that the key reaches.", valueName: "name")) var bucket: Name?
             @Option(help: ArgumentHelp("What the names of its objects must begin with.", valueName: "text")) var prefix:
                 Name?
@@ -190,7 +203,7 @@ struct S3KeyOptions: ParsableArguments {
 
 extension ClientOptions {
     /// Connects to the cluster, and runs `body` to manage S3 users.
-    fileprivate func s3(_ body: (S3Administration) async throws -> Void) async throws {
+    func s3(_ body: (S3Administration) async throws -> Void) async throws {
         let output = output
         try await withCluster { try await body(S3Administration(cluster: $0.cluster, output: output)) }
     }

@@ -65,6 +65,8 @@ public struct IndexShardRequest: Hashable, Sendable {
     /// Removes a bucket with its last shard. Takes the bucket's ID. Fails with ENOTEMPTY while there are objects,
     /// uploads or other shards, and with EBUSY while there is garbage.
     public static let removeMethod = "remove"
+    /// Returns the time of the OSD, in decimal milliseconds since 1970.
+    public static let clockMethod = "clock"
 
     /// Milliseconds after which a request is refused, by the OSD's clock. Its sender may have given up, and others may
     /// have changed the same object since.

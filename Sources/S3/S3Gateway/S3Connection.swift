@@ -154,6 +154,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         for (name, value) in head.headers { fields.add(name, value) }
         var request = S3Request(method: head.method.rawValue, target: head.uri, fields: fields)
         (request.isEncrypted, request.peer) = (outlet.session != nil, peer)
+        request.tlsVersion = outlet.session.map { String($0.version.trimmingPrefix("TLS ")) }
         let stream = RequestStream { [weak self] in self?.receive() }
         let exchange = Exchange(stream, head, fields)
         self.exchange = exchange

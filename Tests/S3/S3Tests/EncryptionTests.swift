@@ -112,12 +112,12 @@ import Wire
         for name in ["a", "b"] {
             #expect(await fixture.ask("PUT", "/mails/\(name)", content, Self.ofCluster).status == 200)
         }
-        try fixture.store.masterKeys.withLock { $0 = try MasterKeys("\(newer)\r\n# old\n\(Fixture.masterKey)") }
+        fixture.store.masterKeys.load(try MasterKeys("\(newer)\r\n# old\n\(Fixture.masterKey)"))
         try await fixture.must("PUT", "/mails/a", "", Self.ofCluster.merging(["x-amz-copy-source": "mails/a"]) { $1 })
-        try fixture.store.masterKeys.withLock { $0 = try MasterKeys(newer) }
+        fixture.store.masterKeys.load(try MasterKeys(newer))
         #expect(try await fixture.ask("GET", "/mails/a").bytes == content)
         #expect(try await fixture.text("GET", "/mails/b").contains("master key 1"))
-        fixture.store.masterKeys.withLock { $0 = nil }
+        fixture.store.masterKeys.load(nil)
         #expect(await fixture.status("PUT", "/mails/c", "", Self.ofCluster) == 501)
     }
 }

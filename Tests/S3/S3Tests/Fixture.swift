@@ -54,7 +54,7 @@ struct Fixture {
         store = S3Store(
             index: index, data: data, instance: run, now: { clock.now }, shardSizes: shardSizes, memory: memory,
             services: services)
-        store.masterKeys.withLock { $0 = try? MasterKeys(Self.masterKey) }
+        store.masterKeys.load(try? MasterKeys(Self.masterKey))
         shared.stores.withLock { [store] in $0.append { [weak store] in store } }
         var options = S3Service.Options()
         options.proxies = IPNetwork("10.0.0.1").map { [$0] } ?? []

@@ -69,7 +69,8 @@ import Wire
         let fixed = [
             "accelerate", "logging", "notification", "website", "replication", "requestPayment", "policyStatus",
         ]
-        all += (stored + fixed + ["acl", "versioning", "object-lock"]).map { ("GET", "/mails?\($0)", "", [:], nil) }
+        all += (stored + fixed + ["acl"]).map { ("GET", "/mails?\($0)", "", [:], nil) }
+        all += ["versioning", "object-lock"].map { ("GET", "/mails?\($0)", "", [:], []) }
         all += (stored + ["acl", "versioning", "object-lock"]).map { ("PUT", "/mails?\($0)", "", [:], nil) }
         return all + (stored + ["website"]).map { ("DELETE", "/mails?\($0)", "", [:], nil) }
     }
@@ -84,7 +85,8 @@ import Wire
             let restricted = try await fixture.with(
                 scope: KeyScope(bucket: Name(bucket), prefix: "in/", rights: rights))
             for (method, target, body, fields, needs) in try await requests(on: key) {
-                let isAllowed = bucket == "mails" && key == "in/a" && needs?.isSubset(of: rights) == true
+                let isAllowed =
+                    bucket == "mails" && (key == "in/a" || needs == []) && needs?.isSubset(of: rights) == true
                 #expect(
                     try await isDenied(restricted.ask(method, target, Array(body.utf8), fields)) != isAllowed,
                     "\(method) \(target) with \(rights)")
@@ -126,6 +128,7 @@ import Wire
         #", "Unless": 1"#, #", "Effect": "Deny""#,
     ])
     func policyThatIsNotUnderstoodIsRefused(more: String) async throws {
+        _ = try await fixture.with(user: "bob")
         #expect(await setPolicy(statement("Allow", more: more)) == 400)
         #expect(await fixture.status("GET", "/mails?policy") == 404)
     }

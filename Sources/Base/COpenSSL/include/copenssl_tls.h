@@ -24,6 +24,8 @@ nacre_tls_context *nacre_tls_context_new(int is_acceptor, int is_lenient);
 void nacre_tls_context_free(nacre_tls_context *);
 /// Sets the certificate to present. Intermediate certificates follow it in the same file.
 int nacre_tls_show_certificate(nacre_tls_context *, const char *certificate_file, const char *key_file);
+/// Returns 1 if that certificate has expired.
+int nacre_tls_has_expired(const nacre_tls_context *);
 /// Requires the peer to present a certificate signed by one of these CAs.
 int nacre_tls_require_certificate(nacre_tls_context *, const char *authorities_file);
 /// Refuses certificates that the revocation lists (CRLs) in this file name. If the function fails, `text` says why.

@@ -224,7 +224,10 @@ enum PoolCommands {
         static let entry = CommandEntry("osd pool rename", "Give a pool another name.", .change(rename))
         @Argument(help: "Its name.") var name: String
         @Argument(help: "Its new name.") var other: String
-        var arguments: [String: String] { ["srcpool": name, "destpool": other] }
+        @Flag(help: "Also if it is s3.index or s3.data.") var yesIReallyMeanIt = false
+        var arguments: [String: String] {
+            ["srcpool": name, "destpool": other].adding("yes-i-really-mean-it", if: yesIReallyMeanIt)
+        }
     }
 
     static func rename(
@@ -237,6 +240,12 @@ enum PoolCommands {
         }
         var pool = try draft.map.existingPool(old)
         try draft.records.guardOutsideFileSystems(pool, "be renamed")
+        guard
+            pool.application != "s3" || !["s3.index", "s3.data"].contains(old) || arguments.flag("yes-i-really-mean-it")
+        else {
+            throw CommandFailure(
+                EPERM, "S3's gateways and keys use the name of pool '\(old)': keep it, or add --yes-i-really-mean-it")
+        }
         pool.name = name
         draft.set(pool)
         return CommandResult("pool '\(old)' renamed to '\(name)'")

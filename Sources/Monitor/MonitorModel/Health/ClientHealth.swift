@@ -34,6 +34,10 @@ extension ClusterView {
             }
         }
         add("JOB_FAILING", .warning, "\(jobs.count) background job(s) keep failing", jobs.count, jobs)
+        let faults = reports.flatMap { report in (report.faults ?? []).map { "\(report.kind) \(report.name): \($0)" } }
+        add("S3_GATEWAY_FAULT", .warning, "S3 gateways have \(faults.count) fault(s)", faults.count, faults)
+        let rules = Set(reports.flatMap { $0.invalidRules ?? [] }).sorted()
+        add("S3_INVALID_RULE", .warning, "\(rules.count) bucket(s) have an invalid rule", rules.count, rules)
     }
 
     /// What a request waits for, as far as the daemon and the OSDs have reported it.

@@ -65,6 +65,8 @@ package enum HealthAdvice {
             "MON_EVEN": "start another monitor and run `nacre mon add NAME`, or run `nacre mon rm NAME`",
             "MON_CLOCK_SKEW":
                 "synchronize the clocks, preferably with NTP: schedules and S3 do not work on a host with a wrong one",
+            "S3_GATEWAY_FAULT": "remove the cause that each line names; until then, their health URLs answer 503",
+            "S3_INVALID_RULE": "the owners of these buckets must put corrected settings",
             "S3_SHORT_DAY": "when the trial is over: `nacre config rm WHO s3_lifecycle_day_seconds`",
             "CLIENT_DISPLACED":
                 "stop these clients, or unmount and disconnect their disks; `nacre rbd status IMAGE` shows the writer",

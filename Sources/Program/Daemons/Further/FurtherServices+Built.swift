@@ -12,7 +12,7 @@ extension FurtherServices {
     static let s3Pools = [S3Store.indexPool, S3Store.dataPool]
 
     static func createS3Pools(in cluster: Cluster) async throws(CommandError) {
-        _ = try await S3Administration.pools(of: cluster)
+        _ = try await S3Pools(of: cluster)
     }
 
     /// Runs the schedules of backups until the task is cancelled.

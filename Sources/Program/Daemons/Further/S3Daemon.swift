@@ -31,7 +31,9 @@ extension S3Configuration {
     fileprivate func encryption() throws(CommandError) -> TLSContext? {
         guard let certificates else { return nil }
         do throws(TLSError) {
-            return try TLSContext.server(certificates: certificates, wantsCertificate: false)
+            let context = try TLSContext.server(certificates: certificates, wantsCertificate: false)
+            if context.hasExpired { DaemonLog.logger("s3").warning("the certificate in \(certificates) has expired") }
+            return context
         } catch {
             throw CommandError(errno: EINVAL, error.description)
         }
@@ -74,12 +76,12 @@ private actor S3Daemon {
         var store: S3Store
         var server: S3Server
         var watches: [ObjectWatch]
-        var sweeping: Task<Void, Never>
+        var jobs: Task<Void, Never>
         var reporter: GatewayReporter
         var troubleReporter: DaemonReporter
 
         func stop(within bound: Duration) async {
-            sweeping.cancel()
+            jobs.cancel()
             await server.stop(within: bound)
             await reporter.end()
             await troubleReporter.end()
@@ -127,15 +129,16 @@ private actor S3Daemon {
         configuration.polling.begin(on: cluster.loop)
         // The settings determine whether reads prefer this host.
         cluster.followClientSettings(for: self)
-        let pools = try await S3Administration.pools(of: cluster)
+        let pools = try await S3Pools(of: cluster)
         let number: UInt64
         do throws(RADOSError) { number = try await pools.index.client() } catch { throw CommandError(error) }
         let report: @Sendable (String) -> Void = { [logger] in logger.warning("\($0)") }
         let store = S3Store(
             index: pools.index, data: pools.data, instance: number, now: { S3Administration.now },
+            uptime: { S3Administration.uptime },
             executor: LoopExecutor(cluster.loop), services: S3Administration.services(of: cluster, pools.index),
             report: report)
-        store.masterKeys.withLock { $0 = masterKeys }
+        store.masterKeys.load(masterKeys)
         let watches: [ObjectWatch]
         do {
             let own = try await pools.index.watch(try await store.beginInstance()) { [weak self] event in
@@ -161,15 +164,21 @@ private actor S3Daemon {
         if let encryption { await server.use(encryption) }
         do throws(S3ListenFailure) {
             let endpoint = try await server.listen(at: configuration.listen)
-            let sweeping = Task { await store.keepSweeping(among: cluster.jobs) }
+            let jobs = Task {
+                async let checks: Void = store.keepChecking(among: cluster.jobs)
+                await store.keepSweeping(among: cluster.jobs)
+                await checks
+            }
             var place = GatewayReport(
                 name: "\(HostName.current):\(endpoint.port)",
                 addresses: ["\(encryption == nil ? "http" : "https")://\(endpoint)"])
             place.followsCephClients = false
             let instance = Instance(
-                cluster: cluster, store: store, server: server, watches: watches, sweeping: sweeping,
+                cluster: cluster, store: store, server: server, watches: watches, jobs: jobs,
                 reporter: GatewayReporter(cluster, place),
-                troubleReporter: DaemonReporter(cluster, kind: "s3", name: place.name))
+                troubleReporter: DaemonReporter(cluster, kind: "s3", name: place.name) {
+                    .init(faults: store.health.faults, invalidRules: store.health.invalidRules)
+                })
             return (instance, endpoint)
         } catch {
             await server.stop(within: .zero)
@@ -217,10 +226,9 @@ private actor S3Daemon {
     func reload() async {
         do throws(CommandError) { try openAccessLog() } catch { logger.error("\(error)") }
         do throws(CommandError) {
-            if let keys = try configuration.readMasterKeys() {
-                instance?.store.masterKeys.withLock { $0 = keys }
-                logger.notice("the master keys were read again")
-            }
+            let keys = try configuration.readMasterKeys()
+            instance?.store.masterKeys.load(keys)
+            if keys != nil { logger.notice("the master keys were read again") }
         } catch {
             logger.error("the master keys stay as they were: \(error)")
         }

@@ -1,4 +1,3 @@
-import Authentication
 import S3Format
 import SecureTransport
 import Wire
@@ -11,52 +10,18 @@ enum Encryption: Sendable {
     case client(Bytes)
 
     static let header = "x-amz-server-side-encryption"
-    private static let algorithm = "AES256"
-
-    static func clientHeaders(prefix: String) -> [String] {
-        ["algorithm", "key", "key-md5"].map { "\(prefix)server-side-encryption-customer-\($0)" }
-    }
-
-    private static let (ownHeaders, sourceHeaders) = (
-        clientHeaders(prefix: "x-amz-"), clientHeaders(prefix: "x-amz-copy-source-")
-    )
-
-    /// The client's key for the object, or for the source of a copy.
-    static func clientKey(in fields: HeaderFields, ofSource: Bool = false, _ origin: RequestOrigin) throws(S3Error)
-        -> Bytes?
-    {
-        let names = ofSource ? sourceHeaders : ownHeaders
-        guard names.contains(where: { fields[$0] != nil }) else { return nil }
-        guard let stated = fields[names[0]], let text = fields[names[1]], let digest = fields[names[2]] else {
-            throw S3Error(.invalidArgument, "Encryption with your own key needs \(names.joined(separator: ", "))")
-        }
-        guard stated == algorithm else {
-            throw S3Error(.invalidEncryptionAlgorithmError, "The encryption algorithm must be \(algorithm)")
-        }
-        guard let key = Base64.decode(text), key.count == AESGCM.keySize else {
-            throw S3Error(.invalidArgument, "The encryption key must be \(AESGCM.keySize) bytes in Base64")
-        }
-        guard Base64.decode(digest) == Digest.of(key, .md5) else {
-            throw S3Error(
-                .invalidArgument, "The calculated MD5 hash of the key did not match the hash that was provided.")
-        }
-        guard origin.mayCarryKeys else {
-            throw S3Error(
-                .invalidRequest, "A request with an encryption key must use HTTPS, or come through a --trusted-proxy")
-        }
-        return key
-    }
+    static let algorithm = "AES256"
 
     /// The encryption of a new object; nil if the request names none.
-    init?(_ fields: HeaderFields, _ origin: RequestOrigin) throws(S3Error) {
-        let (method, key) = (fields[Self.header], try Self.clientKey(in: fields, origin))
+    init?(_ options: RequestOptions, namesKeyID: Bool) throws(S3Error) {
+        let (method, key) = (options.encryption, try options.clientKey?.secret.get())
         guard method == nil || key == nil else {
             throw S3Error(.invalidArgument, "\(Self.header) does not go with your own encryption key")
         }
         guard method?.hasPrefix("aws:kms") != true else {
             throw S3Error(.notImplemented, "There is no key management service: use the algorithm \(Self.algorithm)")
         }
-        guard method ?? Self.algorithm == Self.algorithm, fields[Self.header + "-aws-kms-key-id"] == nil else {
+        guard method ?? Self.algorithm == Self.algorithm, !namesKeyID else {
             throw S3Error(.invalidArgument, "The encryption method must be \(Self.algorithm), without the ID of a key")
         }
         if let key { self = .client(key) } else if method != nil { self = .cluster } else { return nil }
@@ -66,24 +31,19 @@ enum Encryption: Sendable {
     static func fields(for key: ObjectDetails.WrappedKey?, answering request: HeaderFields) -> ResponseFields {
         guard let key else { return [] }
         guard key.masterKey == nil else { return [(header, algorithm)] }
-        return [(ownHeaders[0], algorithm)] + (request[ownHeaders[2]].map { [(ownHeaders[2], $0)] } ?? [])
+        let names = ClientKey.ownHeaders
+        return [(names[0], algorithm)] + (request[names[2]].map { [(names[2], $0)] } ?? [])
     }
 }
 
 extension S3Store {
-    func requireMasterKeys() throws(S3Error) -> MasterKeys {
-        guard let keys = masterKeys.withLock({ $0 }) else {
-            throw S3Error(
-                .notImplemented, "This gateway has no master key: its administrator must give it --master-keys")
-        }
-        return keys
-    }
-
     /// Gives a draft a key, which is new unless the content already has one.
-    func encrypt(_ draft: inout ObjectDraft, _ encryption: Encryption, keeping old: ObjectKey? = nil) throws(S3Error) {
+    func encrypt(_ draft: inout ObjectDraft, _ encryption: Encryption, keeping old: ObjectKey? = nil)
+        async throws(S3Error)
+    {
         switch encryption {
         case .cluster:
-            let master = try requireMasterKeys().newest
+            let master = try await verifiedMasterKey()
             draft.key = old ?? ObjectKey(isOfClient: false)
             draft.details.key = draft.key?.wrapped(with: master.secret, number: master.number)
         case .client(let secret):
@@ -99,9 +59,10 @@ extension S3Store {
                 throw S3Error(.invalidRequest, "The encryption parameters are not applicable to this object.")
             }
             guard let wrapped, let number = wrapped.masterKey else { return nil }
-            guard let secret = masterKeys.withLock({ $0?.secrets[number] }),
+            guard let secret = masterKeys.keys?.secrets[number],
                 let key = ObjectKey(wrapped, wrapping: secret)
             else {
+                masterKeys.noteUse(of: number)
                 throw S3Error(
                     .internalError, "The object needs master key \(number), which this gateway lacks or has wrong")
             }

@@ -6,18 +6,20 @@ struct RequestOrigin: Sendable {
     private(set) var isSecure: Bool
     /// Whether the request may carry an encryption key.
     private(set) var mayCarryKeys: Bool
-    /// The headers as the client sent them, which policies test.
-    var fields: HeaderFields
+    /// Nil without TLS, and behind a proxy.
+    private(set) var tlsVersion: String?
+    let referer: String?
+    let userAgent: String?
 
     init(_ request: S3Request, proxies: [IPNetwork]) {
-        (address, isSecure, mayCarryKeys, fields) = (
-            request.peer, request.isEncrypted, request.isEncrypted, request.fields
-        )
+        (address, isSecure, mayCarryKeys) = (request.peer, request.isEncrypted, request.isEncrypted)
+        (tlsVersion, referer, userAgent) = (request.tlsVersion, request.fields["referer"], request.fields["user-agent"])
         func isTrusted(_ address: String) -> Bool { proxies.contains { $0.contains(address) } }
         func list(_ name: String) -> [String] {
             request.fields.values(name).flatMap { $0.split { $0 == "," || $0.isWhitespace } }.map(String.init)
         }
         guard isTrusted(address) else { return }
+        tlsVersion = nil
         // Each proxy appends its own client. What precedes the first untrusted one may be forged.
         let chain = list("x-forwarded-for").map(Self.withoutPort)
         address = chain.last { !isTrusted($0) } ?? chain.first ?? address

@@ -32,6 +32,8 @@ public struct S3Request: Sendable {
     public var fields: HeaderFields
     /// Whether the request arrived encrypted.
     public var isEncrypted = false
+    /// Such as `1.3`.
+    public var tlsVersion: String?
     /// The IP address of the other end of the connection.
     public var peer = ""
 

@@ -24,7 +24,7 @@ extension S3Call {
 
     /// The canned ACL in the headers; nil for a private one.
     func cannedACL() throws(S3Error) -> BucketACL? {
-        guard let text = request.fields["x-amz-acl"] else { return nil }
+        guard let text = options.acl, !S3Operation.isDefaultHeader("x-amz-acl", text) else { return nil }
         if let acl = BucketACL(rawValue: text), acl != .publicObjects { return acl }
         if ["aws-exec-read", "log-delivery-write"].contains(text) { throw Self.otherRights }
         throw S3Error(.invalidArgument, "x-amz-acl '\(text)' is not a canned ACL: use 'private'")

@@ -6,16 +6,19 @@ struct Access: Sendable {
     var action: S3Action
     var key: Name?
     var version: VersionID?
-    /// The prefix of a listing.
-    var prefix: Name?
-    /// The tags that the object is to get.
-    var newTags: [TagSet.Tag] = []
-    /// For a part: what its upload has instead of the request's headers.
-    var upload: ObjectDetails?
+    var listing: RequestOptions.Listing?
+    /// The tags and the retention that the object is to get, if they come from elsewhere than the request's options.
+    var newTags: [TagSet.Tag]?
+    var newRetention: Retention?
+    /// For a part: its upload, which has what the request's options lack.
+    var upload: (details: ObjectDetails, lock: ObjectLock)?
 
-    init(_ action: S3Action, _ key: Name? = nil, _ version: VersionID? = nil, prefix: Name? = nil) {
-        (self.action, self.key, self.version, self.prefix) = (action, key, version, prefix)
+    init(_ action: S3Action, _ key: Name? = nil, _ version: VersionID? = nil, listing: RequestOptions.Listing? = nil) {
+        (self.action, self.key, self.version, self.listing) = (action, key, version, listing)
     }
+
+    /// A listing of all objects with a prefix.
+    init(listing prefix: Name) { self.init(.listBucket, listing: .init(prefix: prefix)) }
 
     /// Another action on the same object.
     func with(_ action: S3Action) -> Access {
@@ -62,38 +65,15 @@ extension S3Call {
     func isAllowed(_ access: Access, in bucket: Bucket, tags: [TagSet.Tag] = [], by other: Caller? = nil) -> Bool {
         let action = access.version == nil ? access.action : access.action.forVersion
         let caller = other ?? caller
-        var request = AccessRequest(caller, action, bucket: bucket.name, key: access.key, prefix: access.prefix)
+        var request = AccessRequest(
+            caller, action, bucket: bucket.name, key: access.key, prefix: access.listing?.prefix)
         if bucket.settings.policy != nil {
-            request.value = { [self] in $0 == "aws:username" ? caller.user?.text : value(of: $0, access, tags) }
+            request.values =
+                PolicyContext(
+                    caller: caller, access: access, options: options, origin: origin, tags: tags, now: store.now()
+                ).values
         }
         return request.isAllowed(in: bucket.settings, ownedBy: bucket.record.owner)
-    }
-
-    /// The value for a condition key of a policy.
-    private func value(of key: String, _ access: Access, _ tags: [TagSet.Tag]) -> String? {
-        if let name = Name(key).dropping(PolicyCondition.existingTag) {
-            return tags.first { Name($0.name) == name }?.value
-        }
-        if let name = Name(key).dropping(PolicyCondition.requestedTag) {
-            return (access.upload?.tags ?? access.newTags).first { Name($0.name) == name }?.value
-        }
-        let word = String(key.drop { $0 != ":" }.dropFirst())
-        switch key {
-        case "aws:currenttime": return store.now().text
-        case "aws:referer": return origin.fields["referer"]
-        case "aws:useragent": return origin.fields["user-agent"]
-        case "aws:securetransport": return "\(origin.isSecure)"
-        case "aws:sourceip": return origin.address
-        case "s3:prefix": return access.prefix?.text
-        case "s3:delimiter", "s3:max-keys": return access.prefix == nil ? nil : address[word]
-        case "s3:versionid": return access.version?.description
-        case "s3:x-amz-copy-source":
-            return origin.fields[word].flatMap { PercentCoding.decode($0) }.map { String($0.trimmingPrefix("/")) }
-        default:
-            guard let upload = access.upload else { return origin.fields[word] }
-            let stated = Encryption.fields(for: upload.key, answering: HeaderFields())
-            return stated.first { $0.name == word }?.value ?? origin.fields[word]
-        }
     }
 
     /// Reads the version that a request names. The permission is checked against the tags that were read with it.
@@ -106,7 +86,7 @@ extension S3Call {
             return found
         }
         // Only who may list learns which objects exist.
-        guard isAllowed(Access(.listBucket, prefix: key), in: bucket) else { throw .denied }
+        guard isAllowed(Access(listing: key), in: bucket) else { throw .denied }
         var error = access.version == nil ? S3Store.noSuchKey : Self.noSuchVersion
         error.fields = [("x-amz-delete-marker", "false")]
         if let marker = found?.entry, marker.isMarker {
@@ -118,7 +98,7 @@ extension S3Call {
 
     /// Whether the request asks to bypass governance retention, and may.
     func bypassesGovernance(_ access: Access, in bucket: Bucket, of object: S3Store.Object) -> Bool {
-        request.fields["x-amz-bypass-governance-retention"]?.lowercased() == "true"
+        options.bypassesGovernance
             && isAllowed(access.with(.bypassGovernanceRetention), in: bucket, tags: object.details.tags)
     }
 }

@@ -67,23 +67,26 @@ extension S3Call {
                 "The owner of a bucket owns all its objects: x-amz-object-ownership must be BucketOwnerEnforced")
         }
         let document = try await body.document(within: store.memory)
-        var location = ""
+        var location = "", documents: S3Store.Documents = acl.map { [.acl: Bytes($0.rawValue)] } ?? [:]
         if !document.isEmpty {
-            let element = try XMLElement(document: document)
-            guard element.name == "CreateBucketConfiguration" else { throw .malformed }
-            for other in element.children where other.name != "LocationConstraint" && !other.children.isEmpty {
+            let element = try XMLElement(strictDocument: document)
+            try element.expect("CreateBucketConfiguration", ["Bucket", "Location", "LocationConstraint", "Tags"])
+            for other in element.children where other.name != "Tags" && !other.children.isEmpty {
                 throw .notImplemented(other.name)
+            }
+            if case let tags = element.all("Tags").flatMap(\.children), !tags.isEmpty {
+                documents[.tagging] =
+                    XMLDocument(XMLElement("Tagging", children: [XMLElement("TagSet", children: tags)])).bytes
             }
             location = element["LocationConstraint"]?.text ?? ""
             guard location.utf8.count <= 64, location.utf8.allSatisfy({ (0x21...0x7e).contains($0) }) else {
                 throw S3Error(.invalidLocationConstraint, "The specified location-constraint is not valid")
             }
         }
-        let documents: S3Store.Documents = acl.map { [.acl: Bytes($0.rawValue)] } ?? [:]
         if let old = try await create(name, location: location, hasLock: lock != nil, documents) {
             // As in us-east-1, creating a bucket again succeeds if that changes nothing.
             guard location.isEmpty, old.record.location.isEmpty, lock == nil || old.record.hasLock,
-                acl ?? old.settings.acl == old.settings.acl
+                documents.allSatisfy({ old.settings.documents[$0] == $1 })
             else { throw S3Store.exists(old, for: try user()) }
         }
         return S3Response(200, [("Location", "/\(name)")])

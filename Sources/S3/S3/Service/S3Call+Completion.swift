@@ -26,10 +26,10 @@ extension S3Call {
             case .upload(number, let attempt) = object.entry.location
         else { return nil }
         var access = Access(.putObject, key)
-        access.upload = object.details
+        access.upload = (object.details, object.entry.lock)
         try await authorize(access, in: bucket)
         if object.details.checksumKind != nil {
-            object = try store.unlock(object, clientKey: try Encryption.clientKey(in: request.fields, origin))
+            object = try store.unlock(object, clientKey: try options.clientKey?.secret.get())
         }
         // The gateway that completed the upload may have stopped before the cleanup.
         store.collector.run { [store] in await store.removeUnusedParts(number, keeping: attempt) }
@@ -53,7 +53,7 @@ extension S3Call {
             || completion.parts.contains { !$0.checksums.isEmpty }
         // Only checksums need the key, but a wrong one is always refused.
         let secret =
-            hasChecksums || request.fields[Encryption.clientHeaders(prefix: "x-amz-")[0]] != nil
+            hasChecksums || options.clientKey != nil
             ? try self.key(of: upload) : nil
         var (details, stated) = (upload.record.details, request.fields)
         for field in details.fields where Conditions.headers.contains(field.name) && request.fields[field.name] == nil {
@@ -62,7 +62,7 @@ extension S3Call {
         details.fields.removeAll { Conditions.headers.contains($0.name) }
         let conditions = try Conditions(ofChange: stated)
         // The parts already count against the quota.
-        let reservation = try await store.reserve(0, for: .object(key), in: bucket)
+        let reservation = try await store.reserve(0, for: .completion(key), in: bucket)
         defer { withExtendedLifetime(reservation) {} }
         let (attempt, size, checksum) = try await keepParts(completion, of: upload, secret)
         if let checksum { details.fields.append(checksum) }

@@ -11,22 +11,10 @@ struct CopySource: Sendable {
 
 /// Server-side copies of objects.
 extension S3Call {
-    private static let invalid = S3Error(
-        .invalidArgument, "Copy Source must mention the source bucket and key: sourcebucket/sourcekey")
-
-    /// The version in `x-amz-copy-source`.
+    /// The version that the request copies.
     func source() async throws(S3Error) -> CopySource {
-        guard let header = request.fields["x-amz-copy-source"] else { throw Self.invalid }
-        let parts = header.split(atByte: "?", maxSplits: 1, omittingEmptySubsequences: false)
-        guard let path = PercentCoding.decode(parts[0]) else { throw Self.invalid }
-        let resource = Resource(named: path)
-        guard let name = resource.bucket, let key = resource.key else { throw Self.invalid }
-        try key.checkKey()
-        var access = Access(.getObject, key)
-        if parts.count > 1, !parts[1].isEmpty {
-            guard let version = Name(String(parts[1])).dropping("versionId=") else { throw Self.invalid }
-            access.version = try Self.version(version.text)
-        }
+        guard let source = options.source else { preconditionFailure("a copy without a source") }
+        let (name, access) = (source.bucket, Access(.getObject, source.key, source.version))
         guard body.length ?? 0 == 0 else { throw S3Error(.invalidRequest, "A copy has no body.") }
         return CopySource(
             bucket: try await bucket(name, ownerField: "x-amz-source-expected-bucket-owner"), access: access)
@@ -55,17 +43,12 @@ extension S3Call {
 
     func copy(to key: Name, in bucket: Bucket) async throws(S3Error) -> S3Response {
         let stated = try await draft(of: key, in: bucket)
-        // COPY is the default directive, so it was removed from the headers.
-        let directive = request.fields["x-amz-metadata-directive"]?.uppercased()
-        let tagDirective = request.fields["x-amz-tagging-directive"]?.uppercased()
-        guard directive ?? "REPLACE" == "REPLACE", tagDirective ?? "REPLACE" == "REPLACE" else {
-            throw S3Error(.invalidArgument, "Unknown metadata directive.")
-        }
+        let (keepsMetadata, keepsTags) = (options.metadataDirective != .replace, options.tagDirective != .replace)
         let (kind, source) = (try wantedChecksum(), try await source())
         let redirect = stated.details.fields.first { $0.name == "x-amz-website-redirect-location" }
         let changesKey =
-            stated.key != nil || request.fields[Encryption.clientHeaders(prefix: "x-amz-copy-source-")[0]] != nil
-        let isChange = directive != nil || tagDirective != nil || kind != nil || redirect != nil || changesKey
+            stated.key != nil || options.sourceKey != nil
+        let isChange = !keepsMetadata || !keepsTags || kind != nil || redirect != nil || changesKey
         guard
             isChange || source.access.version != nil || source.bucket.record.id != bucket.record.id
                 || source.access.key != key
@@ -77,11 +60,11 @@ extension S3Call {
         }
         let ((entry, details), fields) = try await withSource(source) { object throws(S3Error) in
             var draft = stated
-            if directive == nil {
+            if keepsMetadata {
                 draft.details.fields = object.details.fields.filter { !$0.isChecksum && $0.name != redirect?.name }
             }
-            if directive == nil, let redirect { draft.details.fields.append(redirect) }
-            if tagDirective == nil, stated.details.tags.isEmpty {
+            if keepsMetadata, let redirect { draft.details.fields.append(redirect) }
+            if keepsTags, stated.details.tags.isEmpty {
                 try await copyTags(of: object, source, to: &draft, key, in: bucket)
             }
             return try await copy(object, source, to: key, draft, checksum: kind, in: bucket)
@@ -105,6 +88,7 @@ extension S3Call {
         var access = Access(.putObjectTagging, key)
         (access.newTags, draft.details.tags) = (object.details.tags, object.details.tags)
         try await authorize(access, in: bucket)
+        try await authorize(access.with(.putObject), in: bucket)
     }
 
     /// Makes a new version with the content of `object`. Returns nil if it must be read again.
@@ -133,7 +117,7 @@ extension S3Call {
         }
         try Conditions(ofChange: request.fields).checkWriting(over: object.entry)
         draft.details.fields += object.details.fields.filter(\.isChecksum)
-        if object.key != nil { try store.encrypt(&draft, .cluster, keeping: object.key) }
+        if object.key != nil { try await store.encrypt(&draft, .cluster, keeping: object.key) }
         let old = object.entry
         let content = StoredContent(
             size: old.size, location: old.location, inlineData: object.inlineData, digest: old.tag.digest)

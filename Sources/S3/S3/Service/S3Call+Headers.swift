@@ -12,16 +12,17 @@ extension S3Call {
 
     /// What the headers give a new version. Throws unless the caller may ask for all of it.
     func draft(of key: Name, in bucket: Bucket) async throws(S3Error) -> ObjectDraft {
-        var (draft, access) = (ObjectDraft(details: try details()), Access(.putObject, key))
+        var draft = ObjectDraft(details: try details())
+        let access = Access(.putObject, key)
         try await check(try cannedACL(), of: key, in: bucket)
-        if let text = request.fields["x-amz-tagging"] {
-            access.newTags = try TagSet.tags(inHeader: text)
-            draft.details.tags = access.newTags
+        if let tags = options.tags {
+            draft.details.tags = tags
             try await authorize(access.with(.putObjectTagging), in: bucket)
         }
         draft.lock = try await statedLock(access, in: bucket)
-        if let encryption = try Encryption(request.fields, origin) ?? (bucket.settings.encrypts ? .cluster : nil) {
-            try store.encrypt(&draft, encryption)
+        let stated = try Encryption(options, namesKeyID: request.fields[Encryption.header + "-aws-kms-key-id"] != nil)
+        if let encryption = stated ?? (bucket.settings.encrypts ? .cluster : nil) {
+            try await store.encrypt(&draft, encryption)
         }
         if draft.details.isExtended { try await store.require(.objectExtensions) }
         return draft
@@ -29,8 +30,7 @@ extension S3Call {
 
     /// The headers to store for a request. Throws if the headers ask for an unsupported feature.
     func details() throws(S3Error) -> ObjectDetails {
-
-        guard request.fields["x-amz-storage-class"] == nil else {
+        guard options.storageClass ?? "STANDARD" == "STANDARD" else {
             throw S3Error(.invalidStorageClass, "The storage class you specified is not valid: there is STANDARD")
         }
         var details = ObjectDetails()

@@ -12,10 +12,9 @@ extension S3Call {
         private(set) var isEncoded = false
         private let buffer: MemoryBudget.Lease
 
-        init(_ address: Address, limitWord: String = "max-keys", within memory: MemoryBudget) throws(S3Error) {
-            listing.prefix = try address.key("prefix")
-            listing.delimiter = Name(address["delimiter"] ?? "")
-            limit = min(try address.count(limitWord) ?? .max, S3Limits.maxKeysPerRequest)
+        init(_ options: RequestOptions.Listing, _ address: Address, within memory: MemoryBudget) throws(S3Error) {
+            (listing.prefix, listing.delimiter) = (options.prefix, options.delimiter)
+            limit = min(options.limit ?? .max, S3Limits.maxKeysPerRequest)
             buffer = memory.buffer(upTo: limit * S3Limits.bytesPerListedKey)
             listing.limit = min(limit, buffer.size / S3Limits.bytesPerListedKey)
             if let text = address["encoding-type"], !text.isEmpty {
@@ -77,7 +76,7 @@ extension S3Call {
     }
 
     private func listWithMarkers(_ bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        var request = try ListRequest(address, within: store.memory)
+        var request = try ListRequest(options.listing, address, within: store.memory)
         let marker = try address.key("marker")
         request.listing.after = Bytes(marker.text)
         let page = try await store.list(request.listing, in: bucket)
@@ -94,7 +93,7 @@ extension S3Call {
     }
 
     private func listWithTokens(_ bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        var request = try ListRequest(address, within: store.memory)
+        var request = try ListRequest(options.listing, address, within: store.memory)
         let start = address.has("start-after") ? try address.key("start-after") : nil
         if let token = address["continuation-token"], !token.isEmpty {
             guard let name = Base64.decode(token), (1...S3Limits.maxKeyBytes).contains(name.count) else {
@@ -132,7 +131,9 @@ extension S3Call {
     }
 
     func listVersions(of bucket: Bucket) async throws(S3Error) -> S3Response {
-        let (request, marker) = (try ListRequest(address, within: store.memory), try address.key("key-marker"))
+        let (request, marker) = (
+            try ListRequest(options.listing, address, within: store.memory), try address.key("key-marker")
+        )
         for key in [marker, request.listing.prefix] { try key.checkKey() }
         let page = try await store.listVersions(
             request.listing, after: try await position(after: marker, in: bucket), in: bucket)

@@ -13,34 +13,11 @@ extension S3Call {
         }
     }
 
-    private func retention(_ mode: Retention.Mode, until date: String) throws(S3Error) -> Retention {
-        guard let until = S3Timestamp(iso: date), until > store.now(),
-            until.milliseconds - store.now().milliseconds <= S3Limits.maxRetention
-        else {
-            throw S3Error(
-                .invalidArgument, "The retain until date must be within the next 100 years, as in 2099-01-31T12:00:00Z")
-        }
-        return Retention(mode, until: until.milliseconds)
-    }
-
     /// The lock that the headers give a new version.
     func statedLock(_ access: Access, in bucket: Bucket) async throws(S3Error) -> ObjectLock {
-        let (mode, date) = (
-            request.fields["x-amz-object-lock-mode"], request.fields["x-amz-object-lock-retain-until-date"]
-        )
-        var lock = ObjectLock()
-        if mode != nil || date != nil {
-            guard let mode = mode.flatMap(Retention.Mode.init), let date else {
-                throw S3Error(.invalidArgument, "A retention needs a date, and the mode GOVERNANCE or COMPLIANCE")
-            }
-            lock.retention = try retention(mode, until: date)
-            try await authorize(access.with(.putObjectRetention), in: bucket)
-        }
-        if let hold = request.fields["x-amz-object-lock-legal-hold"] {
-            guard hold.uppercased() == "ON" else { throw S3Error(.invalidArgument, "A legal hold is ON or OFF") }
-            lock.isHeld = true
-            try await authorize(access.with(.putObjectLegalHold), in: bucket)
-        }
+        let lock = options.lock
+        if lock.retention != nil { try await authorize(access.with(.putObjectRetention), in: bucket) }
+        if lock.isHeld { try await authorize(access.with(.putObjectLegalHold), in: bucket) }
         if !lock.isEmpty { try requireLock(of: bucket) }
         return lock
     }
@@ -72,19 +49,21 @@ extension S3Call {
     }
 
     func setRetention(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+        // A policy may depend on the new retention.
+        if bucket.settings.policy == nil || !bucket.record.hasLock { try await authorize(access, in: bucket) }
         try requireLock(of: bucket)
         let document = try await document()
         try document.expect("Retention", ["Mode", "RetainUntilDate"])
-        var new: Retention?
+        var access = access
         if !document.children.isEmpty {
             guard let mode = document.word("Mode").flatMap(Retention.Mode.init),
                 let date = document.word("RetainUntilDate")
             else {
                 throw .malformed
             }
-            new = try retention(mode, until: date)
+            access.newRetention = try Retention(mode, until: date, at: store.now())
         }
-        return S3Response(200, try await lock(access, in: bucket, .retain(new)))
+        return S3Response(200, try await lock(access, in: bucket, .retain(access.newRetention)))
     }
 
     func showHold(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {

@@ -6,7 +6,7 @@ extension S3Call {
     // MARK: Reading
 
     private func refuseEncryptionMethod() throws(S3Error) {
-        guard request.fields[Encryption.header] != nil else { return }
+        guard options.encryption != nil else { return }
         throw S3Error(.invalidArgument, "\(Encryption.header) is only for new objects")
     }
 
@@ -14,7 +14,7 @@ extension S3Call {
     func open(
         _ access: Access, in bucket: Bucket, hasContent: Bool, isRaw: Bool = false, isSource: Bool = false
     ) async throws(S3Error) -> S3Store.Object {
-        let clientKey = try Encryption.clientKey(in: request.fields, ofSource: isSource, origin)
+        let clientKey = try (isSource ? options.sourceKey : options.clientKey)?.secret.get()
         let object = try store.unlock(
             try await object(access, in: bucket, hasContent: hasContent), clientKey: clientKey)
         return isRaw ? object : try await joined(object, in: bucket, hasContent: hasContent)

@@ -3,15 +3,14 @@ import Wire
 
 /// Removes objects and versions.
 extension S3Call {
-    /// A client that has lost the id of a version must not remove the current object instead.
-    private static let emptyVersion = S3Error(.invalidArgument, "Version id cannot be the empty string")
-
     /// Removes a version, or the current object. Returns the delete marker that was added or removed, if any.
     func remove(
         _ access: Access, in bucket: Bucket, _ conditions: RemovalConditions? = nil
     ) async throws(S3Error) -> ObjectEntry? {
         let key = access.key ?? ""
         let addsMarker = access.version == nil && bucket.record.versioning != .off
+        let reservation = addsMarker ? try await store.reserveMarker(for: key, in: bucket) : nil
+        defer { withExtendedLifetime(reservation) {} }
         if access.version == nil, conditions?.isEmpty ?? true, bucket.settings.policy?.needsObjectTags != true {
             if addsMarker { return try await store.addMarker(to: key, in: bucket) }
             if let failure = try await store.remove([key], in: bucket).first { throw failure.reason }
@@ -35,7 +34,6 @@ extension S3Call {
     }
 
     func delete(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
-        guard address["versionId"] != "" else { throw Self.emptyVersion }
         let marker = try await remove(access, in: bucket, try RemovalConditions(request.fields))
         var fields: ResponseFields = marker == nil ? [] : [("x-amz-delete-marker", "true")]
         if bucket.record.versioning != .off, let version = access.version ?? marker?.version {
@@ -51,10 +49,9 @@ extension S3Call {
         var conditions: RemovalConditions
 
         init(_ element: XMLElement) throws(S3Error) {
-            for other in element.children
-            where !["Key", "VersionId", "ETag", "LastModifiedTime", "Size"].contains(other.name) {
-                throw .notImplemented(other.name)
-            }
+            let known = ["Key", "VersionId", "ETag", "LastModifiedTime", "Size"]
+            for other in element.children where !known.contains(other.name) { throw .notImplemented(other.name) }
+            try element.expect(nil, known)
             guard let text = element["Key"]?.text, !text.isEmpty else { throw .malformed }
             (key, conditions) = (Name(text), try RemovalConditions(element))
             version = element["VersionId"]?.text
@@ -64,13 +61,14 @@ extension S3Call {
     func deleteSeveral(in bucket: Bucket) async throws(S3Error) -> S3Response {
         let document = try await document()
         let elements = document.all("Object")
-        guard document.name == "Delete", (1...S3Limits.maxKeysPerRequest).contains(elements.count) else {
+        try document.expect("Delete", ["Quiet"], repeated: ["Object"])
+        let isQuiet = try document.flag("Quiet") ?? false
+        guard (1...S3Limits.maxKeysPerRequest).contains(elements.count) else {
             throw .malformed
         }
         // Nothing is removed unless the whole request is understood.
         let objects = try elements.map(Listed.init)
         let results = try await remove(objects, in: bucket)
-        let isQuiet = document["Quiet"]?.text.lowercased() == "true"
         return S3Response(
             XMLDocument("DeleteResult") { xml in
                 for case (let object, .success(let marker)) in zip(objects, results) where !isQuiet {
@@ -110,8 +108,7 @@ extension S3Call {
         }
         return await objects.map(width: S3Limits.deletesInFlight) { object throws(S3Error) in
             try object.key.checkKey()
-            guard object.version != "" else { throw Self.emptyVersion }
-            let access = Access(.deleteObject, object.key, try Self.version(object.version))
+            let access = Access(.deleteObject, object.key, try RequestOptions.version(object.version))
             try await authorize(access, in: bucket)
             return try await remove(access, in: bucket, object.conditions)
         }

@@ -35,7 +35,7 @@ extension S3Call {
         var (listing, segments) = (S3Store.Listing(), [Segment]())
         listing.prefix = resource.key ?? ""
         let bucket = try await segmentBucket(resource.bucket ?? "", of: owner)
-        try await authorize(Access(.listBucket, prefix: listing.prefix), in: bucket)
+        try await authorize(Access(listing: listing.prefix), in: bucket)
         while true {
             let page = try await store.list(listing, in: bucket)
             for case .object(let name, let entry) in page.items { segments.append(Segment(bucket.name, name, entry)) }

@@ -54,7 +54,7 @@ extension S3Call {
     func set(_ setting: BucketSettings.Setting, of bucket: Bucket) async throws(S3Error) -> S3Response {
         var document = try await body.document(within: store.memory)
         if setting != .policy {
-            var element = try XMLElement(document: document)
+            var element = try XMLElement(strictDocument: document)
             for index in element.children.indices
             where setting == .lifecycle && element.children[index]["ID"]?.text ?? "" == "" {
                 element.children[index].children.removeAll { $0.name == "ID" }
@@ -62,8 +62,10 @@ extension S3Call {
             }
             document = XMLDocument(element).bytes
         }
-        _ = try BucketSettings([setting: document], of: bucket.name)
-        if setting == .encryption { _ = try store.requireMasterKeys() }
+        let settings = try BucketSettings([setting: document], of: bucket.name)
+        if let fault = try await store.faults(of: settings).first { throw S3Error(.malformedPolicy, fault) }
+        if settings.policy?.hasExtensions == true { try await store.require(.morePolicyConditions) }
+        if setting == .encryption { _ = try await store.verifiedMasterKey() }
         try await configure(bucket) { record, documents throws(S3Error) in
             documents[setting] = document
             guard setting == .objectLock else { return }

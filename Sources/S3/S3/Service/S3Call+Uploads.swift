@@ -71,9 +71,9 @@ extension S3Call {
             try await authorize(access, in: bucket)
             throw error
         }
-        access.upload = upload.record.details
+        access.upload = (upload.record.details, upload.record.lock)
         try await authorize(access, in: bucket)
-        guard request.fields[Encryption.header] == nil || upload.record.details.key?.masterKey != nil else {
+        guard options.encryption == nil || upload.record.details.key?.masterKey != nil else {
             throw S3Error(.invalidArgument, "The upload was not begun with \(Encryption.header)")
         }
         return upload
@@ -81,7 +81,7 @@ extension S3Call {
 
     /// The key that encrypts an upload's parts.
     func key(of upload: S3Store.Upload) throws(S3Error) -> ObjectKey? {
-        try store.unwrap(upload.record.details.key, clientKey: try Encryption.clientKey(in: request.fields, origin))
+        try store.unwrap(upload.record.details.key, clientKey: try options.clientKey?.secret.get())
     }
 
     private func partNumber() throws(S3Error) -> UInt16 {
@@ -201,7 +201,7 @@ extension S3Call {
     }
 
     func listUploads(of bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        var request = try ListRequest(address, limitWord: "max-uploads", within: store.memory)
+        var request = try ListRequest(options.listing, address, within: store.memory)
         let (keyMarker, uploadMarker) = (try address.key("key-marker"), address["upload-id-marker"] ?? "")
         request.listing.after = Bytes(keyMarker.text)
         let page = try await store.uploads(of: bucket, request.listing, afterUpload: UInt64(uploadMarker, radix: 16))

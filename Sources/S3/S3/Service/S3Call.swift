@@ -8,6 +8,7 @@ struct S3Call: Sendable {
     let store: S3Store
     let request: S3Request
     let address: Address
+    let options: RequestOptions
     let origin: RequestOrigin
     let caller: Caller
     let body: RequestBody
@@ -19,16 +20,20 @@ struct S3Call: Sendable {
         case .createBucket: return try await createBucket(name)
         case .deleteObjects: return try await deleteSeveral(in: try await bucket(name))
         case .onBucket(let operation, let action):
-            let prefix = action.isListing ? try address.key("prefix") : nil
-            return try await answer(operation, in: try await bucket(name, for: Access(action, prefix: prefix)))
+            let listing = action.isListing ? options.listing : nil
+            return try await answer(operation, in: try await bucket(name, for: Access(action, listing: listing)))
         case .onObject(let operation, let action):
-            let (key, version) = (resource.key ?? "", try Self.version(address["versionId"]))
-            var access = Access(action, key, version)
-            // These have their tags or their encryption elsewhere, and are checked once that is known.
-            if [.putTags, .putPart, .copyPart, .completeUpload].contains(operation) {
+            let access = Access(action, resource.key ?? "", options.version)
+            // Clients ask whether their directory is an object.
+            if request.method == "HEAD", let scope = caller.scope, scope.reaches(name),
+                scope.prefix == Name("\(resource.key ?? "")/")
+            {
+                throw S3Store.noSuchKey
+            }
+            // These have their tags, retention or encryption elsewhere, and are checked once that is known.
+            if [.putTags, .putRetention, .putPart, .copyPart, .completeUpload].contains(operation) {
                 return try await answer(operation, access, in: try await bucket(name))
             }
-            if let tags = request.fields["x-amz-tagging"] { access.newTags = try TagSet.tags(inHeader: tags) }
             return try await answer(operation, access, in: try await bucket(name, for: access))
         }
     }
@@ -90,14 +95,7 @@ struct S3Call: Sendable {
 
     static let noSuchVersion = S3Error(.noSuchVersion, "The specified version does not exist.")
 
-    /// The version that a client names; nil for none.
-    static func version(_ text: String?) throws(S3Error) -> VersionID? {
-        guard let text, !text.isEmpty else { return nil }
-        guard let version = VersionID(text) else { throw noSuchVersion }
-        return version
-    }
-
     func document() async throws(S3Error) -> XMLElement {
-        try XMLElement(document: try await body.document(within: store.memory))
+        try XMLElement(strictDocument: try await body.document(within: store.memory))
     }
 }

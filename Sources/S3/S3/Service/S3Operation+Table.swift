@@ -5,7 +5,7 @@ extension S3Operation {
     private static let checksums = ChecksumKind.allCases.map(\.field)
     private static let checksumChoice = ["x-amz-checksum-algorithm", "x-amz-checksum-type"]
     private static let body = checksums + checksumChoice + ["x-amz-trailer"]
-    private static let clientKey = Encryption.clientHeaders(prefix: "x-amz-")
+    private static let clientKey = ClientKey.ownHeaders
     /// s3fs sends a metadata directive with uploads too, whose metadata always replaces the old.
     private static let creation =
         conditions + clientKey + [
@@ -16,7 +16,7 @@ extension S3Operation {
         ]
     private static let source =
         [copySource, "x-amz-source-expected-bucket-owner"] + conditions.map { "\(copySource)-\($0)" }
-        + Encryption.clientHeaders(prefix: "\(copySource)-")
+        + ClientKey.sourceHeaders
     private static let listing = ["delimiter", "encoding-type", "prefix"]
     private static let version = ["versionId"]
 

@@ -27,16 +27,13 @@ extension S3Service {
         record.user = caller.user
 
         var put = S3Request(method: "PUT", target: request.target, fields: try Self.headers(from: fields))
-        for name in ["referer", "user-agent"] {
-            for value in request.fields.values(name) { put.fields.add(name, value) }
-        }
-        record.origin.fields = put.fields
+        let options = try RequestOptions(put.fields, from: record.origin, at: store.now())
         put.fields = put.fields.removing(where: S3Operation.isDefaultHeader)
         let (resource, plain) = (Resource(bucket, key), Address(path: address.path))
         let operation = try S3Operation.find(put, plain, on: resource)
         guard case .onObject(.put, _) = operation.kind else { throw .notImplemented("A form that copies") }
         let call = S3Call(
-            store: store, request: put, address: plain, origin: record.origin, caller: caller,
+            store: store, request: put, address: plain, options: options, origin: record.origin, caller: caller,
             body: try RequestBody(form, of: put, .whole(nil), nil))
         record.body = call.body
         let response = try await call.answer(operation, on: resource)
@@ -80,7 +77,7 @@ extension S3Service {
         headers.add("transfer-encoding", "chunked")
         for (name, value) in fields.sorted(by: { $0.key < $1.key }) {
             if name == "tagging" {
-                let tags = try TagSet.tags(in: try XMLElement(document: Bytes(value)), atMost: TagSet.ofObject)
+                let tags = try TagSet.tags(in: try XMLElement(strictDocument: Bytes(value)), atMost: TagSet.ofObject)
                 headers.add("x-amz-tagging", TagSet.header(of: tags))
                 continue
             }

@@ -97,15 +97,17 @@ public final class S3Service: Sendable {
         let (caller, signatures) = try await authenticate(request, address, bucketOfHost)
         record.user = caller.user
         var request = request
-        record.origin.fields = try request.fields(with: address)
-        request.fields = record.origin.fields.removing(where: S3Operation.isDefaultHeader)
+        let stated = try request.fields(with: address)
+        request.fields = stated.removing(where: S3Operation.isDefaultHeader)
         let operation = try S3Operation.find(request, address, on: resource)
         record.operation = operation.name
+        var options = try RequestOptions(stated, from: record.origin, at: store.now())
+        try options.read(address, for: operation.kind)
         // The checksum in CompleteMultipartUpload covers the object, not the request body.
         let hasChecksum = if case .onObject(.completeUpload, _) = operation.kind { false } else { true }
         let form = try RequestBody.Form(request.fields["x-amz-content-sha256"])
         let call = S3Call(
-            store: store, request: request, address: address, origin: record.origin, caller: caller,
+            store: store, request: request, address: address, options: options, origin: record.origin, caller: caller,
             body: try RequestBody(body, of: request, form, signatures, hasChecksum: hasChecksum))
         record.body = call.body
         return try await call.answer(operation, on: resource)
@@ -154,6 +156,9 @@ public final class S3Service: Sendable {
 
     private func health(_ request: S3Request, _ address: Address) async throws(S3Error) -> S3Response {
         guard await store.isReachable() else { throw S3Error(.serviceUnavailable, "The cluster does not answer.") }
+        guard store.health.faults.isEmpty else {
+            throw S3Error(.serviceUnavailable, "The gateway cannot serve correctly: see `nacre health detail`.")
+        }
         guard request.method == "GET", address.path == "/" else { return S3Response() }
         return S3Response(
             XMLDocument("ListAllMyBucketsResult") { xml in

@@ -71,9 +71,12 @@ final class QuotaEstimate: Sendable {
 }
 
 extension StorageQuota {
+    /// Empty objects, markers and uploads take space in the index. So a limit for bytes implies one for their number.
+    var objectLimit: UInt64? { objects ?? bytes.map { max(10_000, $0 / 512) } }
+
     fileprivate func violation(to new: QuotaEstimate.Amount, beside used: QuotaEstimate.Amount) -> S3Error? {
-        if let limit = objects, new.objects > 0, used.objects + new.objects > limit {
-            return S3Error(.quotaExceeded, "You may store \(limit) objects: remove some first")
+        if let limit = objectLimit, new.objects > 0, used.objects + new.objects > limit {
+            return S3Error(.quotaExceeded, "You may store \(limit) objects, versions and uploads: remove some first")
         }
         guard let limit = bytes, used.bytes + new.bytes > limit else { return nil }
         if new.bytes > limit {

@@ -10,7 +10,7 @@ extension S3Store {
 
     /// Looks up a bucket. The result may come from the cache unless `isFresh`.
     func bucket(_ name: Name, isFresh: Bool = false) async throws(S3Error) -> Bucket {
-        if !isFresh, let known = buckets.value(of: name, at: now()) { return known }
+        if !isFresh, let known = buckets.value(of: name, at: uptime()) { return known }
         guard Self.isValidContainerName(name), let bucket = try await findBucket(name) else {
             buckets.forget(name)
             throw Self.noSuchBucket
@@ -20,7 +20,7 @@ extension S3Store {
 
     func findBucket(_ name: Name) async throws(S3Error) -> Bucket? {
         let (what, object, prefix) = ("reading bucket \(name)", BucketRecord.object(name), IndexShardRow.setting.prefix)
-        let (began, generation) = (now(), buckets.generation)
+        let (began, generation) = (uptime(), buckets.generation)
         let steps: [ObjectOperation] = [
             .getAttribute(name: BucketRecord.attribute),
             .listOmap(after: .empty, prefix: prefix, limit: UInt32(S3Limits.maxKeysPerRequest)),
@@ -36,6 +36,13 @@ extension S3Store {
         let bucket = Bucket(name: name, record: record, settings: try settings(in: rows, of: name))
         buckets.keep(bucket, for: name, at: began, generation: generation)
         return bucket
+    }
+
+    package func exists(_ name: Name) async throws(S3Error) -> Bool { try await findBucket(name) != nil }
+
+    /// The buckets of all users.
+    func bucketNames() async throws(S3Error) -> [Name] {
+        try await objects("bucket.").compactMap { Name($0.description).dropping("bucket.") }
     }
 
     /// Swift allows any name that XML can carry, and S3 reaches such a bucket by its path.

@@ -173,6 +173,7 @@ extension S3Store {
         let random = UInt64.random(in: 1..<1 << (VersionID.randomBits - 1))
         let time = now().milliseconds << VersionID.randomBits
         return lastStamp.withLock { last in
+            if last > max(time, other) + S3Limits.clockTolerance << VersionID.randomBits { last = 0 }
             last = max(max(time, other) + random, last + 1 + random % 256)
             return last
         }

@@ -7,6 +7,8 @@ extension S3Store {
     enum Addition: Sendable {
         case object(Name)
         case part(UInt16, of: Upload)
+        /// The object that an upload becomes. The upload has counted as one.
+        case completion(Name)
     }
 
     /// A request's share of a quota, held as long as this object exists. Used by one task at a time.
@@ -36,7 +38,7 @@ extension S3Store {
             guard let quota else { return }
             let (user, estimate) = (bucket.record.owner, store.quotaEstimate)
             let none = QuotaEstimate.Amount()
-            if !estimate.isCounted(user, at: store.now())
+            if !estimate.isCounted(user, at: store.uptime())
                 || estimate.reserve(more, replacing: old ?? none, for: user, within: quota) != nil
             {
                 try await store.count(user, within: quota)
@@ -56,16 +58,25 @@ extension S3Store {
         return reservation
     }
 
+    /// A delete marker that hides an object needs no room, so that a user at the quota can still delete.
+    func reserveMarker(for key: Name, in bucket: Bucket) async throws(S3Error) -> Reservation? {
+        guard try await user(bucket.record.owner)?.quota.objectLimit != nil,
+            try await version(nil, of: key, in: bucket)?.entry.isMarker ?? true
+        else { return nil }
+        return try await reserve(0, for: .object(key), in: bucket)
+    }
+
     /// Counts a user's usage in the cluster. The estimate forces a count before another full quota's worth is stored,
     /// so this also bounds the user's replaced data.
     private func count(_ user: Name, within quota: StorageQuota) async throws(S3Error) {
         try await usageScansInFlight.answer(user) { [self] () async throws(S3Error) in
-            let mark = quotaEstimate.beginCount(of: user, at: now())
+            let mark = quotaEstimate.beginCount(of: user, at: uptime())
             let buckets = try await usage(of: user)
             let amount = buckets.reduce(QuotaEstimate.Amount()) {
                 $0
                     + QuotaEstimate.Amount(
-                        objects: $1.objects + $1.versions, bytes: $1.bytes + $1.versionBytes + $1.uploadBytes)
+                        objects: $1.objects + $1.versions + $1.uploads,
+                        bytes: $1.bytes + $1.versionBytes + $1.uploadBytes)
             }
             quotaEstimate.counted(amount, of: user, since: mark)
             if let limit = quota.bytes { try await reclaim(buckets.flatMap(\.replaced), downTo: limit) }
@@ -76,7 +87,7 @@ extension S3Store {
     private func amount(replacedBy addition: Addition, in bucket: Bucket) async throws(S3Error) -> QuotaEstimate.Amount
     {
         switch addition {
-        case .object(let key):
+        case .object(let key), .completion(let key):
             guard bucket.record.versioning != .enabled else { return QuotaEstimate.Amount() }
             let entry = try await version(.null, of: key, in: bucket)?.entry
             return entry.map { QuotaEstimate.Amount(objects: 1, bytes: $0.size) } ?? QuotaEstimate.Amount()

@@ -68,7 +68,7 @@ extension S3Store {
                 try await recover(body)
                 settle(place)
             } catch {
-                uncertainContent.withLock { $0[place] = now() }
+                uncertainContent.withLock { $0[place] = uptime() }
             }
         }
     }
@@ -76,7 +76,8 @@ extension S3Store {
     /// Retries the cleanup of this instance's content whose state was uncertain.
     func settleUncertain() async {
         for (place, since) in uncertainContent.withLock({ $0 }) {
-            guard case .body(let body, _) = place, since.milliseconds + S3Limits.uncertaintyWindow <= now().milliseconds
+            guard case .body(let body, _) = place,
+                since.milliseconds + S3Limits.uncertaintyWindow <= uptime().milliseconds
             else {
                 continue
             }

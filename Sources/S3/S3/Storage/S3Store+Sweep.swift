@@ -44,7 +44,10 @@ extension S3Store {
             let last = output.map { String($0[0]) } ?? ""
             let now = now().milliseconds
             lastSweep.withLock { if $0.began != UInt64(last) { $0 = SweepRecord(began: UInt64(last)) } }
-            guard now >= (UInt64(last) ?? 0) + period else { return nil }
+            let began = UInt64(last) ?? 0
+            guard now >= began + period || began > now + S3Limits.clockTolerance else { return nil }
+            // A gateway with a wrong clock leaves the sweep to the others.
+            _ = try await confirmedTime(reaching: now)
             let steps: [ObjectOperation] = [
                 .tryWhenFull, .create(exclusive: false),
                 .compareAttribute(name: Self.startTimeAttribute, .equal, value: .bytes(Bytes(last))),
@@ -65,10 +68,10 @@ extension S3Store {
     /// still be reading. `isForced` applies lifecycle rules even if that was done today.
     public func sweep(isAll: Bool = false, isForced: Bool = true) async throws(S3Error) {
         var (failure, usage): (S3Error?, [BucketUsage]) = (nil, [])
-        for object in try await objects("bucket.") {
+        for name in try await bucketNames() {
             do throws(S3Error) {
-                guard let name = Name(object.description).dropping("bucket."), let bucket = try await findBucket(name)
-                else { continue }
+                guard let bucket = try await findBucket(name) else { continue }
+                health.setInvalidRules(try await faults(of: bucket.settings), of: name)
                 try await applyLifecycle(to: bucket, isForced: isForced)
                 _ = try await mergeShards(of: bucket)
                 if !isForced { usage.append(try await self.usage(of: bucket).summary) }

@@ -23,7 +23,7 @@ extension S3Store {
     /// The parts of an object.
     func manifest(ofUpload number: UInt64, _ attempt: UInt32) async throws(S3Error) -> Manifest {
         let place = ManifestKey(upload: number, attempt: attempt)
-        if let known = manifests.value(of: place, at: now()) { return known }
+        if let known = manifests.value(of: place, at: uptime()) { return known }
         let what = "reading the parts of an object"
         let step = ObjectOperation.getOmap(keys: [Manifest.key(attempt)])
         guard let output = try await perform([step], on: UploadRecord.object(number), unless: [Errno.noEntry], what)
@@ -35,7 +35,7 @@ extension S3Store {
             }.first
         }
         guard let manifest else { throw ContentReader.removedError }
-        manifests.keep(manifest, for: place, at: now())
+        manifests.keep(manifest, for: place, at: uptime())
         return manifest
     }
 

@@ -8,7 +8,7 @@ import Wire
 extension S3Store {
     /// Looks up an access key and its secret; nil if it does not exist.
     func key(_ accessKey: String) async throws(S3Error) -> KeyRecord? {
-        if let known = keys.value(of: accessKey, at: now()) { return known }
+        if let known = keys.value(of: accessKey, at: uptime()) { return known }
         guard !accessKey.isEmpty, accessKey.utf8.count <= S3FormatLimits.text else { return nil }
         let what = "looking for an access key"
         let steps = [ObjectOperation.getOmap(keys: [Bytes(accessKey)])]
@@ -21,20 +21,20 @@ extension S3Store {
                 try KeyRecord(decoding: try KeyValue(from: &r).value)
             }.first
         }
-        if let found { keys.keep(found, for: accessKey, at: now()) }
+        if let found { keys.keep(found, for: accessKey, at: uptime()) }
         return found
     }
 
     /// Looks up a user; nil if it does not exist.
     func user(_ name: Name) async throws(S3Error) -> UserRecord? {
-        if let known = users.value(of: name, at: now()) { return known }
+        if let known = users.value(of: name, at: uptime()) { return known }
         let what = "reading user \(name)"
         let step = ObjectOperation.getAttribute(name: UserRecord.attribute)
         guard let output = try await perform([step], on: UserRecord.object(name), unless: [Errno.noEntry], what) else {
             return nil
         }
         let record = try decode(what) { () throws(WireError) in try UserRecord(decoding: output[0]) }
-        users.keep(record, for: name, at: now())
+        users.keep(record, for: name, at: uptime())
         return record
     }
 

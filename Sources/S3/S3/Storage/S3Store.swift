@@ -20,6 +20,8 @@ public final class S3Store: Sendable {
     /// Content of this instance that may or may not be indexed, because a request got no reply.
     let uncertainContent = Mutex<[ContentLocation: S3Timestamp]>([:])
     let now: @Sendable () -> S3Timestamp
+    /// A clock that nobody sets, for the ages of what is only in memory.
+    let uptime: @Sendable () -> S3Timestamp
 
     let buckets = ExpiringCache<Name, Bucket>()
     let keys = ExpiringCache<String, KeyRecord>()
@@ -35,7 +37,8 @@ public final class S3Store: Sendable {
     /// The latest time that the monitors have confirmed, in milliseconds since 1970.
     let lastConfirmedTime = Mutex<UInt64>(0)
     let lastSweep = Mutex(SweepRecord())
-    package let masterKeys = Mutex<MasterKeys?>(nil)
+    package let masterKeys = MasterKeyring()
+    package let health = GatewayHealth()
     private let probesInFlight = SingleFlight<UInt64, Void>()
     let shardMaps = IndexShardMaps()
     let manifests = ExpiringCache<ManifestKey, Manifest>(limit: S3Limits.cachedManifests)
@@ -57,12 +60,14 @@ public final class S3Store: Sendable {
     /// receives log lines.
     package init(
         index: any ObjectPool, data: any ObjectPool, instance: UInt64, now: @escaping @Sendable () -> S3Timestamp,
-        shardSizes: IndexShardSizes = IndexShardSizes(), memory: MemoryBudget = MemoryBudget(),
+        uptime: (@Sendable () -> S3Timestamp)? = nil, shardSizes: IndexShardSizes = IndexShardSizes(),
+        memory: MemoryBudget = MemoryBudget(),
         executor: (any TaskExecutor)? = nil,
         services: ClusterServices = ClusterServices(),
         report: @escaping @Sendable (String) -> Void = { _ in }
     ) {
         (self.index, self.data, self.instance, self.now, logLine) = (index, data, instance, now, report)
+        self.uptime = uptime ?? now
         (self.shardSizes, self.memory, self.executor, self.services) = (shardSizes, memory, executor, services)
     }
 
@@ -118,12 +123,13 @@ public final class S3Store: Sendable {
 
     /// The time in milliseconds since 1970. It is at least `wanted` only if the monitors' clocks agree.
     func confirmedTime(reaching wanted: UInt64) async throws(S3Error) -> UInt64 {
-        let (known, time) = (lastConfirmedTime.withLock { $0 }, now().milliseconds)
+        // All clocks may have been ahead.
+        let time = now().milliseconds, known = lastConfirmedTime.withLock { $0 <= time ? $0 : 0 }
         guard known < wanted, wanted <= time, let clock = index as? any ClusterClock else { return known }
         do throws(RADOSError) { try await clock.confirm(time / 1000) } catch {
             throw S3Error(.serviceUnavailable, "Nothing expires while the monitors do not confirm the time: \(error)")
         }
-        lastConfirmedTime.withLock { $0 = max($0, time) }
+        lastConfirmedTime.withLock { $0 = time }
         return time
     }
 

@@ -36,13 +36,7 @@ extension S3Service {
             caller = try await anonymous()
         }
         record.user = caller.user
-        // Policies must not be satisfied by headers that have no effect here.
-        record.origin.fields = request.fields.removing { name, _ in name.hasPrefix("x-amz-") }
-        let source =
-            request.method == "COPY"
-            ? PercentCoding.encode("\(resource.bucket ?? "")/\(resource.key ?? "")") : request.fields["x-copy-from"]
-        if let source { record.origin.fields.add(S3Operation.copySource, source) }
-        let swift = try SwiftCall(request, address, account, body, caller, record.origin, store)
+        let swift = try SwiftCall(request, address, account, resource, body, caller, record.origin, store)
         record.body = swift.call.body
         return try await swift.answer(resource)
     }
@@ -58,10 +52,16 @@ extension S3Service {
         let words = Name(token).dropping("AUTH_tk")?.text.split(separator: "_") ?? []
         guard words.count == 3, let accessKey = Bytes(hexadecimal: words[0]).map({ String($0) }),
             let until = Int64(words[1]),
-            until > store.now().seconds, let key = try await store.key(accessKey),
+            isCurrent(tokenUntil: until), let key = try await store.key(accessKey),
             Self.token(accessKey, key.secret, until: until).isSameSecret(as: token)
         else { throw Self.unauthorized }
         return Caller(key)
+    }
+
+    /// A token that lasts too long comes from a gateway whose clock was ahead.
+    private func isCurrent(tokenUntil until: Int64) -> Bool {
+        let now = store.now().seconds
+        return until > now && until <= now + SwiftLimits.tokenSeconds + Int64(S3Limits.clockTolerance / 1000)
     }
 
     private func logIn(_ request: S3Request, _ record: inout RequestRecord) async throws(S3Error) -> S3Response {

@@ -47,7 +47,7 @@ extension SwiftCall {
 
     /// Zero unless the caller may list the whole bucket.
     private func visibleTotals(of bucket: Bucket) async throws(S3Error) -> IndexShardUsage {
-        call.isAllowed(Access(.listBucket, prefix: ""), in: bucket)
+        call.isAllowed(Access(listing: ""), in: bucket)
             ? try await store.totals(of: bucket) : IndexShardUsage()
     }
 
@@ -71,7 +71,7 @@ extension SwiftCall {
     func showContainer(_ name: Name) async throws(S3Error) -> S3Response {
         let parameters = try SwiftListing(request, query)
         let isHead = request.method == "HEAD"
-        let access = isHead ? Access(.headBucket) : Access(.listBucket, prefix: parameters.listing.prefix)
+        let access = isHead ? Access(.headBucket) : Access(.listBucket, listing: parameters.options)
         let bucket = try await call.bucket(name, for: access)
         if isHead { _ = try await store.bucket(name, isFresh: true) }
         let sums = try await visibleTotals(of: bucket)

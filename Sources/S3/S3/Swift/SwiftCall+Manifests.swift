@@ -13,7 +13,7 @@ extension SwiftCall {
         // A policy may treat each object differently.
         guard call.caller.user == account else { throw .denied }
         let segments = try await call.bucket(
-            resource.bucket ?? "", for: Access(.listBucket, prefix: resource.key ?? ""))
+            resource.bucket ?? "", for: Access(listing: resource.key ?? ""))
         try await call.authorize(Access(.getObject, resource.key ?? ""), in: segments)
     }
 
@@ -131,6 +131,9 @@ extension SwiftCall {
             let bucket = try await call.bucket(resource.bucket ?? "")
             let object = try await call.open(
                 Access(.getObject, resource.key), in: bucket, hasContent: true, isRaw: true)
+            guard !mustExist || object.entry.joined != nil || object.entry.tag.parts > 0 else {
+                throw S3Error(.invalidRequest, "The object is no static large object: leave out multipart-manifest")
+            }
             guard object.entry.joined != nil else { return [] }
             return JSONValue(parsing: try await call.manifest(of: object))?.elements ?? []
         } catch {

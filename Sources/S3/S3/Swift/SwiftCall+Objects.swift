@@ -113,14 +113,14 @@ extension SwiftCall {
         return S3Response(201, [("Etag", tag), ("Last-Modified", S3Timestamp(milliseconds: entry.modified).header)])
     }
 
-    func copy(_ from: (container: Name, key: Name), to: (container: Name, key: Name)) async throws(S3Error)
+    func copy(_ from: RequestOptions.Object, to: RequestOptions.Object) async throws(S3Error)
         -> S3Response
     {
         guard call.body.length ?? 0 == 0 else { throw S3Error(.invalidRequest, "A copy has no body.") }
         guard request.fields["range"] == nil else { throw .notImplemented("A copy of a range") }
-        let bucket = try await call.bucket(to.container, for: Access(.putObject, to.key))
+        let bucket = try await call.bucket(to.bucket, for: Access(.putObject, to.key))
         let source = CopySource(
-            bucket: try await call.bucket(from.container), access: Access(.getObject, from.key),
+            bucket: try await call.bucket(from.bucket), access: Access(.getObject, from.key),
             isRaw: query["multipart-manifest"] == "get")
         let (stated, isFresh) = (
             try await draft(of: to.key, in: bucket), SwiftListing.isTrue(request.fields["x-fresh-metadata"])
@@ -139,11 +139,11 @@ extension SwiftCall {
             }
             try await call.copyTags(of: object, source, to: &draft, to.key, in: bucket)
             // A client of Swift cannot ask for encryption.
-            if object.key != nil, draft.key == nil { try store.encrypt(&draft, .cluster) }
+            if object.key != nil, draft.key == nil { try await store.encrypt(&draft, .cluster) }
             if from == to { draft.expires = stated.expires ?? object.entry.expires }
             return try await call.copy(object, source, to: to.key, draft, in: bucket)?.entry
         }
-        let path = PercentCoding.encode("\(from.container)/\(from.key)", keepsSlashes: true)
+        let path = PercentCoding.encode("\(from)", keepsSlashes: true)
         return Self.created(entry).adding([("X-Copied-From", path)])
     }
 
@@ -160,7 +160,7 @@ extension SwiftCall {
             // A client that sets one header does not mean to drop the content.
             if request.fields["x-object-manifest"] == nil { draft.details.segmentPrefix = object.details.segmentPrefix }
             if object.isManifest, bucket.record.hasLock { throw S3Call.manifestWithLock }
-            if object.key != nil, draft.key == nil { try store.encrypt(&draft, .cluster) }
+            if object.key != nil, draft.key == nil { try await store.encrypt(&draft, .cluster) }
             return try await call.copy(object, source, to: key, draft, in: bucket)
         }
         return S3Response(202)

@@ -17,25 +17,23 @@ struct SwiftCall: Sendable {
     static let verbs = ["GET": "Get", "HEAD": "Head", "PUT": "Put", "POST": "Post", "DELETE": "Delete", "COPY": "Copy"]
     static let wrongMethod = S3Error(.methodNotAllowed, "The method is not allowed for this resource.")
     private static let sharedHeaders = Set(
-        S3Call.keptHeaders + Conditions.headers + ["content-length", "transfer-encoding", "range", "if-range"])
+        S3Call.keptHeaders + Conditions.headers + [
+            "content-length", "content-md5", "transfer-encoding", "range", "if-range",
+        ])
     private static let unsupportedHeaders: Set<String> = [
         "x-account-access-control", "x-container-sync-key", "x-container-sync-to", "x-container-write",
         "x-history-location",
         "x-symlink-target", "x-versions-enabled", "x-versions-location", "content-range", "x-if-delete-at",
     ]
-    private static let unsupportedParameters = ["extract-archive", "part-number", "symlink", "version-id", "versions"]
 
     var store: S3Store { call.store }
 
     init(
-        _ request: S3Request, _ query: Address, _ account: Name, _ body: any ContentSource, _ caller: Caller,
+        _ request: S3Request, _ query: Address, _ account: Name, _ resource: Resource, _ body: any ContentSource,
+        _ caller: Caller,
         _ origin: RequestOrigin, _ store: S3Store
     ) throws(S3Error) {
-        // `swift copy` and others ask for links themselves, and there are none.
-        for (word, value) in query.query
-        where Self.unsupportedParameters.contains(word) && (word, value) != ("symlink", "get") {
-            throw .notImplemented("?\(word)")
-        }
+        try SwiftQuery.check(query, of: request.method, on: resource)
         var translated = S3Request(method: request.method, target: request.target, fields: HeaderFields())
         translated.fields.add("x-amz-expected-bucket-owner", account.text)
         for (name, value) in request.fields.all where !value.isEmpty {
@@ -58,9 +56,18 @@ struct SwiftCall: Sendable {
                 translated.fields.add(name, value)
             }
         }
+        guard Set(translated.fields.values("content-md5")).count <= 1 else {
+            throw S3Error(.badDigest, "The ETag and Content-MD5 differ")
+        }
+        var options = try RequestOptions(translated.fields, from: origin, at: store.now())
+        if let container = resource.bucket, let key = resource.key {
+            if request.method == "COPY" { options.source = .init(bucket: container, key: key) }
+            if request.method == "PUT" { options.source = try request.fields["x-copy-from"].map(Self.object) }
+        }
         (self.request, self.query, self.account) = (request, query, account)
         call = S3Call(
-            store: store, request: translated, address: Address(path: query.path), origin: origin, caller: caller,
+            store: store, request: translated, address: Address(path: query.path), options: options, origin: origin,
+            caller: caller,
             body: try RequestBody(body, of: translated, .whole(nil), nil))
     }
 
@@ -97,11 +104,13 @@ struct SwiftCall: Sendable {
         case "GET", "HEAD":
             return try await get(key, in: try await call.bucket(container, for: Access(.getObject, key)))
         case "PUT":
-            if let source = request.fields["x-copy-from"] {
-                return try await copy(try Self.object(source), to: (container, key))
+            if let source = call.options.source {
+                return try await copy(source, to: .init(bucket: container, key: key))
             }
             return try await put(key, in: try await call.bucket(container, for: Access(.putObject, key)))
-        case "COPY": return try await copy((container, key), to: try Self.object(request.fields["destination"] ?? ""))
+        case "COPY":
+            return try await copy(
+                .init(bucket: container, key: key), to: try Self.object(request.fields["destination"] ?? ""))
         case "POST": return try await describe(key, in: try await call.bucket(container, for: Access(.putObject, key)))
         default:
             if query["multipart-manifest"] == "delete" { return try await deleteWithSegments(key, in: container) }
@@ -111,13 +120,13 @@ struct SwiftCall: Sendable {
     }
 
     /// The object in a header.
-    private static func object(_ header: String) throws(S3Error) -> (container: Name, key: Name) {
+    private static func object(_ header: String) throws(S3Error) -> RequestOptions.Object {
         let resource = Resource(named: PercentCoding.decode(header) ?? "")
         guard let container = resource.bucket, let key = resource.key else {
             throw S3Error(.preconditionFailed, "A copy needs its other object as CONTAINER/OBJECT")
         }
         try key.checkKey()
-        return (container, key)
+        return .init(bucket: container, key: key)
     }
 
     /// Removes an object or a container. Unlike in S3, a missing object is an error.

@@ -19,13 +19,15 @@ struct SwiftListing {
 
     private(set) var listing = S3Store.Listing()
     let limit: Int
+    private let statedLimit: Int?
     let format: Format
     private let end: Name
     /// With `path`, only the objects directly in a directory are listed.
     let hidesDirectories: Bool
 
     init(_ request: S3Request, _ query: Address) throws(S3Error) {
-        limit = try query.count("limit") ?? SwiftLimits.namesPerRequest
+        statedLimit = try query.count("limit")
+        limit = statedLimit ?? SwiftLimits.namesPerRequest
         guard limit <= SwiftLimits.namesPerRequest else {
             throw S3Error(.preconditionFailed, "Maximum limit is \(SwiftLimits.namesPerRequest)")
         }
@@ -37,6 +39,10 @@ struct SwiftListing {
         let path = try query.key("path").text
         (listing.prefix, listing.delimiter) = (Name(path.isEmpty || path.hasSuffix("/") ? path : path + "/"), "/")
         listing.after = max(listing.after, Bytes(listing.prefix.text))
+    }
+
+    var options: RequestOptions.Listing {
+        .init(prefix: listing.prefix, delimiter: listing.delimiter, limit: statedLimit)
     }
 
     static func isTrue(_ text: String?) -> Bool { ["true", "1", "yes", "on", "t", "y"].contains(text?.lowercased()) }

@@ -20,6 +20,14 @@ struct SwiftMetadata {
         TemporaryURL.keyNames.contains(where: field.name.hasSuffix)
     }
 
+    var secrets: [String] { fields.filter(Self.isSecret).map(\.value) }
+
+    var withoutSecrets: SwiftMetadata {
+        var rest = self
+        rest.fields.removeAll(where: Self.isSecret)
+        return rest
+    }
+
     /// The changes that a request asks for. `kind` is `account` or `container`. An empty value removes a field.
     static func changes(in headers: HeaderFields, of kind: String) throws(S3Error) -> [ObjectDetails.Field] {
         var changes: [ObjectDetails.Field] = []

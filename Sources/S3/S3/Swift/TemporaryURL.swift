@@ -58,7 +58,7 @@ struct TemporaryURL {
     }
 
     private func isSigned(by metadata: Bytes?) -> Bool {
-        let keys = SwiftMetadata(metadata).fields.filter(SwiftMetadata.isSecret).map { Bytes($0.value) }
+        let keys = SwiftMetadata(metadata).secrets.map { Bytes($0) }
         return keys.contains { key in
             texts.contains {
                 Digest.hmac(Bytes($0), key: key, signature.count == 20 ? .sha1 : .sha256).isSameSecret(as: signature)

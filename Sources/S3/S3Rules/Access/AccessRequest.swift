@@ -22,8 +22,8 @@ package struct AccessRequest: Sendable {
     package var key: Name?
     /// The prefix of a listing.
     package var prefix: Name?
-    /// The value for a condition key of a policy, which is given in lower case up to its slash.
-    package var value: @Sendable (String) -> String? = { _ in nil }
+    /// The values for a condition key. `tag` is in lower case, so it may stand for several tags.
+    package var values: @Sendable (ConditionKey, _ tag: String) -> [String] = { _, _ in [] }
 
     package init(_ caller: Caller, _ action: S3Action, bucket: Name, key: Name? = nil, prefix: Name? = nil) {
         (self.caller, self.action, self.bucket, self.key, self.prefix) = (caller, action, bucket, key, prefix)

@@ -16,6 +16,25 @@ package struct BucketPolicy: Sendable {
         var resources: [Wildcard]
         var excludesResources: Bool
         var conditions: [PolicyCondition]
+        /// The actions for each name in the document. Names of actions that do not exist here are left out.
+        var namedActions: [String: Set<S3Action>]
+
+        /// Why it can never apply. For a Deny, one such action is enough, because its owner counts on each.
+        func fault(in bucket: Name) -> String? {
+            if let fault = conditions.compactMap(\.fault).first { return fault }
+            if excludesUsers, users == nil { return "NotPrincipal * leaves nobody" }
+            let hasBucket = excludesResources || resources.contains { $0.matches(bucket.text) }
+            let hasObjects = excludesResources || resources.contains(where: \.canMatchKeys)
+            let idle = namedActions.filter { _, actions in
+                !actions.contains { action in
+                    (action.isOnObject ? hasObjects : hasBucket) && conditions.allSatisfy { $0.canHold(for: action) }
+                }
+            }
+            guard let name = idle.keys.min(), effect == .deny || idle.count == namedActions.count else { return nil }
+            return
+                "The action \(name) fits no resource or condition of its statement: objects are \(resourcePrefix)\(bucket)/*, "
+                + "and the bucket is \(resourcePrefix)\(bucket)"
+        }
 
         func applies(to request: AccessRequest, _ resource: String) -> Bool {
             let user = request.caller.user
@@ -29,19 +48,26 @@ package struct BucketPolicy: Sendable {
     /// The maximum size of a policy, in bytes.
     package static let maxBytes = 64 << 10
     private static let resourcePrefix = "arn:aws:s3:::"
-    private static let userPrefix = "arn:aws:iam:::user/"
+    package static let userPrefix = "arn:aws:iam:::user/"
 
     private let statements: [Statement]
     /// Whether a condition asks for the tags of the object.
     package let needsObjectTags: Bool
     /// Whether it allows something to everybody, from anywhere.
     package let isPublic: Bool
+    /// See `BucketSettings.faults`.
+    let faults: [String]
+
+    /// The users that its principals name.
+    package var users: Set<Name> { Set(statements.flatMap { $0.users ?? [] }) }
+    /// Whether it needs `ClusterFeature.morePolicyConditions`.
+    package var hasExtensions: Bool { statements.contains { $0.conditions.contains(where: \.isExtension) } }
 
     package init(_ document: Bytes, of bucket: Name) throws(S3Error) {
         guard document.count <= Self.maxBytes else { throw Self.refused("A policy has at most \(Self.maxBytes) bytes") }
         guard let policy = JSONValue(parsing: document) else {
             throw Self.refused(
-                "The policy is not valid JSON, has the same member twice, or has a number that is not whole")
+                "The policy is not valid JSON, or has the same member twice")
         }
         try Self.expect(["Version", "Id", "Statement"], in: policy)
         guard ["2012-10-17", "2008-10-17"].contains(policy["Version"].map(\.scalar) ?? "2012-10-17") else {
@@ -51,6 +77,10 @@ package struct BucketPolicy: Sendable {
             throw Self.refused("A policy needs a Statement")
         }
         statements = try list.map { value throws(S3Error) in try Self.statement(value, of: bucket) }
+        let hasOldVariables = policy["Version"]?.scalar != "2012-10-17" && String(document).contains("${")
+        faults =
+            statements.compactMap { $0.fault(in: bucket) }
+            + (hasOldVariables ? ["A policy with variables needs the Version 2012-10-17"] : [])
         needsObjectTags = statements.contains { $0.conditions.contains(where: \.needsObjectTags) }
         isPublic = statements.contains { statement in
             statement.effect == .allow && statement.users == nil
@@ -120,12 +150,13 @@ package struct BucketPolicy: Sendable {
         let (principal, action) = (try either("Principal", in: value), try either("Action", in: value))
         let resource = try either("Resource", in: value)
         guard effect == .deny || !principal.isNegated else { throw refused("NotPrincipal goes only with Deny") }
-        let named = try actions(action.value)
+        var named = try actions(action.value)
+        if action.isNegated { named = ["NotAction": Set(S3Action.allCases).subtracting(named.values.joined())] }
         return Statement(
             effect: effect, users: try users(principal.value), excludesUsers: principal.isNegated,
-            actions: action.isNegated ? Set(S3Action.allCases).subtracting(named) : named,
+            actions: Set(named.values.joined()),
             resources: try resources(resource.value, of: bucket), excludesResources: resource.isNegated,
-            conditions: try PolicyCondition.all(in: value["Condition"] ?? .object([:])))
+            conditions: try PolicyCondition.all(in: value["Condition"] ?? .object([:])), namedActions: named)
     }
 
     private static func users(_ value: JSONValue) throws(S3Error) -> Set<Name>? {
@@ -141,8 +172,8 @@ package struct BucketPolicy: Sendable {
         return all.contains("*") ? nil : Set(users)
     }
 
-    private static func actions(_ value: JSONValue) throws(S3Error) -> Set<S3Action> {
-        var actions: Set<S3Action> = []
+    private static func actions(_ value: JSONValue) throws(S3Error) -> [String: Set<S3Action>] {
+        var actions: [String: Set<S3Action>] = [:]
         let names = S3Action.allCases.map { (action: $0, name: $0.name) }
         for text in Set(try texts(value, of: "Action")) {
             let pattern = Wildcard(text.lowercased())
@@ -150,7 +181,7 @@ package struct BucketPolicy: Sendable {
             guard !found.isEmpty || S3Action.otherNames.contains(where: { pattern.matches($0) }) else {
                 throw refused("Policy has invalid action '\(text)'")
             }
-            actions.formUnion(found)
+            if !found.isEmpty { actions[text] = Set(found) }
         }
         return actions
     }

@@ -40,6 +40,9 @@ package enum S3Action: String, CaseIterable, Sendable {
 
     package var isListing: Bool { [.listBucket, .listBucketVersions, .listBucketMultipartUploads].contains(self) }
 
+    /// Whether its resource is an object, and not the bucket.
+    var isOnObject: Bool { self == .bypassGovernanceRetention || right != nil && !isListing }
+
     /// The action for a request that names a version.
     package var forVersion: S3Action {
         switch self {
@@ -80,7 +83,11 @@ extension KeyScope {
     func allows(_ request: AccessRequest) -> Bool {
         guard reaches(request.bucket) else { return false }
         // Clients ask for these before they do anything else.
-        if [.headBucket, .getBucketLocation].contains(request.action) { return true }
+        if [.headBucket, .getBucketLocation, .getBucketVersioning, .getBucketObjectLockConfiguration].contains(
+            request.action)
+        {
+            return true
+        }
         guard let right = request.action.right, rights.contains(right) else { return false }
         return (request.key ?? request.prefix ?? "").utf8.starts(with: prefix.utf8)
     }

@@ -6,6 +6,7 @@ package enum JSONValue: Codable, Hashable, Sendable {
     case null
     case flag(Bool)
     case number(Int64)
+    case decimal(Double)
     case text(String)
     case list([JSONValue])
     case object([String: JSONValue])
@@ -13,7 +14,7 @@ package enum JSONValue: Codable, Hashable, Sendable {
     /// Decoding recurses, and tasks have small stacks.
     private static let maxDepth = 16
 
-    /// Nil unless the bytes are JSON whose numbers are whole. A repeated member is refused, because one of its values
+    /// Nil unless the bytes are JSON. A repeated member is refused, because one of its values
     /// would be ignored.
     package init?(parsing bytes: Bytes) {
         var (members, depth, isInText, isEscaped) = (0, 0, false, false)
@@ -55,6 +56,8 @@ package enum JSONValue: Codable, Hashable, Sendable {
             self = .text(text)
         } else if let number = try? value.decode(Int64.self) {
             self = .number(number)
+        } else if let number = try? value.decode(Double.self) {
+            self = .decimal(number)
         } else if let flag = try? value.decode(Bool.self) {
             self = .flag(flag)
         } else if (try? decoder.unkeyedContainer()) != nil {
@@ -70,6 +73,7 @@ package enum JSONValue: Codable, Hashable, Sendable {
         case .null: try value.encodeNil()
         case .flag(let flag): try value.encode(flag)
         case .number(let number): try value.encode(number)
+        case .decimal(let number): try value.encode(number)
         case .text(let text): try value.encode(text)
         case .list(let list): try value.encode(list)
         case .object(let object): try value.encode(object)
@@ -97,6 +101,7 @@ package enum JSONValue: Codable, Hashable, Sendable {
         switch self {
         case .text(let text): text
         case .number(let number): "\(number)"
+        case .decimal(let number): "\(number)"
         case .flag(let flag): "\(flag)"
         default: nil
         }

@@ -38,6 +38,9 @@ package struct Wildcard: Sendable {
         }
     }
 
+    /// Whether it can match `BUCKET/KEY`, given that its first part matches the bucket.
+    var canMatchKeys: Bool { tokens.contains(.any) || tokens.dropLast().contains(.scalar("/")) }
+
     /// A pattern with the user's name matches nothing for an anonymous request.
     package func matches(_ text: String, user: Name? = nil) -> Bool {
         var pattern = tokens

@@ -9,6 +9,35 @@ extension XMLElement {
         self = element
     }
 
+    /// Parses a new document, in which each element must have what it is for: text, or other elements.
+    package init(strictDocument bytes: Bytes) throws(S3Error) {
+        try self.init(document: bytes)
+        guard let name = misshapen else { return }
+        throw S3Error(.malformedXML, "\(name) has text in the place of elements, or the reverse")
+    }
+
+    /// The elements below a root that have other elements.
+    private static let containers: Set<String> = [
+        "AbortIncompleteMultipartUpload", "And", "ApplyServerSideEncryptionByDefault", "BlockedEncryptionTypes",
+        "Bucket", "CORSRule", "DefaultRetention",
+        "Expiration", "Filter", "Location", "NoncurrentVersionExpiration", "NoncurrentVersionTransition", "Object",
+        "Part", "Rule",
+        "Tag", "TagSet", "Tags", "Transition",
+    ]
+
+    /// The first element in this container whose content a reader would ignore.
+    var misshapen: String? {
+        guard text.allSatisfy(\.isWhitespace) else { return name }
+        for child in children {
+            if Self.containers.contains(child.name) {
+                if let name = child.misshapen { return name }
+            } else if !child.children.isEmpty {
+                return child.name
+            }
+        }
+        return nil
+    }
+
     /// Throws unless this is the element `name`, and each child is one of `single`, at most once, or of `repeated`.
     package func expect(_ name: String? = nil, _ single: [String], repeated: [String] = []) throws(S3Error) {
         guard name ?? self.name == self.name else { throw .malformed }

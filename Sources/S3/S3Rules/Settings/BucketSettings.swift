@@ -31,6 +31,8 @@ package final class BucketSettings: Sendable {
     /// The retention of new versions.
     package let retention: (mode: Retention.Mode, days: UInt64)?
     package let dataPool: PoolID?
+    /// Why rules do not do what they say. New settings have no faults, but stored ones must still load.
+    package let faults: [String]
 
     /// Whether new objects are encrypted with the cluster's key.
     package var encrypts: Bool { documents[.encryption] != nil }
@@ -49,7 +51,15 @@ package final class BucketSettings: Sendable {
         acl = documents[.acl].flatMap { BucketACL(rawValue: String($0)) }
         dataPool = documents[.dataPool].flatMap { Int64(String($0)) }.map { PoolID($0) }
         publicAccessBlock = try xml(.publicAccessBlock, PublicAccessBlock.init) ?? PublicAccessBlock()
-        lifecycle = try xml(.lifecycle, LifecycleRule.all) ?? []
+        let rules = try xml(.lifecycle) { $0 }
+        lifecycle = try rules.map(LifecycleRule.all) ?? []
+        faults =
+            (policy?.faults ?? [])
+            + (rules?.children ?? []).compactMap { rule in
+                rule.misshapen.map {
+                    "The lifecycle rule '\(rule.word("ID") ?? "")' has a malformed \($0), and removes nothing"
+                }
+            }
         cors = try xml(.cors, CORSRules.init)
         retention = try xml(.objectLock, Self.retention)
         _ = try xml(.tagging) { document throws(S3Error) in try TagSet.tags(in: document, atMost: TagSet.ofBucket) }

@@ -26,7 +26,7 @@ package struct LifecycleRule: Sendable {
     private(set) var keptVersions: UInt64 = 0
     package private(set) var uploadDays: UInt64?
 
-    /// The enabled rules of a `LifecycleConfiguration`.
+    /// The enabled rules of a `LifecycleConfiguration`. Misshapen ones, which earlier releases have stored, are left out.
     static func all(in document: XMLElement) throws(S3Error) -> [LifecycleRule] {
         try document.expect("LifecycleConfiguration", [], repeated: ["Rule"])
         guard (1...maxRules).contains(document.children.count) else {
@@ -36,7 +36,7 @@ package struct LifecycleRule: Sendable {
         guard Set(rules.map(\.id)).count == rules.count else {
             throw S3Error(.invalidArgument, "Rule ID must be unique. Found same ID for more than one rule")
         }
-        return zip(rules, document.children).filter { $1.word("Status") == "Enabled" }.map(\.0)
+        return zip(rules, document.children).filter { $1.word("Status") == "Enabled" && $1.misshapen == nil }.map(\.0)
     }
 
     private init(_ rule: XMLElement) throws(S3Error) {
