@@ -24,6 +24,22 @@ extension MonitorRecords {
         guard let words = self.entity(entity)?.capabilities else { return "" }
         return words["mds"] ?? (Capabilities(words: words).allowsMonitor(.all) ? "allow *" : "")
     }
+
+    /// True if an entity may open some files for writing, but may not write to all of their data pool.
+    package func mayLackDataRights(_ entity: EntityName) -> Bool {
+        guard let words = self.entity(entity)?.capabilities else { return false }
+        let grants = metadataCapability(of: entity).split { ",;".contains($0) }
+            .map { $0.filter { !"\"'".contains($0) }.split(whereSeparator: \.isWhitespace) }
+        let names = grants.filter { $0.dropFirst().first != "r" }.map {
+            $0.first { $0.hasPrefix("fsname=") } ?? "fsname=*"
+        }
+        return fileSystems.contains { fileSystem in
+            let pool = FileSystemPool(of: fileSystem.name, .data).name
+            return names.contains { $0 == "fsname=*" || $0 == "fsname=\(fileSystem.name)" }
+                && !Capabilities(words: words).rights(in: pool, for: FileSystemPool.application).poolWide.contains(
+                    .write)
+        }
+    }
 }
 
 extension MapDraft {

@@ -1,4 +1,6 @@
+import Authentication
 import Protocol
+import Wire
 
 /// The settings that administrators have made for Ceph's clients.
 struct CephClientSettings {
@@ -6,8 +8,6 @@ struct CephClientSettings {
     private var sections: [String: [String: String]] = [:]
 
     init(_ records: MonitorRecords) {
-        // This check writes to the data pool, and would block even reads while that is full. OSDs check rights anyway.
-        if !records.fileSystems.isEmpty { sections["global"] = ["client_check_pool_perm": "false"] }
         for setting in records.settings {
             guard let option = DaemonOption.named(setting.name), option.isForCeph else { continue }
             sections[setting.target, default: [:]][setting.name] = option.valueForCeph(setting.value)
@@ -15,8 +15,13 @@ struct CephClientSettings {
     }
 
     /// The settings that apply to an entity. The most specific target takes precedence.
-    func values(for entity: String) -> [String: String] {
+    func values(for entity: String, in records: MonitorRecords) -> [String: String] {
         var values: [String: String] = [:]
+        // Without this check, a client buffers writes that the OSDs will refuse. But the check itself writes to the data
+        // pool, and blocks even reads while that is full.
+        if !records.fileSystems.isEmpty {
+            values["client_check_pool_perm"] = "\(EntityName(entity).map(records.mayLackDataRights) ?? false)"
+        }
         for target in ["global", "client", entity] { values.merge(sections[target] ?? [:]) { $1 } }
         return values
     }

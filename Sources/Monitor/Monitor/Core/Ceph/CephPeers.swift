@@ -133,7 +133,7 @@ package struct CephPeers {
 
     private mutating func sendSettings(_ session: SessionID, ifChanged: Bool) -> [Action] {
         guard let client = clients[session] else { return [] }
-        let values = settings.values(for: client.client.entity)
+        let values = settings.values(for: client.client.entity, in: records)
         if ifChanged, values == client.settings { return [] }
         clients[session]?.settings = values
         return [.send(CephMonitorAnswer.settings(values), session)]
