@@ -69,6 +69,8 @@ package struct Subvolume: Report, Equatable, Sendable {
     package var values: [String: String] = [:]
     /// The names down to its root. Only other ranks than 0 need that.
     package var path: [[UInt8]]?
+    /// Where its root was, if it is retained.
+    package var formerPath: String?
     /// The number of the last move to another rank that was begun or refused.
     package var lastMove: UInt64 = 0
 
@@ -126,6 +128,8 @@ package struct SessionRecord: Report, Sendable {
     package var entity: String
     /// What the client says of itself, such as its host name.
     package var metadata: [String: String]
+    /// True while the client may not know that it has lost some rights.
+    package var isStale: Bool?
 
     package init(token: UInt64, secret: UInt64, address: String, entity: String, metadata: [String: String]) {
         (self.token, self.secret, self.address, self.entity, self.metadata) = (token, secret, address, entity, metadata)

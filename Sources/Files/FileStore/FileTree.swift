@@ -55,6 +55,18 @@ package final class FileTree {
         return subvolume
     }
 
+    /// The subvolumes with a name. After a restore in place, the retained ones follow the present one.
+    package func subvolumes(named name: Name, in group: Name) -> [Subvolume] {
+        subvolumes.values.filter { $0.name == name && $0.group == group && $0.state != .removing }
+            .sorted { $0.id > $1.id }
+    }
+
+    /// The same for other ranks.
+    package func placements(named name: Name, in group: Name) -> [Placement] {
+        placements.values.filter { $0.name == name && $0.group == group && $0.state != .removing }
+            .sorted { $0.id > $1.id }
+    }
+
     package func subvolumeID(of number: InodeNumber) -> UInt32? { owners[number.range] }
 
     private func remember(_ id: UInt32, _ subvolume: Subvolume?) {
@@ -244,10 +256,12 @@ package final class FileTree {
     }
 
     /// The names from the root down to an inode. Nil if the inode or a directory above it has no known name.
-    package func path(of number: InodeNumber) throws -> [Bytes]? {
-        var (names, current) = ([Bytes](), number)
+    /// `generation` applies only within its subvolume.
+    package func path(of number: InodeNumber, at generation: UInt64? = nil) throws -> [Bytes]? {
+        var (names, current, generation) = ([Bytes](), number, generation)
         while current != .root {
-            guard let inode = try inode(current), inode.parent != .none else { return nil }
+            if current.index == 1 { generation = nil }
+            guard let inode = try inode(current, at: generation), inode.parent != .none else { return nil }
             if current.index == 1, let above = subvolumes[current.range]?.path {
                 return above.map { Bytes($0) } + names.reversed()
             }

@@ -29,6 +29,9 @@ package struct InodeView {
     package var snapshot: Subvolume.Snapshot?
     /// Only for the root of a subvolume.
     package var usage: Usage?
+    /// The time that this view shows. Changes below a directory are not tracked, so this is its `rctime`: a backup program
+    /// then skips nothing.
+    package var time: UInt64 = 0
     package var grant = Grant()
 
     package init(_ number: InodeNumber, _ inode: Inode, in subvolume: Subvolume, dataPool: PoolID) {
@@ -99,7 +102,7 @@ package struct InodeView {
             w.writeU64(usage?.bytes ?? inode.usedBytes)
             w.writeU64(usage?.files ?? 0)
             w.writeU64(0)
-            w.writeCephTime(inode.changed)
+            w.writeCephTime(inode.isDirectory ? max(inode.changed, time) : inode.changed)
             encodeRest(into: &w)
         }
     }

@@ -23,6 +23,8 @@ package struct Rights: OptionSet, Hashable, Sendable {
 
     /// All `F` bits.
     package static var content: Rights { Rights(rawValue: 0x3f00) }
+    /// `FcFrFwFb`.
+    package static var data: Rights { Rights(rawValue: 0x3c00) }
     /// `pAsLsXs`.
     package static var shared: Rights { Rights(rawValue: 0x55) }
     /// `FsFcFr`.

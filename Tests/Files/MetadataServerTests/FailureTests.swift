@@ -89,6 +89,17 @@ import Wire
         #expect(try world.addClient().call(.getattr, "file").size == 4)
     }
 
+    @Test func truncationOfASparseFileRemovesOnlyTheObjectsThatExist() throws {
+        let client = world.addClient(), inode = try write(client, at: 0, to: "file")
+        let other = try write(client, at: 0, to: "other")
+        client.forgetAll()
+        for index: UInt64 in [1, 255, 25_599] { world.data[inode.objectName(index)] = .init(data: [1]) }
+        world.restart { try $0.update(inode) { ($0.size, $0.reach) = (100 << 30, 100 << 30) } }
+        #expect(try client.call(.setattr, "file", arguments: [28: 1, 44: 0x20]).errno == 0)
+        #expect(try world.result { client.read("file", then: $0) } == [7])
+        #expect(Set(world.data.keys) == [inode.objectName(0), other.objectName(0)] && world.dataRequests < 10)
+    }
+
     @Test func successorRepeatsAPurgeThatWasNotLogged() throws {
         let client = world.addClient(), inode = try write(client, at: 0, to: "file")
         client.report(inode)

@@ -69,7 +69,7 @@ final class ModelClient {
 
     var address: CephAddress { CephAddress(.any, .v4(0x0a00_0000 + UInt32(id)), port: 0, nonce: UInt32(id)) }
 
-    private func openSession(with rank: Int) {
+    func openSession(with rank: Int) {
         connect(to: rank, resumes: false)
         var open = Self.session(0)
         open.version = 2
@@ -115,6 +115,15 @@ final class ModelClient {
         guard let last = core.lastReceived(from: id, cookie: link.cookie) else { return reconnect(to: rank) }
         connect(to: rank, resumes: true)
         for message in link.sent.dropFirst(Int(last)) { transmit(message, over: link, to: rank) }
+    }
+
+    /// Continues after a pause, with the messages that it has missed.
+    func wake() {
+        isAlive = true
+        for rank in links.keys.sorted() { resume(with: rank) }
+        let before = renewals
+        renew()
+        world.run { renewals > before }
     }
 
     /// Sends so many messages at once that the server stops reading, and then dies.
@@ -438,7 +447,8 @@ final class ModelClient {
             let changed = content(of: number, file).setting(byte, at: offset)
             file.isBuffered = file.grant.rights.contains(.buffer)
             if !file.isBuffered { world.data[number.objectName(0), default: .init()].data = changed }
-            if file.isBuffered || file.cached != nil { file.cached = changed }
+            // libcephfs writes past its cache unless it buffers.
+            if file.isBuffered || isLinux && file.cached != nil { file.cached = changed }
             (file.size, file.isDirty) = (max(file.size, UInt64(offset + 1)), true)
             done(number)
         }

@@ -96,7 +96,10 @@ import Wire
     @Test func moveWaitsForSpaceAndEvictsASilentClient() throws {
         try write("home/mail/file")
         client.isAlive = false
-        world.run(seconds: 40)
+        world.run(seconds: 290)
+        #expect(try pin(to: 0) == EBUSY)
+        world.run(seconds: 20)
+        #expect(world.blocklist.isEmpty)
         #expect(try pin(to: 0) == EBUSY)
         world.run(seconds: 5)
         world.servers[1].core.isFull = true

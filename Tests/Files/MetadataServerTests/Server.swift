@@ -54,14 +54,17 @@ final class Server: ServerEnvironment {
     }
 
     func perform(_ steps: [ObjectOperation], onData object: DataObject, then: @escaping (Int32, [Bytes]) -> Void) {
+        world.dataRequests += 1
         request(object.name, { [world] in World.execute(steps, on: &world.data[object.name]) }, then)
     }
 
-    func listData(from position: ListingPosition, then: @escaping (Int32, [ObjectName], ListingPosition?) -> Void) {
+    func listData(
+        from position: ListingPosition, prefix: String, then: @escaping (Int32, [ObjectName], ListingPosition?) -> Void
+    ) {
         post("listing") { [world] in
             let rest = world.data.keys.sorted().dropFirst(Int(position.reversedHash))
             then(
-                0, rest.prefix(5).map { ObjectName($0) },
+                0, rest.prefix(5).filter { $0.hasPrefix(prefix) }.map { ObjectName($0) },
                 rest.count > 5 ? ListingPosition(position.reversedHash + 5) : nil)
         }
     }
@@ -89,11 +92,14 @@ final class Server: ServerEnvironment {
     func createSnap(then: @escaping (UInt64?) -> Void) { post("monitor") { [world] in then(world.nextNumber()) } }
     func removeSnap(_ id: UInt64, then: @escaping (Bool) -> Void) { post("monitor") { then(true) } }
 
+    var level: FormatLevel { world.level }
+    func isBlocklisted(_ address: CephAddress) -> Bool { world.blocklist.contains(address) }
+
     func blocklist(_ address: CephAddress, then: @escaping (UInt32) -> Void) {
         post("monitor") { [world] in
             if !world.blocklist.contains(address) { world.blocklist.append(address) }
             for other in world.servers.indices {
-                world.post("\(other) map") { world.servers[other].core.evict(where: world.blocklist.contains) }
+                world.post("\(other) map") { world.servers[other].core.evictBlocklisted() }
             }
             then(UInt32(world.nextNumber()))
         }

@@ -98,6 +98,10 @@ import Wire
                 if Bool.random(using: &world.random) { client.close(inode) } else { client.forget(inode) }
             default: world.step()
             }
+            for rights in client.files.values.map(\.grant.rights)
+            where rights.intersection([.cacheData, .write, .buffer]) == [.cacheData, .write] {
+                Issue.record("a client would write past its cache")
+            }
             for (one, other) in [(0, 1), (0, 2), (1, 2)] {
                 for (inode, file) in world.clients[one].files {
                     let theirs = world.clients[other].files[inode]?.grant.rights ?? []

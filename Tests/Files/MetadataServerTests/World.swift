@@ -25,6 +25,8 @@ final class World {
     var blocklist: [CephAddress] = []
     var record = FileSystemRecord(name: "files", metadataPool: PoolID(1), dataPool: PoolID(2), epoch: Epoch(1))
     var limits = ServerLimits()
+    var level = FormatLevel.newest
+    var dataRequests = 0
     var lastNumber: UInt64 = 0
     /// By rank.
     private(set) var servers: [Server] = []

@@ -78,6 +78,22 @@ extension MetadataCore {
         return CephReport(fields, text: Layout.table(titles, rows).split(separator: "\n").joined(separator: "\n"))
     }
 
+    /// Evicts the clients with a key that have mounted a directory, or something below it.
+    func evictClients(of entity: String, mounting path: String, then answer: @escaping Answer) {
+        gatherClients { [self] all, error in
+            guard error == nil else { return answer(nil, error) }
+            let found = all.filter {
+                $0.entity == entity
+                    && ($0.metadata["root"] ?? "").split(separator: "/").starts(with: path.split(separator: "/"))
+            }
+            runConcurrently(Set(found.map(\.id)).sorted(), limit: 16) { [self] id, evicted in
+                evictClient("\(id)") { _, error in evicted(error?.errno == ENOENT ? 0 : error?.errno ?? 0) }
+            } then: { errno in
+                answer(nil, errno == 0 ? nil : FileError(errno))
+            }
+        }
+    }
+
     /// One rank blocklists the client. The others then end their sessions by themselves.
     func evictClient(_ text: String, then answer: @escaping Answer) {
         let id = UInt64(text.trimmingPrefix("client.").trimmingPrefix("id="))

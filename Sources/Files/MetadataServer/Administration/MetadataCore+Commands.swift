@@ -39,6 +39,11 @@ extension MetadataCore {
         case ("fs check", _): check(command.id, Check.Options(arguments))
         case ("fs client ls", _): listClients(then: answer)
         case ("fs client evict", _): evictClient(arguments["id"] ?? "", then: answer)
+        case ("fs subvolume evict", _):
+            execute("fs subvolume getpath", arguments) { [self] path, error in
+                guard error == nil, let path else { return answer(nil, error) }
+                evictClients(of: "client.\(arguments["auth_id"] ?? "")", mounting: path.text, then: answer)
+            }
         case (_, .clients): answer(CephReport(encoding: clientSummaries), nil)
         case (_, .subvolumes):
             let summaries = tree.subvolumes.values.map { (Int($0.id), Placement.Summary($0)) }

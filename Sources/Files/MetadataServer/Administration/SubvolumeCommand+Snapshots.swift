@@ -14,6 +14,15 @@ extension SubvolumeCommand {
         return index
     }
 
+    /// After a restore in place, the older snapshots belong to a retained subvolume with the same name.
+    func ownerOfSnapshot() throws -> Subvolume {
+        let (present, name) = (try subvolume(), try name("snap_name"))
+        return tree.subvolumes(named: present.name, in: present.group).first {
+            $0.snapshots.contains { $0.name == name }
+        }
+            ?? present
+    }
+
     func createSnapshot() throws {
         let subvolume = try complete()
         _ = try core.takeSnapshot(try name("snap_name"), of: subvolume, by: operation)
@@ -21,13 +30,13 @@ extension SubvolumeCommand {
     }
 
     func removeSnapshot() throws {
-        let subvolume = try subvolume()
+        let subvolume = try ownerOfSnapshot()
         try core.removeSnapshot(try name("snap_name"), of: subvolume, by: operation)
         core.announceSnapshots(of: subvolume.id)
     }
 
     func snapshotInfo() throws -> CephReport {
-        let subvolume = try subvolume(), snapshot = subvolume.snapshots[try snapshotIndex(in: subvolume)]
+        let subvolume = try ownerOfSnapshot(), snapshot = subvolume.snapshots[try snapshotIndex(in: subvolume)]
         let clones = core.pendingClones(of: snapshot, in: subvolume).map { ["name": $0.name] as JSONFields }
         let fields: JSONFields = [
             "created_at": Self.time(snapshot.created), "data_pool": dataPool,
@@ -39,13 +48,26 @@ extension SubvolumeCommand {
     /// The clone gets as many ranges as its source, so that each inode keeps its index. It goes to the rank of its
     /// source, which copies it.
     func clone(to rank: Int) throws -> Outcome {
-        let source = try source ?? subvolume(), snapshot = source.snapshots[try snapshotIndex(in: source)]
+        let source = try source ?? ownerOfSnapshot(), snapshot = source.snapshots[try snapshotIndex(in: source)]
         let (name, group) = (try name("target_sub_name"), try name("target_group_name", default: Self.defaultGroup))
-        guard find(name, in: group) == nil, findPlacement(name, in: group) == nil else {
-            throw FileError(EEXIST, "subvolume '\(name)' exists already")
+        let isInPlace = (name, group) == (source.name, source.group)
+        if let state = findPlacement(name, in: group)?.state
+            ?? find(name, in: group).map({ Placement.Summary($0).state })
+        {
+            guard isInPlace, state == .retained else {
+                let advice = isInPlace ? ": to restore it, first remove it with --retain-snapshots" : ""
+                throw FileError(EEXIST, "subvolume '\(name)' exists already" + advice)
+            }
+            guard core.environment.level.supports(.restoredSubvolumes) else {
+                throw FileError(
+                    ENOTSUP, "restoring a subvolume in place needs a newer format level: finish the upgrade")
+            }
         }
         let root = Inode(mode: S_IFDIR | 0o700, uid: 0, gid: 0, time: core.environment.wallNanoseconds)
-        var clone = try add(name, to: group, root: root, isIsolated: !source.namespace.isEmpty)
+        let path = arguments["path"] ?? (isInPlace ? source.formerPath : nil)
+        var clone = try add(name, to: group, at: path, root: root, isIsolated: !source.namespace.isEmpty)
+        // Its keys name the namespace.
+        if isInPlace { (clone.namespace, clone.values) = (source.namespace, source.values) }
         (clone.state, clone.source) = (.cloning, Subvolume.Source(subvolume: source.id, snap: snapshot.id))
         (clone.quotaBytes, clone.quotaFiles) = (source.quotaBytes, source.quotaFiles)
         clone.ranges += try source.ranges.dropFirst().map { _ in try tree.newRange() }
@@ -82,7 +104,7 @@ extension SubvolumeCommand {
 
     /// `metadata set`, `get`, `ls` and `rm`, of a subvolume or of a snapshot. As in Ceph, keys are in lower case.
     func values(_ words: Substring) throws -> CephReport? {
-        var subvolume = try subvolume()
+        var subvolume = try words.contains("snapshot") ? ownerOfSnapshot() : subvolume()
         let path: WritableKeyPath<Subvolume, [String: String]> =
             words.contains("snapshot") ? \.snapshots[try snapshotIndex(in: subvolume)].values : \.values
         if words.hasSuffix(" ls") {

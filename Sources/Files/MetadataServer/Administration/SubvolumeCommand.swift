@@ -29,6 +29,9 @@ struct SubvolumeCommand {
     var tree: FileTree { core.tree }
 
     func execute(_ words: String) throws -> Outcome {
+        if let pool = arguments["pool_layout"], !pool.isEmpty, pool != dataPool.text {
+            throw FileError(EINVAL, "'\(Text.short(pool))' is not the data pool of the file system: give \(dataPool)")
+        }
         let key = arguments["clone_name"] == nil ? "sub_name" : "clone_name"
         let placement = arguments[key] == nil ? nil : findPlacement(try name(key), in: try groupName)
         if let placement {
@@ -50,9 +53,16 @@ struct SubvolumeCommand {
 
     private func report(_ words: String) throws -> CephReport? {
         switch words.trimmingPrefix("fs ") {
-        case RankCall.record.rawValue[...]: return CephReport(encoding: try subvolume())
+        case RankCall.record.rawValue[...]: return CephReport(encoding: try ownerOfSnapshot())
         case "authorize": return CephReport(try namespaces())
-        case "subvolumegroup create": _ = try createGroup(try name("group_name"), like: try directory())
+        case "subvolume authorize":
+            return CephReport([Name(try core.describe(try complete().root)), try complete().namespace])
+        case "subvolumegroup info": return try groupInfo()
+        case "subvolumegroup pin": try pinGroup()
+        case "subvolumegroup resize": try resizeGroup()
+        case "subvolumegroup create":
+            try refuseGroupQuota("size")
+            _ = try createGroup(try name("group_name"), like: try directory())
         case "subvolumegroup ls": return Self.names(try groups())
         case "subvolumegroup exist":
             return Self.value(try groups().isEmpty ? "no subvolumegroup exists" : "subvolumegroup exists")
@@ -65,7 +75,7 @@ struct SubvolumeCommand {
         case "subvolume resize": return try resize()
         case "subvolume rm": try remove()
         case "subvolume snapshot create": try createSnapshot()
-        case "subvolume snapshot ls": return Self.names(try subvolume().snapshots.map(\.name))
+        case "subvolume snapshot ls": return Self.names(core.snapshotNames(of: try subvolume()))
         case "subvolume snapshot info": return try snapshotInfo()
         case "subvolume snapshot rm": try removeSnapshot()
         case "clone status": return try cloneStatus()
@@ -98,7 +108,7 @@ struct SubvolumeCommand {
 
     var groupName: Name { get throws { try name("group_name", default: Self.defaultGroup) } }
 
-    private func size(_ key: String) throws -> UInt64? {
+    func size(_ key: String) throws -> UInt64? {
         guard let text = arguments[key] else { return nil }
         guard let size = ["inf", "infinite"].contains(text) ? 0 : UInt64(typedSize: text) else {
             throw FileError(EINVAL, "'\(Text.short(text))' is no size: give bytes, a size such as 500G, or inf")
@@ -107,7 +117,7 @@ struct SubvolumeCommand {
     }
 
     /// A new directory with the owner and the mode of the arguments.
-    private func directory() throws -> Inode {
+    func directory() throws -> Inode {
         func number(_ key: String, radix: Int = 10, upTo limit: UInt32 = .max) throws -> UInt32? {
             guard let text = arguments[key], !text.isEmpty else { return nil }
             guard let value = UInt32(text, radix: radix), value <= limit else {
@@ -122,16 +132,14 @@ struct SubvolumeCommand {
             time: core.environment.wallNanoseconds)
     }
 
-    func find(_ name: Name, in group: Name) -> Subvolume? {
-        tree.subvolumes.values.first { $0.name == name && $0.group == group && $0.state != .removing }
-    }
+    func find(_ name: Name, in group: Name) -> Subvolume? { tree.subvolumes(named: name, in: group).first }
 
     func findPlacement(_ name: Name, in group: Name) -> Placement? {
-        tree.placements.values.first { $0.name == name && $0.group == group && $0.state != .removing }
+        tree.placements(named: name, in: group).first { $0.id >= find(name, in: group)?.id ?? 0 }
     }
 
     /// The subvolumes of a group, at all ranks.
-    private func members(of group: Name) -> Set<Name> {
+    func members(of group: Name) -> Set<Name> {
         Set(tree.subvolumes.values.filter { $0.group == group && $0.state != .removing }.map(\.name))
             .union(tree.placements.values.filter { $0.group == group && $0.state != .removing }.map(\.name))
     }
@@ -172,45 +180,6 @@ struct SubvolumeCommand {
         }
     }
 
-    // MARK: Groups
-
-    private func createGroup(_ name: Name, like inode: Inode? = nil) throws -> InodeNumber {
-        try core.directory(
-            name, in: try core.directory(Self.volumes, in: .root, by: operation), like: inode, by: operation)
-    }
-
-    private func group(_ name: Name) throws -> (number: InodeNumber, parent: InodeNumber) {
-        guard let parent = try tree.entry(Bytes(Self.volumes.text), in: .root)?.inode,
-            let entry = try tree.entry(Bytes(name.text), in: parent), entry.isDirectory,
-            tree.subvolumeID(of: entry.inode) == 0
-        else { throw FileError(ENOENT, "subvolume group '\(name)' does not exist") }
-        return (entry.inode, parent)
-    }
-
-    private func groups() throws -> [Name] {
-        guard let parent = try tree.entry(Bytes(Self.volumes.text), in: .root)?.inode else { return [] }
-        let prefix = RowKey.entries(of: parent)
-        var (names, next): ([Name], Bytes?) = ([], prefix)
-        while let start = next {
-            let page = try tree.page(from: start, prefix: prefix, limit: 1024, at: nil)
-            names += try page.rows.filter { try tree.entry(of: parent, in: $0.value).isDirectory }.map {
-                Name(String(RowKey.name(ofEntry: $0.key)))
-            }
-            next = page.next
-        }
-        return names.filter { $0 != Self.defaultGroup }.sorted()
-    }
-
-    private func removeGroup() throws {
-        let name = try name("group_name"), (number, parent) = try group(name)
-        guard try tree.isEmpty(number), members(of: name).isEmpty else {
-            throw FileError(ENOTEMPTY, "subvolume group '\(name)' is not empty: remove its subvolumes first")
-        }
-        try core.require(.entries(of: parent), .links(of: number), for: operation)
-        try core.removeEntry(
-            Bytes(name.text), in: parent, of: number, at: core.environment.wallNanoseconds, by: operation)
-    }
-
     // MARK: Subvolumes
 
     /// An existing subvolume is not an error, and gets the new size.
@@ -219,7 +188,7 @@ struct SubvolumeCommand {
         let isIsolated = arguments["namespace_isolated"] != nil
         guard let existing = find(name, in: group) else {
             let rank = core.emptiestRank
-            var new = try add(name, to: group, root: try directory(), isIsolated: isIsolated)
+            var new = try add(name, to: group, at: arguments["path"], root: try directory(), isIsolated: isIsolated)
             new.quotaBytes = size ?? 0
             try tree.put(new)
             return try core.dispatch(new: new.id, to: rank)
@@ -248,6 +217,10 @@ struct SubvolumeCommand {
                 EINVAL, "'\(Text.short(setting))' is no active rank: give one of \(ranks), or raise max_mds")
         }
         guard rank != placement?.rank ?? 0 else { return .done(nil) }
+        let (name, group) = (try name("sub_name"), try groupName)
+        guard tree.subvolumes(named: name, in: group).count + tree.placements(named: name, in: group).count == 1 else {
+            throw FileError(EBUSY, "subvolume '\(name)' has snapshots from before it was restored: remove them first")
+        }
         guard core.placing.commands[id] == nil else {
             throw FileError(EBUSY, "another command for the subvolume is running: try again")
         }
@@ -256,11 +229,11 @@ struct SubvolumeCommand {
     }
 
     /// Creates an empty subvolume, and its name in the tree.
-    func add(_ name: Name, to group: Name, root: Inode, isIsolated: Bool) throws -> Subvolume {
+    func add(_ name: Name, to group: Name, at path: String?, root: Inode, isIsolated: Bool) throws -> Subvolume {
         guard core.rank == 0 else { throw FileError(EAGAIN, "subvolume '\(name)' was just removed: try again") }
         var (parent, entry) = (InodeNumber.none, Bytes(name.text))
         if group != Self.defaultGroup { parent = try self.group(group).number }
-        if let path = arguments["path"] {
+        if let path {
             let names = path.split(separator: "/"), found = try walk(names.dropLast())
             let isNested = tree.subvolumeID(of: found.number) != 0
             guard let last = names.last, last.utf8.count <= FileLimits.name, last != ".snap", found.isWhole || isNested
@@ -352,12 +325,15 @@ struct SubvolumeCommand {
 
     private func remove() throws {
         var subvolume = try subvolume()
-        guard subvolume.snapshots.isEmpty || arguments["retain_snapshots"] != nil else {
+        guard core.snapshotNames(of: subvolume).isEmpty || arguments["retain_snapshots"] != nil else {
             throw FileError(
-                ENOTEMPTY, "subvolume '\(subvolume.name)' has snapshots: remove them, or add --retain-snapshots")
+                ENOTEMPTY, "subvolume '\(subvolume.name)' has snapshots: add --retain-snapshots, or remove them")
         }
         guard subvolume.state != .retained else { return }
         let root = try tree.existingInode(subvolume.root)
+        if core.environment.level.supports(.restoredSubvolumes) {
+            subvolume.formerPath = try core.describe(subvolume.root)
+        }
         if core.rank == 0 {
             try core.require(.entries(of: root.parent), for: operation)
             try core.removeEntry(
@@ -368,6 +344,13 @@ struct SubvolumeCommand {
         }
         (subvolume.state, subvolume.path) = (subvolume.snapshots.isEmpty ? .removing : .retained, nil)
         try tree.put(subvolume)
+        // A restore from an older snapshot needs the present settings too.
+        for former in tree.subvolumes(named: subvolume.name, in: subvolume.group) {
+            try tree.update(subvolume: former.id) {
+                ($0.formerPath, $0.values) = (subvolume.formerPath, subvolume.values)
+                ($0.quotaBytes, $0.quotaFiles) = (subvolume.quotaBytes, subvolume.quotaFiles)
+            }
+        }
         core.announceRemoval(of: subvolume.id)
         core.maintain(subvolume.id)
     }

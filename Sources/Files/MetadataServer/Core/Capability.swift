@@ -41,7 +41,7 @@ final class Capability {
             switch self {
             case .current: []
             case .stale: [.cacheData, .buffer]
-            case .dropping: [.cacheData, .buffer, .read, .write]
+            case .dropping: .data
             }
         }
     }
@@ -56,10 +56,24 @@ final class Capability {
     func matches(_ other: UInt64) -> Bool { id >> Self.serialShift == other >> Self.serialShift }
 
     /// True if the inode is a file that the client may have open.
-    var usesData: Bool { has.union(wanted).overlaps([.cacheData, .read, .write, .buffer]) }
+    var usesData: Bool { has.union(wanted).overlaps(.data) }
+
+    /// The bits that the client was told to give up, and may still be using.
+    var revoked: Rights { has.subtracting(meant) }
+
+    /// The bits for a message that grants.
+    func rights(adding available: Rights, for inode: Inode) -> Rights {
+        inode.isRegular ? GrantTable.grow(meant, by: available) : meant.union(available)
+    }
+
+    /// The bits for a message that revokes.
+    func rights(within allowed: Rights, for inode: Inode) -> Rights {
+        inode.isRegular ? GrantTable.shrink(meant, to: allowed) : meant.intersection(allowed)
+    }
 
     /// Notes a message with these bits, and returns its content.
-    func tell(_ rights: Rights) -> Grant {
+    func tell(_ rights: Rights, for inode: Inode) -> Grant {
+        assert(!inode.isRegular || GrantTable.allows(rights, after: meant), "clients cannot work with \(rights)")
         sequence &+= 1
         if sequence &- (resizeSequence ?? sequence) > 1 << 30 { resizeSequence = nil }
         (meant, has) = (rights, has.union(rights))

@@ -52,8 +52,9 @@ extension MetadataCore {
             guard let capability = capabilities[number, session], capability.meant.contains(.cacheSize),
                 try tree.inode(number)?.isDirectory == true
             else { continue }
-            tell(capability, .revoke, capability.meant.subtracting([.cacheSize, .changeSize]), try view(of: number))
-            capabilities.trackRevocation(of: capability, now: now)
+            revoke(
+                from: capability, keeping: capability.meant.subtracting([.cacheSize, .changeSize]), try view(of: number)
+            )
         }
     }
 
@@ -82,10 +83,17 @@ extension MetadataCore {
         return rights
     }
 
-    /// The bits that a client can get now. Those that it is giving up are not among them.
+    /// The bits that a client can get now. It gets none for the content while it is giving up some of those.
     private func grantable(_ capability: Capability, offered: Rights, _ view: InodeView, _ sharing: Sharing) -> Rights {
-        allowed(capability, view, sharing).intersection(capability.wanted.union(offered).union(.shared).union(.reading))
-            .subtracting(sharing.conflicts(for: capability)).subtracting(capability.has.subtracting(capability.meant))
+        var useful = capability.wanted.union(offered).union(.shared).union(.reading), pending = capability.revoked
+        if view.inode.isRegular {
+            if useful.overlaps(.writing) || capability.meant.overlaps([.writing, .changeSize]) {
+                useful.formUnion(.content)
+            }
+            if pending.overlaps(.content) { pending.formUnion(.content) }
+        }
+        return allowed(capability, view, sharing).intersection(useful).subtracting(sharing.conflicts(for: capability))
+            .subtracting(pending)
     }
 
     /// How far a client with these bits may write. The limit is durable before the client learns it, so that its data
@@ -120,7 +128,7 @@ extension MetadataCore {
         var view = InodeView(
             number, try tree.existingInode(number, at: snapshot?.generation), in: try tree.subvolume(of: number),
             dataPool: dataPool)
-        view.snapshot = snapshot
+        (view.snapshot, view.time) = (snapshot, snapshot?.created ?? environment.wallNanoseconds)
         if number == view.subvolume.root, snapshot == nil { view.usage = try tree.usage(of: view.subvolume.id) }
         return view
     }
@@ -144,14 +152,14 @@ extension MetadataCore {
         added.subtract(capability.pages.withheld)
         // A reply cannot carry the barrier, so a capability message must give the first access to data.
         if view.inode.isRegular, session.barrier < barrier { added.subtract(Rights.content.subtracting(.cacheSize)) }
-        let rights = capability.meant.union(added).union(forced)
+        let rights = capability.rights(adding: added, for: view.inode).union(forced)
         if view.inode.isDirectory { session.directories.insert(view.number) }
         // Linux would otherwise open the file for writing without a request, and wait for bits that it never gets.
         let isAuthoritative =
             capability.mayWrite || !session.isLinux || !view.inode.isRegular || session.uniformAccess != nil
         if !isAuthoritative, capability.sequence > 0 { tell(capability, .grant, capability.meant, view) }
         capability.limit = try writeLimit(for: capability, with: rights, &view)
-        view.grant = capability.tell(rights)
+        view.grant = capability.tell(rights, for: view.inode)
         (view.grant.isAuthoritative, capability.replySequence) = (isAuthoritative, view.grant.sequence)
         if holders.count > 1 || !rights.isSuperset(of: capability.wanted.intersection(.content)) { review(view.number) }
     }
@@ -176,9 +184,15 @@ extension MetadataCore {
 
     private func tell(_ capability: Capability, _ operation: CapabilityOperation, _ rights: Rights, _ view: InodeView) {
         var view = view
-        view.grant = capability.tell(rights)
+        view.grant = capability.tell(rights, for: view.inode)
         capability.session.barrier = barrier
         send(view.message(operation, barrier: barrier), over: capability.session.link)
+    }
+
+    private func revoke(from capability: Capability, keeping kept: Rights, _ view: InodeView) {
+        tell(capability, .revoke, kept, view)
+        capabilities.trackRevocation(of: capability, now: now)
+        if capability.session.isStale { tasks.append { [self] in enforceRevocation(of: capability) } }
     }
 
     /// Tells the holders of a removed subvolume's inodes that these have no links.
@@ -208,21 +222,22 @@ extension MetadataCore {
         try forgetFormerWriters(&view, holders)
         var sharing = sharing(of: view, among: holders)
         for capability in holders {
-            let kept = capability.meant.intersection(allowed(capability, view, sharing))
-                .subtracting(capability.pages.withheld)
+            let withheld = capability.pages.withheld
+            let kept = capability.rights(
+                within: allowed(capability, view, sharing).subtracting(withheld), for: view.inode)
             guard kept == capability.meant else {
-                tell(capability, .revoke, kept, view)
-                capabilities.trackRevocation(of: capability, now: now)
+                revoke(from: capability, keeping: kept, view)
                 continue
             }
-            let available = grantable(capability, offered: [], view, sharing)
-            let caching = available.intersection([.cacheData, .buffer])
-            if capability.pages == .stale, caching.contains(.cacheData), caching.overlaps(capability.wanted) {
+            let available = capability.session.isStale ? [] : grantable(capability, offered: [], view, sharing)
+            let caching = capability.rights(adding: available, for: view.inode).intersection([.cacheData, .buffer])
+            if capability.pages == .stale, caching.contains(.cacheData), capability.wanted.overlaps(.data) {
                 dropPages(of: capability, byRevoking: caching, view)
                 continue
             }
             // Only a reply has the extended attributes.
-            let rights = kept.union(available.subtracting(capability.pages.withheld.union(.cacheAttributes)))
+            let rights = capability.rights(
+                adding: available.subtracting(withheld.union(.cacheAttributes)), for: view.inode)
             let limit = try writeLimit(for: capability, with: rights, &view)
             // A client drops an inode when it learns that no link is left.
             let needed = view.inode.links == 0 ? capability.wanted.union(.cacheLinks) : capability.wanted
@@ -241,11 +256,10 @@ extension MetadataCore {
 
     /// Grants the bits only to revoke them. Without the rights to read and write, the client cannot use its pages in between.
     private func dropPages(of capability: Capability, byRevoking caching: Rights, _ view: InodeView) {
-        let kept = capability.meant.subtracting(Capability.Pages.dropping.withheld)
+        let kept = capability.meant.subtracting(.content)
         tell(capability, .grant, kept.union(caching), view)
-        tell(capability, .revoke, kept, view)
+        revoke(from: capability, keeping: kept, view)
         capability.pages = .dropping
-        capabilities.trackRevocation(of: capability, now: now)
     }
 
     private func advanceTurns(on number: InodeNumber, _ sharing: Sharing) {

@@ -9,6 +9,8 @@ import Wire
 struct FileWork {
     /// How many files are purged at a time, and how many requests each has in flight.
     static let (purges, requests) = (64, 16)
+    /// Before so many objects are removed, a listing finds those that exist.
+    static let listedObjects: UInt64 = 1024
 
     var inodes: Set<InodeNumber> = []
     /// Where the scan of the work rows goes on.
@@ -76,13 +78,28 @@ extension MetadataCore {
         then done: @escaping (Int32) -> Void
     ) {
         let end = inode.isRegular ? max(first, inode.reach / FileLimits.objectSize, 1) : first
-        runConcurrently(
-            first..<end, limit: FileWork.requests,
-            { [self] index, removed in
-                environment.perform([.remove], onData: object(index, of: number, in: subvolume)) { errno, _ in
-                    removed(errno == ENOENT ? 0 : errno)
-                }
-            }, then: done)
+        func remove(_ indexes: some Collection<UInt64>) {
+            runConcurrently(
+                indexes, limit: FileWork.requests,
+                { [self] index, removed in
+                    environment.perform([.remove], onData: object(index, of: number, in: subvolume)) { errno, _ in
+                        removed(errno == ENOENT ? 0 : errno)
+                    }
+                }, then: done)
+        }
+        guard end - first >= FileWork.listedObjects else { return remove(first..<end) }
+        // The file may be sparse. In a large pool, the listing gives up before it costs more than it can save.
+        let prefix = String(object(0, of: number, in: subvolume).fullName.dropLast(8))
+        var (found, pages) = ([UInt64](), (end - first) / UInt64(FileWork.requests))
+        func list(from position: ListingPosition) {
+            environment.listData(from: position, prefix: prefix) { errno, names, next in
+                found += names.compactMap { UInt64(String(decoding: $0.bytes.suffix(8), as: UTF8.self), radix: 16) }
+                pages -= 1
+                guard errno == 0, pages > 0 else { return remove(first..<end) }
+                if let next { list(from: next) } else { remove(found.filter { $0 >= first }) }
+            }
+        }
+        list(from: ListingPosition(0))
     }
 
     private func purge(_ view: InodeView) {

@@ -13,7 +13,9 @@ final class Link {
     var capability: String
     var connection: SessionID?
     /// The numbers of the last messages.
-    var (sent, received): (UInt64, UInt64) = (0, 0)
+    var (queued, received): (UInt64, UInt64) = (0, 0)
+    /// The number of the last message that has reached the client.
+    var acknowledged: UInt64 = 0
     var unacknowledged: Deque<CephMessage> = []
     /// The messages that open or keep a session, which are handled even during a takeover.
     var control: Deque<CephMessage> = []
@@ -86,6 +88,7 @@ extension MetadataCore {
     package func acknowledged(_ sequence: UInt64, by connection: SessionID) {
         guard let link = connections[connection] else { return }
         while let first = link.unacknowledged.first, first.sequence <= sequence {
+            link.acknowledged = first.sequence
             link.queuedBytes -= link.unacknowledged.removeFirst().queuedBytes
         }
     }
@@ -94,11 +97,11 @@ extension MetadataCore {
     func send(_ message: CephMessage, over link: Link?) {
         guard let link, !link.isClosed else { return }
         link.queuedBytes += message.queuedBytes
-        store.whenDurable { [self] in
+        link.queued += 1
+        store.whenDurable { [self, sequence = link.queued] in
             guard !link.isClosed else { return }
             var numbered = message
-            link.sent += 1
-            (numbered.sequence, numbered.acknowledged) = (link.sent, link.received)
+            (numbered.sequence, numbered.acknowledged) = (sequence, link.received)
             link.unacknowledged.append(numbered)
             if let connection = link.connection { environment.send(numbered, to: connection) }
         }

@@ -9,7 +9,7 @@ import Wire
 final class Session {
     /// The client's global ID.
     let id: UInt64
-    let record: SessionRecord
+    var record: SessionRecord
     /// Nil until it has reconnected.
     var link: Link?
     var grants: PathGrants?
@@ -24,24 +24,25 @@ final class Session {
     var completions = 0
     /// The newest barrier that it was told.
     var barrier: UInt32 = 0
+    /// While it is stale: the last message that has taken bits from it.
+    var lastEnforced: UInt64 = 0
     /// Called when its eviction is complete; nil unless that has begun.
     var afterEviction: [() -> Void]?
 
     init(id: UInt64, _ record: SessionRecord) { (self.id, self.record) = (id, record) }
 
     var name: String { "client.\(id)" + (record.metadata["hostname"].map { " on \(Text.short($0))" } ?? "") }
+    var isStale: Bool { record.isStale == true }
     var isLinux: Bool { record.metadata["kernel_version"] != nil }
 }
 
 extension MetadataCore {
-    /// A client that nobody waits for is evicted after so long a silence. If its socket is closed, it has probably ended,
-    /// and would hold up the next takeover.
-    private static let (idleTimeout, disconnectedTimeout): (UInt64, UInt64) = (86_400_000, 300_000)
-
     /// The session that uses this link, unless it is being evicted.
     func session(of link: Link) -> Session? {
         sessions[link.client.number].flatMap { $0.link === link && $0.afterEviction == nil ? $0 : nil }
     }
+
+    var sessionsInOrder: [Session] { sessions.values.sorted { $0.id < $1.id } }
 
     func adoptGrants(of link: Link, for session: Session) {
         session.grants = PathGrants(link.capability, in: fileSystem?.name ?? "")
@@ -62,7 +63,7 @@ extension MetadataCore {
 
     private func open(_ link: Link, _ metadata: [String: String]) throws {
         let client = link.client
-        if let former = sessions[client.number] {
+        if let former = sessions[client.number], former.afterEviction == nil {
             if session(of: link) != nil { return send(SessionMessage(.open).message, over: link) }
             // The client has dropped all that it had in that session.
             try end(former, isClean: false)
@@ -87,6 +88,10 @@ extension MetadataCore {
     }
 
     private func refusal(of link: Link, root: String) -> String? {
+        // Linux looks for the second word, and then applies `recover_session`.
+        guard sessions[link.client.number]?.afterEviction == nil, !environment.isBlocklisted(link.client.address) else {
+            return "it is blocklisted (blacklisted)"
+        }
         guard sessions.count < limits.sessions else { return "the server has \(limits.sessions) sessions" }
         guard let grants = PathGrants(link.capability, in: fileSystem?.name ?? "") else {
             return "its mds capability may have only rights, fsname= and path="
@@ -101,7 +106,7 @@ extension MetadataCore {
     }
 
     /// After an unclean end, the sizes of the files that the client was writing are found from their objects.
-    private func end(_ session: Session, isClean: Bool) throws {
+    func end(_ session: Session, isClean: Bool) throws {
         guard sessions[session.id] === session else { return }
         try tree.transaction {
             try store.set(RowKey.session(session.id), to: nil)
@@ -148,58 +153,6 @@ extension MetadataCore {
         return count
     }
 
-    // MARK: Eviction
-
-    /// Blocklists a client, and then ends its session.
-    func evict(_ session: Session, _ reason: String, then done: @escaping () -> Void = {}) {
-        guard session.afterEviction == nil else { return session.afterEviction?.append(done) ?? () }
-        environment.log("evicts \(session.name): \(reason)")
-        session.afterEviction = [done]
-        if let link = session.link { close(link) }
-        environment.blocklist(CephAddress(session.record.address) ?? .blank) { [self] epoch in
-            barrier = max(barrier, epoch)
-            tasks.append { [self] in
-                do { try end(session, isClean: false) } catch { environment.fail("it cannot end a session: \(error)") }
-            }
-        }
-    }
-
-    /// Evicts the clients that somebody else has blocklisted.
-    package func evict(where isBlocklisted: (CephAddress) -> Bool) {
-        for session in sessionsInOrder where CephAddress(session.record.address).map(isBlocklisted) == true {
-            if session.afterEviction == nil { evict(session, "it is blocklisted") }
-        }
-    }
-
-    var sessionsInOrder: [Session] { sessions.values.sorted { $0.id < $1.id } }
-
-    /// For how long a client has sent nothing although it could.
-    func silence(of session: Session) -> UInt64 { session.link.map { $0.isPaused ? 0 : now - $0.heard } ?? 0 }
-
-    private func idleTimeout(of session: Session) -> UInt64 {
-        session.link?.connection == nil ? max(sessionTimeout, Self.disconnectedTimeout) : Self.idleTimeout
-    }
-
-    /// Call it once a second.
-    func watchSessions() {
-        closedTokens = closedTokens.filter { $0.value > now }
-        // The clients may be waiting for this server.
-        if !store.hasLease || store.stallMilliseconds > 1000 { for link in links.values { link.heard = now } }
-        let awaited = Set(capabilities.revoking.map(\.session.id)).union(locks.awaitedClients)
-        for session in sessionsInOrder where session.afterEviction == nil {
-            if absent.contains(session.id) {
-                if now >= reconnectDeadline { evict(session, "it has not reconnected") }
-            } else if silence(of: session) >= (awaited.contains(session.id) ? sessionTimeout : idleTimeout(of: session))
-            {
-                evict(session, "it has been silent for \(silence(of: session) / 1000) s")
-            } else if session.inodes.count > recallThreshold {
-                var recall = SessionMessage(.recall)
-                recall.capabilityLimit = UInt32(max(recallThreshold / 5 * 4, session.inodes.count - 50_000))
-                send(recall.message, over: session.link)
-            }
-        }
-    }
-
     // MARK: Takeover
 
     /// A client trusts its capabilities for one timeout after the last renewal, which the former server may have sent
@@ -215,6 +168,8 @@ extension MetadataCore {
         }
         (state, absent, reconnectDeadline) = (.reconnect, Set(sessions.keys), now + sessionTimeout + Lease.milliseconds)
         if absent.isEmpty { activate() } else { environment.log("waits for \(absent.count) client(s) to reconnect") }
+        // Such a client would claim the bits that it has lost.
+        for session in sessionsInOrder where session.isStale { evict(session, "it was stale at the former server") }
     }
 
     /// Clients have dropped their sessions with a rank that was removed.

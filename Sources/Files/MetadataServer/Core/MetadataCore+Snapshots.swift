@@ -23,7 +23,7 @@ final class Freeze {
 
 extension MetadataCore {
     func takeSnapshot(_ name: Name, of subvolume: Subvolume, by operation: Operation) throws -> Subvolume.Snapshot {
-        guard !subvolume.snapshots.contains(where: { $0.name == name }) else {
+        guard !snapshotNames(of: subvolume).contains(name) else {
             throw FileError(EEXIST, "snapshot '\(name)' exists already")
         }
         guard subvolume.snapshots.count < FileLimits.snapshots else {
@@ -60,6 +60,11 @@ extension MetadataCore {
         changed.needsTrim = true
         if changed.state == .retained, changed.snapshots.isEmpty { changed.state = .removing }
         try tree.put(changed)
+    }
+
+    /// The oldest first, with those from before a restore in place.
+    func snapshotNames(of subvolume: Subvolume) -> [Name] {
+        tree.subvolumes(named: subvolume.name, in: subvolume.group).reversed().flatMap { $0.snapshots.map(\.name) }
     }
 
     static func noSnapshot(_ name: Name) -> FileError {

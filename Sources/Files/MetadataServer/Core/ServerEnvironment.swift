@@ -17,7 +17,8 @@ package protocol ServerEnvironment: StoreEnvironment {
     /// Calls back with an errno and some names of the data pool's objects, with their namespaces. `next` is where to go
     /// on, or nil at the end.
     func listData(
-        from position: ListingPosition, then: @escaping (Int32, [ObjectName], _ next: ListingPosition?) -> Void)
+        from position: ListingPosition, prefix: String,
+        then: @escaping (Int32, [ObjectName], _ next: ListingPosition?) -> Void)
     /// Has a rank execute a command. It may do so even if the result says that it has not answered, and even later.
     func call(
         rank: Int, _ words: String, _ arguments: [String: String],
@@ -30,6 +31,9 @@ package protocol ServerEnvironment: StoreEnvironment {
     func removeSnap(_ id: UInt64, then: @escaping (Bool) -> Void)
     /// Makes all OSDs refuse a client. Calls back with the epoch from which they do, however long that takes.
     func blocklist(_ address: CephAddress, then: @escaping (UInt32) -> Void)
+    /// Whether the newest known map blocklists a client.
+    func isBlocklisted(_ address: CephAddress) -> Bool
+    var level: FormatLevel { get }
 
     /// Asks for a call of `MetadataCore.endTurn` soon, after other events.
     func requestTurn()
@@ -48,6 +52,11 @@ package struct DataObject {
     package var namespace: Name
     package var context: SnapContext
     package var snap: SnapID
+
+    /// Its name with its namespace, as listings show it.
+    package var fullName: String {
+        namespace.isEmpty ? name : namespace.text + String(Unicode.Scalar(ObjectName.namespaceSeparator)) + name
+    }
 }
 
 /// The limits that protect a server from its clients.

@@ -19,12 +19,16 @@ struct Sharing {
         (self.inode, self.now, holders) = (inode, now, capabilities.count)
         for capability in capabilities {
             if writes(capability) { writers += 1 }
-            if writes(capability) || inode.isRegular && capability.wanted.contains(.read) { users += 1 }
+            if writes(capability) || reads(capability) { users += 1 }
             noteGranted(capability.has)
         }
         guard inode.isRegular, inode.size == 0, writers > 0, users > 1 else { return }
-        needsTurns = capabilities.contains { $0.session.isLinux && $0.wanted.contains(.read) }
+        needsTurns = capabilities.contains { $0.session.isLinux && reads($0) }
         isWritersTurn = !needsTurns || turn?.isForWriters ?? !once.contains(.write)
+    }
+
+    private func reads(_ capability: Capability) -> Bool {
+        inode.isRegular && capability.wanted.contains(.read) && !capability.session.isStale
     }
 
     /// A directory's writers are the clients that have changed it within a tenth of a second.

@@ -127,9 +127,21 @@ extension MetadataCore {
         let due = strays.map(\.id).filter(isDue).sorted {
             placing.obstacles[$0]?.time ?? 0 < placing.obstacles[$1]?.time ?? 0
         }
-        for id in due.prefix(max(0, Self.drainLimit - placing.driven.count)) {
-            perform { [self] _ in if isDue(id) { try beginMove(of: id, to: emptiestRank) } }
+        for id in due.lazy.filter({ self.destination(of: $0) != nil }).prefix(
+            max(0, Self.drainLimit - placing.driven.count))
+        {
+            perform { [self] _ in if isDue(id), let rank = destination(of: id) { try beginMove(of: id, to: rank) } }
         }
+    }
+
+    /// Where a stray goes. A retained subvolume follows the one that was restored from it, so this is nil until that has moved.
+    private func destination(of id: UInt32) -> Int? {
+        guard let stray = tree.placements[id] else { return nil }
+        guard let newest = tree.placements(named: stray.name, in: stray.group).first, newest.move == nil else {
+            return nil
+        }
+        guard tree.subvolumes(named: stray.name, in: stray.group).isEmpty else { return 0 }
+        return newest.id == id ? emptiestRank : usableRanks.first { $0 == newest.rank }
     }
 
     /// For `fs status`: the moves that are stuck, and the subvolumes that keep an unwanted rank alive.

@@ -55,7 +55,7 @@ extension MetadataCore {
     private func obstacle(toMoving subvolume: Subvolume) throws -> String? {
         let isInside = { [tree] (number: InodeNumber) in tree.subvolumeID(of: number) == subvolume.id }
         if let user = capabilities.holder(where: { isInside($0.inode) }) {
-            guard silence(of: user) < sessionTimeout else {
+            guard silence(of: user) < staleTimeout else {
                 evict(user, "it is silent, and keeps a subvolume from moving")
                 return "\(user.name) is silent, and is being evicted: try again"
             }

@@ -50,6 +50,18 @@ extension Request {
     }
 
     /// For clients that know an inode only by its number, such as NFS servers.
+    func lookupInode() throws -> Outcome {
+        let (number, snap) = (message.path.base, message.argument(UInt64.self, at: 4))
+        guard snap != 0, snap < SnapID.head.rawValue else { return try getattr() }
+        let subvolume = try tree.subvolume(of: number)
+        guard subvolume.state == .complete, let snapshot = subvolume.snapshots.first(where: { $0.id == snap }),
+            try tree.existingInode(number, at: snapshot.generation).links > 0
+        else { throw FileError(ESTALE) }
+        let path = try tree.path(of: number, at: snapshot.generation) ?? tree.path(of: subvolume.root) ?? []
+        guard let access = session.grants?.access(to: path), access.contains(.read) else { throw FileError(EACCES) }
+        return Outcome(target: Place(target: number, snapshot: snapshot, access: access, directoryAccess: []))
+    }
+
     func lookupParent() throws -> Outcome {
         let (place, _, inode) = try find(message.path)
         guard inode.parent != .none, place.snapshot == nil else { throw FileError(ESTALE) }

@@ -56,16 +56,19 @@ struct Request {
     private func answer(_ bare: FileReply, _ outcome: Outcome) throws {
         var reply = bare
         for number in operation.changed { core.capabilities[number, session]?.lastChange = core.now }
+        // `Fx` lets a client keep the names of a directory that it changes. Snapshots would wait for a reader who had it.
+        let forDirectories: Rights = operation.changed.isEmpty ? [] : .changeSize
         if var entry = reply.entry, let place = outcome.entry {
             // Linux takes only the target's realm from a reply, and a new capability needs its realm.
             let hasRealm = reply.target.map { $0.isStub || $0.subvolume.id == entry.directory.subvolume.id } ?? true
             try core.issue(
-                &entry.directory, to: session, mayWrite: place.directoryAccess.contains(.write), offered: .changeSize,
+                &entry.directory, to: session, mayWrite: place.directoryAccess.contains(.write),
+                offered: forDirectories,
                 mayAdd: hasRealm)
             reply.entry = entry
         }
         if var target = reply.target, let place = outcome.target {
-            let offered = target.inode.isDirectory ? Rights.changeSize : outcome.offered
+            let offered = target.inode.isDirectory ? forDirectories : outcome.offered
             try core.issue(
                 &target, to: session, mayWrite: place.access.contains(.write), opens: outcome.opens, offered: offered,
                 forced: outcome.listing?.isInHashOrder == true ? .cacheSize : [])
@@ -83,7 +86,8 @@ struct Request {
     private func perform() throws -> Outcome {
         switch message.operation {
         case .lookup: try lookup()
-        case .getattr, .lookupInode, .lookupSnapshot: try getattr()
+        case .getattr, .lookupSnapshot: try getattr()
+        case .lookupInode: try lookupInode()
         case .lookupParent, .lookupName: try lookupParent()
         case .open: try open()
         case .create: try create()

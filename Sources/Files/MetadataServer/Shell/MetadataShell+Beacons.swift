@@ -13,8 +13,8 @@ struct BeaconState {
     var requiresAuth = true
     /// The newest epoch in a reply. Replies may overtake each other.
     var epoch: UInt32 = 0
-    /// The epoch of the map whose blocklist was last compared with the sessions.
-    var checkedEpoch = Epoch.none
+    /// The newest map.
+    var map: OSDMap?
     var inFlight = 0
     var isOpeningPools = false
     var isDue = false
@@ -61,6 +61,7 @@ extension MetadataShell {
     }
 
     private func follow(_ reply: MetadataBeacon.Reply, _ map: OSDMap) {
+        adopt(map)
         guard reply.epoch >= beacons.epoch else { return }
         (beacons.epoch, beacons.requiresAuth) = (reply.epoch, reply.requiresAuth)
         let keys = try? ServiceKeys(decoding: Bytes(reply.keys))
@@ -76,8 +77,13 @@ extension MetadataShell {
         guard pools != nil else { return openPools(of: record, as: rank) }
         core.serve(record, as: rank)
         for command in reply.commands { core.execute(command) }
-        if map.epoch != beacons.checkedEpoch || core.state == .reconnect { core.evict(where: map.refuses) }
-        beacons.checkedEpoch = map.epoch
+        if core.state == .reconnect { core.evictBlocklisted() }
+    }
+
+    func adopt(_ map: OSDMap) {
+        guard map.epoch > beacons.map?.epoch ?? .none else { return }
+        beacons.map = map
+        core.evictBlocklisted()
     }
 
     /// With the map that names this server, its requests reach only OSDs that refuse the former one.

@@ -143,17 +143,16 @@ extension MetadataShell: ServerEnvironment {
     }
 
     func perform(_ steps: [ObjectOperation], onData object: DataObject, then done: @escaping (Int32, [Bytes]) -> Void) {
-        let prefix =
-            object.namespace.isEmpty
-            ? "" : object.namespace.text + String(Unicode.Scalar(ObjectName.namespaceSeparator))
         let scope = SnapshotScope(snap: object.snap, context: object.context)
-        submit(steps, on: ObjectName(prefix + object.name), to: pools?.data, scope: scope, isUrgent: false, then: done)
+        submit(steps, on: ObjectName(object.fullName), to: pools?.data, scope: scope, isUrgent: false, then: done)
     }
 
-    func listData(from position: ListingPosition, then done: @escaping (Int32, [ObjectName], ListingPosition?) -> Void)
-    {
+    func listData(
+        from position: ListingPosition, prefix: String,
+        then done: @escaping (Int32, [ObjectName], ListingPosition?) -> Void
+    ) {
         call { [pool = pools?.dataPool] in
-            try await pool?.list(from: position, prefix: .empty, at: .head)
+            try await pool?.list(from: position, prefix: Bytes(prefix), at: .head)
         } then: { result in
             guard case .success(let listing?) = result else { return done(EIO, [], nil) }
             done(0, listing.names, listing.next)
@@ -215,22 +214,29 @@ extension MetadataShell: ServerEnvironment {
     }
 
     func blocklist(_ address: CephAddress, then done: @escaping (UInt32) -> Void) {
-        call { [cluster] () -> UInt32? in
+        call { [cluster] () -> OSDMap? in
             // An address without a nonce stands for all clients of its host.
             guard CephInstance.names(address), CephInstance.number(of: address) != nil else {
-                return try await cluster.map().epoch.rawValue
+                return try await cluster.map()
             }
             let arguments = ["client": address.description, "expire": "\(Self.blocklistSeconds)"]
             let reply = try await cluster.command(["osd", "blocklist", "add"], arguments: arguments),
                 map = try await cluster.map()
             guard reply.errno == 0 else { throw RADOSError(errno: reply.errno, reply.message) }
-            return map.refuses(address) ? map.epoch.rawValue : nil
+            return map.refuses(address) ? map : nil
         } then: { [self] result in
-            if case .success(let epoch?) = result { return done(epoch) }
+            if case .success(let map?) = result {
+                adopt(map)
+                return done(map.epoch.rawValue)
+            }
             if case .failure(let error) = result { log("cannot blocklist \(address) yet: \(error)") }
             after(.seconds(1)) { [self] in blocklist(address, then: done) }
         }
     }
+
+    func isBlocklisted(_ address: CephAddress) -> Bool { beacons.map?.refuses(address) == true }
+
+    var level: FormatLevel { beacons.map?.level ?? .oldest }
 
     func requestTurn() {
         guard !isTurnScheduled else { return }

@@ -1,0 +1,105 @@
+import CephWire
+import FileFormat
+import FileStore
+import FileWire
+import Wire
+
+/// Deals with silent clients. A client stops trusting its cache one session timeout after its last renewal. So the server
+/// can then take the bits for caching without a confirmation, and the session is stale. The client reads these revocations
+/// before the reply to its next renewal. Only an eviction can take the bits for changes.
+extension MetadataCore {
+    /// A client that is in nobody's way is evicted after so long a silence.
+    private static let idleTimeout: UInt64 = 86_400_000
+
+    /// The same for one that is stale, or has something that others wait for. It also applies if its socket is closed:
+    /// then it has probably ended, and would hold up the next takeover.
+    var staleTimeout: UInt64 { max(sessionTimeout, 300_000) }
+
+    /// Blocklists a client, and then ends its session.
+    func evict(_ session: Session, _ reason: String, then done: @escaping () -> Void = {}) {
+        guard session.afterEviction == nil else { return session.afterEviction?.append(done) ?? () }
+        environment.log("evicts \(session.name): \(reason)")
+        session.afterEviction = [done]
+        if let link = session.link { close(link) }
+        environment.blocklist(CephAddress(session.record.address) ?? .blank) { [self] epoch in
+            barrier = max(barrier, epoch)
+            tasks.append { [self] in
+                do { try end(session, isClean: false) } catch { environment.fail("it cannot end a session: \(error)") }
+            }
+        }
+    }
+
+    /// Evicts the clients that somebody else has blocklisted.
+    package func evictBlocklisted() {
+        for session in sessionsInOrder where CephAddress(session.record.address).map(environment.isBlocklisted) == true
+        {
+            if session.afterEviction == nil { evict(session, "it is blocklisted") }
+        }
+    }
+
+    /// For how long a client has sent nothing although it could.
+    func silence(of session: Session) -> UInt64 { session.link.map { $0.isPaused ? 0 : now - $0.heard } ?? 0 }
+
+    private func evictSilent(_ session: Session) {
+        evict(session, "it has been silent for \(silence(of: session) / 1000) s")
+    }
+
+    /// Call it once a second.
+    func watchSessions() {
+        closedTokens = closedTokens.filter { $0.value > now }
+        // The clients may be waiting for this server.
+        if !store.hasLease || store.stallMilliseconds > 1000 { for link in links.values { link.heard = now } }
+        let late = capabilities.revoking.filter { silence(of: $0.session) >= sessionTimeout }
+        for capability in late.sorted(by: { ($0.session.id, $0.inode) < ($1.session.id, $1.inode) }) {
+            enforceRevocation(of: capability)
+        }
+        let lockHolders = Set(locks.awaitedClients)
+        for session in sessionsInOrder where session.afterEviction == nil {
+            let isInTheWay = session.isStale || session.link?.connection == nil || lockHolders.contains(session.id)
+            if absent.contains(session.id) {
+                if now >= reconnectDeadline { evict(session, "it has not reconnected") }
+            } else if silence(of: session) >= (isInTheWay ? staleTimeout : Self.idleTimeout) {
+                evictSilent(session)
+            } else if session.isStale {
+                resumeIfInformed(session)
+            } else if session.inodes.count > recallThreshold {
+                var recall = SessionMessage(.recall)
+                recall.capabilityLimit = UInt32(max(recallThreshold / 5 * 4, session.inodes.count - 50_000))
+                send(recall.message, over: session.link)
+            }
+        }
+    }
+
+    /// Completes a revocation if its client has been silent for too long.
+    func enforceRevocation(of capability: Capability) {
+        let session = capability.session
+        guard !capability.revoked.isEmpty, session.afterEviction == nil, silence(of: session) >= sessionTimeout else {
+            return
+        }
+        guard !capability.revoked.overlaps(.changing), environment.level.supports(.staleSessions) else {
+            return evictSilent(session)
+        }
+        if !session.isStale { setStale(true, session) }
+        session.lastEnforced = session.link?.queued ?? 0
+        confirm(capability, capability.meant, asOf: capability.sequence)
+        settle(capability.inode)
+    }
+
+    /// A session is stale until its client has received all revocations.
+    private func resumeIfInformed(_ session: Session) {
+        guard let link = session.link, link.acknowledged >= session.lastEnforced, silence(of: session) < sessionTimeout
+        else { return }
+        setStale(false, session)
+        for inode in capabilities.inodes(where: { $0.session === session && !$0.meant.isSuperset(of: $0.wanted) }) {
+            review(inode)
+        }
+    }
+
+    private func setStale(_ isStale: Bool, _ session: Session) {
+        environment.log("\(session.name) " + (isStale ? "is silent, and loses the rights that others need" : "is back"))
+        session.record.isStale = isStale ? true : nil
+        do { try tree.transaction { try store.set(RowKey.session(session.id), to: session.record.json()) } } catch {
+            environment.fail("it cannot change a session: \(error)")
+        }
+    }
+}
