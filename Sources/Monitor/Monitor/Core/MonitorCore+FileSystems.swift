@@ -165,10 +165,10 @@ extension MonitorCore {
 
     private func finishCommand(_ result: MetadataBeacon.CommandResult) {
         guard var waiting = metadataRelay.commands.removeValue(forKey: result.id) else { return }
-        guard result.errno == 0, waiting.request.words == FileSystemCommands.authorizeWords else {
+        guard result.errno == 0, FileSystemCommands.preparedWords.contains(waiting.request.words) else {
             return answer(waiting, errno: result.errno, result.message, output: result.report?.json() ?? .empty)
         }
-        // The server has only looked up the namespaces of the paths.
+        // The server has only looked up the paths and their namespaces.
         waiting.request.input = Bytes(result.report?.json ?? "")
         want(waiting.request, from: waiting.session)
     }

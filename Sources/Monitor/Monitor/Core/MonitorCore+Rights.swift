@@ -27,12 +27,15 @@ extension MonitorCore {
         if ["auth ", "config-key ", "disk key "].contains(where: words.hasPrefix) || HostKeys.commands.contains(words) {
             rights.insert(.execute)
         }
-        if [FileSystemCommands.authorizeWords, MetadataBeacon.words, MetadataBeacon.callWords].contains(request.words) {
+        if (FileSystemCommands.preparedWords + [MetadataBeacon.words, MetadataBeacon.callWords]).contains(request.words)
+        {
             rights.insert(.execute)
         }
         // Even the queries show names and paths, which a key for one path must not reach.
-        if case .metadataServer = function {
-            if mayManageFileSystems(authenticatedPeer) { return nil }
+        let isAboutFiles = if case .metadataServer = function { true } else { words.hasPrefix("fs subvolume ") }
+        if isAboutFiles {
+            // That option would show any key.
+            if mayManageFileSystems(authenticatedPeer), request.arguments["allow_existing_id"] == nil { return nil }
             rights.insert(.write)
         }
         let mirrorCommand = MirrorRequest.Command(rawValue: words)

@@ -75,7 +75,8 @@ package enum ClusterCommands {
             BalancerCommands.Status.self, BalancerCommands.On.self, BalancerCommands.Off.self,
             BalancerCommands.Mode.self,
             CephDaemonReports.Nodes.self, CephDaemonReports.WholeReport.self, CephDaemonReports.Version.self,
-        ] + FileSystemCommands.all + FileSystemReports.all + SubvolumeCommands.all + ofScripts
+        ] + FileSystemCommands.all + FileSystemReports.all + SubvolumeCommands.all + SubvolumeKeyCommands.all
+        + ofScripts
 
     /// Commands that only scripts for Ceph use.
     private static let ofScripts: [any ClusterCommand.Type] = [

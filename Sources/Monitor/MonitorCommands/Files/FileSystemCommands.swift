@@ -134,6 +134,8 @@ package enum FileSystemCommands {
     // MARK: Keys
 
     package static let authorizeWords = ["fs", "authorize"]
+    /// The changes whose input comes from a metadata server.
+    package static let preparedWords = [authorizeWords, SubvolumeKeyCommands.authorizeWords]
 
     struct Authorize: ClusterCommand {
         typealias Answer = [EntityReport]
@@ -167,21 +169,9 @@ package enum FileSystemCommands {
         }
         var (paths, data) = ([String](), [String]())
         for (index, namespace) in namespaces.enumerated() {
-            let (path, rights) = (words[2 * index], words[2 * index + 1])
-            guard path.hasPrefix("/"), !path.contains("\""),
-                !path.split(separator: "/").contains(where: { $0 == "." || $0 == ".." })
-            else {
-                throw CommandFailure(
-                    EINVAL, "'\(Text.short(path))' is not a path: begin with /, and use no quotes, . or ..")
-            }
-            guard ["r", "rw", "rwp", "rws", "rwps", "rwsp"].contains(rights) else {
-                throw CommandFailure(EINVAL, "'\(Text.short(rights))' are no rights: give r, rw, rwp, rws or rwps")
-            }
-            let quoted = path.contains { $0.isWhitespace || ",;='".contains($0) } ? "\"\(path)\"" : path
-            paths.append("allow \(rights) fsname=\(fileSystem)" + (path == "/" ? "" : " path=\(quoted)"))
-            let scope = namespace.isEmpty ? "" : " namespace=\(namespace)"
-            let grant = "allow \(rights.prefix(2))\(scope) tag cephfs data=\(fileSystem)"
-            if !data.contains(grant) { data.append(grant) }
+            let grant = try PathGrant(words[2 * index + 1], at: words[2 * index], namespace: namespace, in: fileSystem)
+            paths.append(grant.names)
+            if !data.contains(grant.data) { data.append(grant.data) }
         }
         let capabilities = [
             "mon": "allow r fsname=\(fileSystem)", "mds": paths.joined(separator: ", "),

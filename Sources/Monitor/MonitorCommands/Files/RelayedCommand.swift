@@ -1,7 +1,7 @@
 import ArgumentParser
 import Wire
 
-/// A command that the monitors pass on to a metadata server. Each property becomes an argument of the same name, with
+/// A command about subvolumes, which the monitors may pass on to a metadata server. Each property becomes an argument of the same name, with
 /// underscores between its words.
 protocol RelayedCommand: ClusterCommand where Answer == CephReport {}
 

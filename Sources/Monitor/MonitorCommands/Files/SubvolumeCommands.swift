@@ -9,6 +9,7 @@ enum SubvolumeCommands {
         ListValues.self, RemoveValue.self, CreateSnapshot.self, ListSnapshots.self, SnapshotInfo.self,
         RemoveSnapshot.self, Clone.self, SetSnapshotValue.self, GetSnapshotValue.self, ListSnapshotValues.self,
         RemoveSnapshotValue.self, CloneStatus.self, CancelClone.self, Pin.self, Exist.self, GroupExist.self,
+        PinGroup.self, GroupInfo.self, ResizeGroup.self, EvictKey.self,
     ]
 
     struct Check: RelayedCommand {
@@ -39,6 +40,41 @@ enum SubvolumeCommands {
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
         @OptionGroup var owner: OwnerOptions
+        @Option(help: "Only inf: a group has no quota.") var size: String?
+        @OptionGroup var pool: DataPoolOption
+    }
+
+    struct GroupInfo: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolumegroup info", "Show the owner and the usage of a group.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
+    }
+
+    struct PinGroup: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolumegroup pin", "Confirm that new subvolumes are spread over the active servers.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
+        @Argument(help: "distributed.") var pinType: String
+        @Argument(help: "1.") var pinSetting: String
+    }
+
+    struct ResizeGroup: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolumegroup resize", "Confirm that a group has no quota.", .metadataServer)
+        @Argument(help: FileSystemArgument.help) var volName: String
+        @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
+        @Argument(help: ArgumentHelp("Only inf.", valueName: "size")) var newSize: String
+        @Flag(name: [.long, .customLong("no_shrink")], help: "Refuse a quota below the usage.") var noShrink = false
+    }
+
+    struct EvictKey: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume evict", "Evict the clients that have mounted a subvolume with a key.", .metadataServer)
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: SubvolumeKeyCommands.idHelp) var authId: String
+        @OptionGroup var group: GroupOption
     }
 
     struct ListGroups: RelayedCommand {
@@ -76,6 +112,7 @@ enum SubvolumeCommands {
             help: "Keep its data in a namespace of its own, to which keys can be limited.") var namespaceIsolated =
             false
         @Option(help: "A new name in an existing directory. Default: /volumes/GROUP/NAME.") var path: String?
+        @OptionGroup var pool: DataPoolOption
     }
 
     struct List: RelayedCommand {
@@ -200,6 +237,11 @@ enum SubvolumeCommands {
         @Option(
             name: [.long, .customLong("target_group_name")],
             help: ArgumentHelp("The group of the new subvolume.", valueName: "group")) var targetGroupName: String?
+        @Option(
+            help:
+                "A new name in an existing directory. Default: /volumes/GROUP/NAME, or where a restored subvolume was.")
+        var path: String?
+        @OptionGroup var pool: DataPoolOption
     }
 
     struct SetSnapshotValue: RelayedCommand {
@@ -263,6 +305,13 @@ struct GroupOption: ParsableArguments {
     @Option(
         name: [.long, .customLong("group_name")], help: ArgumentHelp("The group of the subvolume.", valueName: "group"))
     var groupName: String?
+}
+
+struct DataPoolOption: ParsableArguments {
+    @Option(
+        name: [.long, .customLong("pool_layout")],
+        help: ArgumentHelp("The data pool of the file system.", valueName: "pool"))
+    var poolLayout: String?
 }
 
 struct OwnerOptions: ParsableArguments {

@@ -35,6 +35,7 @@ extension MapDraft {
         forgetFormerKey(of: name)
         setRecord(MonitorRecords.key(of: name), to: nil)
         forgetGateways(of: name)
+        setSubvolumeKey(name, to: nil)
     }
 }
 

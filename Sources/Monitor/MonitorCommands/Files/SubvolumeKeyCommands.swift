@@ -1,0 +1,152 @@
+import ArgumentParser
+import Authentication
+import Glibc
+import Protocol
+import Wire
+
+/// The commands with which Manila gives keys access to subvolumes.
+package enum SubvolumeKeyCommands {
+    static let all: [any ClusterCommand.Type] = [Authorize.self, Deauthorize.self, List.self]
+    package static let authorizeWords = ["fs", "subvolume", "authorize"]
+    static var idHelp: ArgumentHelp { ArgumentHelp("The name of the key, without client.", valueName: "id") }
+
+    private static let monitorCapability = "allow r"
+
+    struct Authorize: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume authorize", "Give a key access to a subvolume, and show the key. It is created if it is new.",
+            .change(authorize))
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: idHelp) var authId: String
+        @OptionGroup var group: GroupOption
+        @Option(name: [.long, .customLong("access_level")], help: "r or rw. Default: rw.") var accessLevel: String?
+        @Option(name: [.long, .customLong("tenant_id")], help: "Only this tenant can use the key again.")
+        var tenantId: String?
+        @Flag(
+            name: [.long, .customLong("allow_existing_id")],
+            help: "Also change a key that this command has not created.")
+        var allowExistingId = false
+        var isSecret: Bool { true }
+    }
+
+    /// The input has the path and the pool namespace of the subvolume, from the metadata server.
+    static func authorize(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        try draft.require(.subvolumeKeys)
+        let (name, place) = (try entity(arguments), try arguments.record([String].self))
+        let (rights, tenant) = (arguments.optional("access_level") ?? "rw", arguments.optional("tenant_id"))
+        guard rights == "r" || rights == "rw", place.count == 2 else {
+            throw CommandFailure(EINVAL, "'\(Text.short(rights))' is no access level: give r or rw")
+        }
+        let existing = draft.records.entity(name)
+        let new = SubvolumeKey(id: try arguments.required("auth_id"), tenant: tenant, isOwned: existing == nil)
+        var key = draft.records.subvolumeKey(name) ?? new
+        var entry =
+            existing
+            ?? Keyring.Entry(name: name, secret: view.newSecret(for: name), capabilities: ["mon": monitorCapability])
+        // The reply has the secret, and tenants choose the names. Manila looks for the words "not allowed".
+        guard key.isOwned && hasOnlyGrants(of: key, entry) || arguments.flag("allow_existing_id") else {
+            throw CommandFailure(
+                EPERM,
+                "\(name) exists with other rights, and changing it is not allowed: choose another name, or add --allow-existing-id"
+            )
+        }
+        guard key.tenant == tenant else {
+            throw CommandFailure(
+                EPERM, "\(name) is already in use by another tenant, and sharing it is not allowed: choose another name"
+            )
+        }
+        let subvolume = try subvolume(arguments, draft.records)
+        let grant = try PathGrant(rights, at: place[0], namespace: place[1], in: try arguments.name("vol_name"))
+        let texts = ["mds": grant.names, "osd": grant.data]
+        withdraw(subvolume, from: &key, &entry)
+        key.grants.append(.init(subvolume: subvolume, rights: rights, texts: texts))
+        entry.capabilities.merge(texts) { $0.isEmpty ? $1 : "\($0), \($1)" }
+        try CommandArguments.check(entry.capabilities)
+        try draft.make(entry)
+        draft.setSubvolumeKey(name, to: key)
+        let secret = EntityReport(entry).key
+        return CommandResult(CephReport(secret, text: secret))
+    }
+
+    struct Deauthorize: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume deauthorize",
+            "End the access of a key to a subvolume. Mounts keep it until they are evicted.",
+            .change(deauthorize))
+        @OptionGroup var subvolume: SubvolumeArguments
+        @Argument(help: idHelp) var authId: String
+        @OptionGroup var group: GroupOption
+    }
+
+    static func deauthorize(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        let (name, subvolume) = (try entity(arguments), try subvolume(arguments, draft.records))
+        guard var key = draft.records.subvolumeKey(name), var entry = draft.records.entity(name),
+            let grant = key.grants.first(where: { $0.subvolume == subvolume })
+        else {
+            // Manila looks for the words "doesn't exist".
+            throw CommandFailure(ENOENT, "a grant of \(name) for this subvolume doesn't exist")
+        }
+        let isRemoved = key.isOwned && key.grants.count == 1 && hasOnlyGrants(of: key, entry)
+        let names = entry.capabilities["mds"]
+        withdraw(grant.subvolume, from: &key, &entry)
+        draft.setSubvolumeKey(name, to: key.grants.isEmpty ? nil : key)
+        if isRemoved { draft.remove(name) } else { draft.set(entry) }
+        var result = CommandResult(CephReport(JSONText(json: ""), text: ""))
+        if names == entry.capabilities["mds"] {
+            result.message = "the rights of \(name) were changed by hand: check them"
+        }
+        return result
+    }
+
+    struct List: RelayedCommand {
+        static let entry = CommandEntry(
+            "fs subvolume authorized_list", "Show the keys that were given access to a subvolume.", .read(list))
+        @OptionGroup var subvolume: SubvolumeArguments
+        @OptionGroup var group: GroupOption
+    }
+
+    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let subvolume = try subvolume(arguments, view.records)
+        let rows = view.records.subvolumeKeys.flatMap { key in
+            key.grants.filter { $0.subvolume == subvolume }.map { JSONFields([(key.id, $0.rights)]) }
+        }
+        return CommandResult(CephReport(rows))
+    }
+
+    private static func entity(_ arguments: CommandArguments) throws(CommandFailure) -> EntityName {
+        let id = try arguments.required("auth_id")
+        guard let name = EntityName("client.\(id)") else {
+            throw CommandFailure(EINVAL, "'\(Text.short(id))' is no name for a key: give one such as web")
+        }
+        return name
+    }
+
+    private static func subvolume(_ arguments: CommandArguments, _ records: MonitorRecords) throws(CommandFailure)
+        -> Name
+    {
+        let group = arguments.optional("group_name").flatMap { $0.isEmpty ? nil : $0 } ?? "_nogroup"
+        return Name("\(try arguments.fileSystem(in: records).name)/\(group)/\(try arguments.required("sub_name"))")
+    }
+
+    private static func hasOnlyGrants(of key: SubvolumeKey, _ entry: Keyring.Entry) -> Bool {
+        var (rest, entry) = (key, entry)
+        for grant in key.grants { withdraw(grant.subvolume, from: &rest, &entry) }
+        return entry.capabilities == ["mon": monitorCapability]
+    }
+
+    /// Several grants may have added the same text, so only one copy of it goes.
+    private static func withdraw(_ subvolume: Name, from key: inout SubvolumeKey, _ entry: inout Keyring.Entry) {
+        guard let index = key.grants.firstIndex(where: { $0.subvolume == subvolume }) else { return }
+        for (service, text) in key.grants.remove(at: index).texts {
+            let rest = ", \(entry.capabilities[service] ?? ""), ".replacing(
+                ", \(text), ", with: ", ", maxReplacements: 1
+            )
+            .dropFirst(2).dropLast(2)
+            entry.capabilities[service] = rest.isEmpty ? nil : String(rest)
+        }
+    }
+}
