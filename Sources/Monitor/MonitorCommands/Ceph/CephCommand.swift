@@ -108,9 +108,12 @@ package struct CephCommand {
     }
 
     /// Whether the manager serves this command. Clients authenticate to it with a ticket that any OSD could forge.
-    /// So it shows no keys, and changes only the contents of file systems, which OSDs can change anyway.
-    package static func isForManager(_ prefix: String) -> Bool {
-        let words = prefix.split(separator: " ").map(String.init)
+    /// So it changes only the contents of file systems, which OSDs can change anyway, and shows only keys for those.
+    package static func isForManager(_ json: String) -> Bool {
+        let words = words(of: json).split(separator: " ").map(String.init)
+        if words == SubvolumeKeyCommands.authorizeWords || words == SubvolumeKeyCommands.deauthorizeWords {
+            return (try? parts(of: json))?.values["allow_existing_id"] == nil
+        }
         guard let entry = CephSignature.find(words)?.signature.command.entry else { return false }
         return !entry.changes && ["pg", "osd", "fs"].contains(words[0])
     }

@@ -8,6 +8,7 @@ import Wire
 package enum SubvolumeKeyCommands {
     static let all: [any ClusterCommand.Type] = [Authorize.self, Deauthorize.self, List.self]
     package static let authorizeWords = ["fs", "subvolume", "authorize"]
+    static let deauthorizeWords = ["fs", "subvolume", "deauthorize"]
     static var idHelp: ArgumentHelp { ArgumentHelp("The name of the key, without client.", valueName: "id") }
 
     private static let monitorCapability = "allow r"

@@ -276,7 +276,7 @@ package struct CephPeers {
         // All other messages to the manager are reports, which need no reply.
         guard message.kind == CephMessage.Kind.managerCommand.rawValue else { return [] }
         let text = try CephManager.command(message), words = CephCommand.words(of: text)
-        guard CephCommand.isForManager(words) else {
+        guard CephCommand.isForManager(text) else {
             // Clients look for exactly this text.
             let refusal = "No handler found for '\(words)'"
             return [.send(CephManager.answer(Errno.invalid, refusal, tid: message.tid), session)]
