@@ -44,6 +44,7 @@ extension S3Store {
         switch encryption {
         case .cluster:
             let master = try await verifiedMasterKey()
+            try await recordUse(ofMasterKey: master.number)
             draft.key = old ?? ObjectKey(isOfClient: false)
             draft.details.key = draft.key?.wrapped(with: master.secret, number: master.number)
         case .client(let secret):

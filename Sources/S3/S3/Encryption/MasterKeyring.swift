@@ -33,10 +33,10 @@ package final class MasterKeyring: Sendable {
     func trial(of key: Key) -> Trial? { state.withLock { $0.trials[key] } }
     func setTrial(_ trial: Trial?, of key: Key) { state.withLock { $0.trials[key] = trial } }
 
-    /// Some object needs this number.
+    /// Some object needs this number, or soon will.
     func noteUse(of number: UInt32) {
         state.withLock { state in
-            guard state.used.insert(number).inserted else { return }
+            state.used.insert(number)
             state.trials = state.trials.filter { $0.key.number != number || $0.value != .unused }
         }
     }

@@ -17,18 +17,23 @@ extension S3Store {
         {
             throw S3Error(.serviceUnavailable, "This gateway encrypts nothing, because \(fault)")
         }
-        if !masterKeys.usedNumbers.contains(key.number) {
-            try await registry.record(.usedMasterKey(key.number))
-            masterKeys.noteUse(of: key.number)
-        }
         return newest
+    }
+
+    /// Tells the gateways that lack a key to look for objects that need it.
+    func recordUse(ofMasterKey number: UInt32) async throws(S3Error) {
+        guard !masterKeys.usedNumbers.contains(number) else { return }
+        try await registry.record(.usedMasterKey(number))
+        masterKeys.noteUse(of: number)
     }
 
     func masterKeyFaults() async throws(S3Error) -> [String] {
         let (recorded, secrets) = (try await registry.masterKeys(), masterKeys.keys?.secrets ?? [:])
         var faults: [String] = []
         for number in Set(recorded.keys).union(secrets.keys) where !Task.isCancelled {
-            if secrets[number] == nil, try await registry.value(.usedMasterKey(number)) != nil {
+            if secrets[number] == nil, !masterKeys.usedNumbers.contains(number),
+                try await registry.value(.usedMasterKey(number)) != nil
+            {
                 masterKeys.noteUse(of: number)
             }
             let key = MasterKeyring.Key(number: number, secret: secrets[number])

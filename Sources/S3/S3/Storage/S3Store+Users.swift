@@ -52,7 +52,10 @@ extension S3Store {
                 ? .removeOmap(keys: [UserRecord.metadataKey])
                 : .setOmap(entries: [KeyValue(UserRecord.metadataKey, new)]),
         ]
-        return try await perform(steps, on: UserRecord.object(user), unless: [Errno.canceled], "changing user \(user)")
+        // A leaked key must be removable from a full pool too.
+        let first: [ObjectOperation] = new.count <= old?.count ?? 0 ? [.tryWhenFull] : []
+        return try await perform(
+            first + steps, on: UserRecord.object(user), unless: [Errno.canceled], "changing user \(user)")
             != nil
     }
 
