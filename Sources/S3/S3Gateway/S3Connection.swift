@@ -251,6 +251,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
                 send(Payload(part))
             } catch {
                 server.report("an answer was cut off: \(error)")
+                server.service.noteFailure(error)
                 return false
             }
             await flush()

@@ -1,11 +1,12 @@
 """Health shows what clients get, and names the cause."""
 
 import pytest
+from botocore.exceptions import BotoCoreError
 from harness import truth
 from harness.connections import Connection
 from harness.images import Images
 from harness.processes import wait_until
-from harness.s3 import S3Gateway, error_code
+from harness.s3 import S3Gateway
 
 
 def details(nacre, check):
@@ -109,7 +110,8 @@ def test_internal_error_of_s3_is_shown(own_cluster):
     client.put_object(Bucket="box", Key="a", Body=bytes(2 << 20))
     for name in cluster.nacre.lines("rados", "-p", "s3.data", "ls"):
         cluster.nacre("rados", "-p", "s3.data", "rm", name)
-    assert error_code(client.get_object, Bucket="box", Key="a") == "InternalError"
+    with pytest.raises(BotoCoreError):
+        client.get_object(Bucket="box", Key="a")["Body"].read()
     wait_until("health shows it", lambda: "is gone" in details(cluster.nacre, "CLIENT_REQUESTS_FAIL"))
 
 

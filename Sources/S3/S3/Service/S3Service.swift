@@ -35,6 +35,11 @@ public final class S3Service: Sendable {
     /// The memory of all requests and connections.
     package var memory: MemoryBudget { store.memory }
 
+    /// Tells health of an internal error.
+    package func noteFailure(_ error: S3Error) {
+        if error.code == .internalError { store.services.noteFailure(error.description) }
+    }
+
     /// Handles a request. `body` is read only when and as far as needed, so the client may hold it back until then.
     public func answer(_ request: S3Request, _ body: any ContentSource) async -> S3Response {
         let number = nextRequest.add(1, ordering: .relaxed).oldValue
@@ -46,10 +51,8 @@ public final class S3Service: Sendable {
         do throws(S3Error) {
             response = try await route(request, body, &record)
         } catch {
-            if error.code == .internalError {
-                store.report("\(request.method) \(record.path): \(error)")
-                store.services.noteFailure(error.description)
-            }
+            if error.code == .internalError { store.report("\(request.method) \(record.path): \(error)") }
+            noteFailure(error)
             let isHead = request.method == "HEAD"
             response =
                 record.isSwift
