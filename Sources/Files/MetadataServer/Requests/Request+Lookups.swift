@@ -54,9 +54,11 @@ extension Request {
         let (number, snap) = (message.path.base, message.argument(UInt64.self, at: 4))
         guard snap != 0, snap < SnapID.head.rawValue else { return try getattr() }
         let subvolume = try tree.subvolume(of: number)
-        guard subvolume.state == .complete, let snapshot = subvolume.snapshots.first(where: { $0.id == snap }),
-            try tree.existingInode(number, at: snapshot.generation).links > 0
+        guard subvolume.state == .complete, let snapshot = subvolume.snapshots.first(where: { $0.id == snap })
         else { throw FileError(ESTALE) }
+        let inode = try tree.existingInode(number, at: snapshot.generation)
+        // libcephfs would name such a directory without its snapshot in later requests, and show the present files.
+        guard inode.links > 0, !inode.isDirectory || session.isLinux else { throw FileError(ESTALE) }
         let path = try tree.path(of: number, at: snapshot.generation) ?? tree.path(of: subvolume.root) ?? []
         guard let access = session.grants?.access(to: path), access.contains(.read) else { throw FileError(EACCES) }
         return Outcome(target: Place(target: number, snapshot: snapshot, access: access, directoryAccess: []))
