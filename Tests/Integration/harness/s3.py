@@ -1,5 +1,6 @@
 """An S3 gateway, and boto3 as its client."""
 
+import base64
 import os
 import socket
 from datetime import UTC, datetime
@@ -11,8 +12,10 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 
 from .commands import Command
-from .processes import TIMEOUT
+from .disks import random_bytes
+from .processes import TIMEOUT, wait_until
 from .truth import check_waits, register_gateway
+from .web import request
 
 # Dates of locks that do not end, and of rules that are due.
 FUTURE = datetime(2099, 1, 1, tzinfo=UTC)
@@ -81,6 +84,16 @@ def make_certificate(workspace):
     return workspace / "server-cert.pem"
 
 
+def key_line(number, seed=None):
+    """A line of a file with master keys."""
+    return f"{number} {base64.b64encode(random_bytes(32, seed or number)).decode()}\n"
+
+
+def health_lines(cluster, check):
+    """The details of a health check; empty if it is not raised."""
+    return "\n".join(line["message"] for line in cluster.health_checks().get(check, {}).get("detail", []))
+
+
 class S3Gateway:
     """A gateway of a cluster. Without a `key`, it gets a new user."""
 
@@ -109,6 +122,22 @@ class S3Gateway:
     def restricted_key(self, *options):
         """A new key of the same user."""
         return self.cluster.nacre.json("s3", "key", "create", self.key["user"], *options)
+
+    def health_status(self):
+        return request(f"{self.url}/swift/healthcheck")[0]
+
+    def wait_for_fault(self, text):
+        """Waits until health names this gateway with the text, and returns that line. Its health URL must agree."""
+        line = wait_until(f"health says '{text}'", lambda: next((each for each in self._faults() if text in each), ""))
+        assert self.health_status() == 503
+        return line
+
+    def wait_until_sound(self):
+        wait_until(f"{self.name} has no fault", lambda: self.health_status() == 200 and not self._faults())
+
+    def _faults(self):
+        lines = health_lines(self.cluster, "S3_GATEWAY_FAULT").splitlines()
+        return [line for line in lines if f":{urlsplit(self.url).port}: " in line]
 
     def begin(self, method, url, *headers):
         """Sends the head of a request to a presigned URL. The socket has the small buffers of a slow link."""

@@ -4,6 +4,7 @@ import itertools
 
 import pytest
 from harness.s3 import S3Gateway
+from harness.s3_access import SwiftAccount
 
 bucket_numbers = itertools.count()
 
@@ -27,3 +28,25 @@ def bucket(s3):
     name = f"bucket{next(bucket_numbers)}"
     s3.create_bucket(Bucket=name)
     return name
+
+
+@pytest.fixture
+def guest(cluster, bucket):
+    """The key of another user."""
+    return cluster.nacre.json("s3", "user", "create", f"guest-of-{bucket}")
+
+
+@pytest.fixture(scope="session")
+def account(gateway):
+    """The user of `s3`, through Swift."""
+    return SwiftAccount(gateway)
+
+
+@pytest.fixture
+def s3_cluster(own_cluster):
+    """A cluster for this test alone. Its pools for S3 have few PGs, so that they are ready sooner."""
+    cluster = own_cluster()
+    for name in "s3.index", "s3.data":
+        cluster.nacre("osd", "pool", "create", name, 2)
+        cluster.nacre("osd", "pool", "application", "enable", name, "s3")
+    return cluster

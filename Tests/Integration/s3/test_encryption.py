@@ -11,16 +11,12 @@ from boto3.s3.transfer import TransferConfig
 from botocore.exceptions import ClientError
 from harness.disks import KIB, MIB, assert_same, random_bytes
 from harness.processes import wait_until
-from harness.s3 import S3Gateway, error_code, make_certificate, read, s3_client
+from harness.s3 import S3Gateway, error_code, key_line, make_certificate, read, s3_client
 
 # In the index, around the end of an encrypted segment, and in parts.
 SIZES = (0, 100, 64 * KIB, 64 * KIB + 1, 9 * MIB)
 CLIENT_KEY = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": b"the client's key, of 32 bytes..."}
 CLUSTER_KEY = {"ServerSideEncryption": "AES256"}
-
-
-def key_line(number):
-    return f"{number} {base64.b64encode(random_bytes(32, number)).decode()}\n"
 
 
 def text(word, size):
@@ -95,10 +91,15 @@ def test_key_of_the_client_needs_tls_and_is_needed_to_read(cluster, gateway, s3,
     proxied.stop()
 
 
-def test_master_key_is_rotated(cluster, gateway, s3, bucket, workspace):
+@pytest.mark.long
+def test_master_key_is_rotated(s3_cluster, workspace):
+    """The cluster is its own, because a gateway without keys fails its health check beside encrypted objects."""
+    gateway, bucket = S3Gateway(s3_cluster), "safe"
+    s3 = gateway.client()
+    s3.create_bucket(Bucket=bucket)
     keys = workspace / "keys"
     keys.write_text(key_line(1))
-    keeper = S3Gateway(cluster, "keeper", gateway.key, ("--master-keys", keys))
+    keeper = S3Gateway(s3_cluster, "keeper", gateway.key, ("--master-keys", keys))
     client = keeper.client()
 
     def reload(*lines):
@@ -132,6 +133,7 @@ def test_master_key_is_rotated(cluster, gateway, s3, bucket, workspace):
     wait_until("the first key is gone", lambda: not is_readable("old"))
     assert is_readable("renewed")
     keeper.stop()
+    gateway.stop()
 
 
 def test_gateway_does_not_start_with_damaged_master_keys(cluster, workspace):

@@ -11,6 +11,7 @@ from botocore.exceptions import ClientError
 from harness.commands import Command
 from harness.processes import wait_until
 from harness.s3 import PAST, S3Gateway, all_keys, error_code, read, s3_client, set_rules, set_versioning
+from harness.s3_access import is_allowed, set_policy, statement
 from harness.web import browser, request
 
 RIGHTS = ("read", "list", "write", "delete", "delete-versions")
@@ -42,31 +43,6 @@ function form(text) {
 })();
 </script>
 """
-
-
-def is_allowed(call, **arguments):
-    try:
-        call(**arguments)
-    except ClientError as error:
-        assert error.response["Error"]["Code"] == "AccessDenied"
-        return False
-    return True
-
-
-def statement(bucket, who, action, resource="/*", effect="Allow", **more):
-    principal = who if who == "*" else {"AWS": f"arn:aws:iam:::user/{who}"}
-    target = f"arn:aws:s3:::{bucket}{resource}"
-    return {"Effect": effect, "Principal": principal, "Action": action, "Resource": target, **more}
-
-
-def set_policy(s3, bucket, statements):
-    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Version": "2012-10-17", "Statement": statements}))
-
-
-@pytest.fixture
-def guest(cluster, bucket):
-    """The key of another user."""
-    return cluster.nacre.json("s3", "user", "create", f"guest-of-{bucket}")
 
 
 @pytest.mark.parametrize("right", RIGHTS)
