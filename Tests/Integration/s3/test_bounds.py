@@ -2,7 +2,18 @@
 
 import pytest
 from harness.error_advice import follow, printed
-from harness.s3 import PAST, S3Gateway, all_keys, all_versions, error_code, s3_client, set_rules, set_versioning
+from harness.processes import wait_until
+from harness.s3 import (
+    PAST,
+    S3Gateway,
+    all_keys,
+    all_versions,
+    error_code,
+    health_lines,
+    s3_client,
+    set_rules,
+    set_versioning,
+)
 from harness.s3_access import SwiftAccount, is_allowed, set_policy, statement
 from harness.web import request
 
@@ -105,3 +116,20 @@ def test_name_with_the_most_versions_can_be_deleted(cluster, s3, account, bucket
         assert error_code(s3.delete_object, **place) == refusal
         (marker,) = s3.list_object_versions(Bucket=bucket, MaxKeys=1)["DeleteMarkers"]
         s3.delete_object(**place, VersionId=marker["VersionId"])
+
+
+@pytest.mark.soak("clients")
+def test_ways_in_are_closed_in_a_full_pool(s3_cluster):
+    gateway, nacre = S3Gateway(s3_cluster), s3_cluster.nacre
+    user, account = gateway.key["user"], SwiftAccount(gateway)
+    account("POST", "", {"X-Account-Meta-Temp-URL-Key": "for-all", "X-Account-Meta-Color": "blue"})
+    account("PUT", "/box", {"X-Container-Meta-Temp-URL-Key": "for-one"})
+    key = gateway.restricted_key()
+    nacre("s3", "user", "create", "other")
+    nacre("osd", "pool", "set-quota", "s3.index", "max_objects", 1)
+    wait_until("the pool is full", lambda: health_lines(s3_cluster, "POOL_FULL"))
+    nacre("s3", "key", "rm", user, key["access_key"])
+    nacre("s3", "user", "rm", "other")
+    assert len(nacre.json("s3", "user", "info", user)["temp_url_keys"]) == 2
+    nacre("s3", "key", "rm-temp-url", user)
+    assert nacre.json("s3", "user", "info", user)["temp_url_keys"] == []

@@ -8,7 +8,7 @@ from harness.cluster import Cluster
 from harness.error_advice import follow, recommended
 from harness.processes import wait_until
 from harness.s3 import S3Gateway, error_code, key_line, read, set_versioning
-from harness.s3_access import denial, set_policy
+from harness.s3_access import denial, set_policy, signed_request
 from harness.workspace import TOP
 
 pytestmark = pytest.mark.soak("clients")
@@ -28,10 +28,20 @@ class Keeper(S3Gateway):
         self.s3.create_bucket(Bucket="safe")
 
     def reload(self, lines):
-        before = self.process.output.count("keys were read again")
         self.file.write_text(lines)
         self.process.child.send_signal(signal.SIGHUP)
-        wait_until("the keys are read", lambda: self.process.output.count("keys were read again") > before)
+
+    def switch(self, lines):
+        """Reloads, and waits until the first of these keys encrypts. Leaves no object behind."""
+
+        def is_used():
+            version = self.put("probe").get("VersionId", "null")
+            count = versions_by_key(self.cluster).get(int(lines.split()[0]))
+            self.s3.delete_object(Bucket="safe", Key="probe", VersionId=version)
+            return count
+
+        self.reload(lines)
+        wait_until("the new key encrypts", is_used)
 
     def put(self, name="k"):
         return self.s3.put_object(**ENCRYPTED, Key=name, Body=self.name.encode())
@@ -77,8 +87,7 @@ def test_old_key_is_needed_until_its_last_version_is_gone(s3_cluster):
     version = keeper.put()["VersionId"]
     for old, new in (1, 2), (2, 3):
         upload = s3.create_multipart_upload(**ENCRYPTED, Key="k")["UploadId"]
-        keeper.reload(key_line(old) + key_line(new))
-        keeper.reload(key_line(new) + key_line(old))
+        keeper.switch(key_line(new) + key_line(old))
         copy = s3.copy_object(**ENCRYPTED, Key="k", CopySource="safe/k")["VersionId"]
         assert versions_by_key(s3_cluster) == {old: 2, new: 1}
         keeper.reload(key_line(new))
@@ -104,7 +113,11 @@ def test_gateway_that_has_missed_a_new_key_is_named_before_a_read_fails(s3_clust
     second.reload(ONE)
     second.wait_until_sound()
     first.reload(TWO + ONE)
+    first.process.wait_for_output("keys were read again")
+    # It must not search between the first use of the key and the end of that request.
+    second.process.freeze()
     first.put()
+    second.process.resume()
     second.wait_for_fault("lacks master key 2")
 
 
@@ -125,7 +138,7 @@ def test_lost_key_is_forgotten(s3_cluster):
     keeper.put("new")
     # It turns up again.
     keeper.reload(TWO + ONE)
-    assert read(keeper.s3, "safe", "k") == b"keeper"
+    wait_until("the object opens", lambda: signed_request(keeper, "GET", "/safe/k") == (200, "keeper"))
 
 
 def test_keys_are_checked_below_level_11_and_recorded_then(workspace):

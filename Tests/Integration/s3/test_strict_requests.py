@@ -85,3 +85,16 @@ def test_bucket_is_created_with_tags(gateway, s3, bucket):
     assert error_code(s3.head_bucket, Bucket=name) == "404"
     assert [create("one"), create("one"), create("two")] == [200, 200, 409]
     assert s3.get_bucket_tagging(Bucket=name)["TagSet"] == [{"Key": "team", "Value": "one"}]
+
+
+def test_bucket_is_not_created_with_an_unknown_wish(gateway, bucket):
+    body = "<CreateBucketConfiguration><ObjectLockEnabled>true</ObjectLockEnabled></CreateBucketConfiguration>"
+    assert signed_request(gateway, "PUT", f"/{bucket}-locked", body)[0] == 400
+
+
+def test_swift_accepts_words_that_change_no_result(s3, account, bucket):
+    s3.put_object(Bucket=bucket, Key="segment", Body=b"x")
+    path, manifest = f"/{bucket}/joined?multipart-manifest", f'[{{"path": "/{bucket}/segment"}}]'
+    assert account("PUT", f"{path}=put&heartbeat=on", body=manifest.encode()) == 201
+    assert account("DELETE", f"{path}=delete&async=true") == 200
+    assert all_keys(s3, bucket) == []
