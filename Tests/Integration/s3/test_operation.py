@@ -35,18 +35,14 @@ class Clock:
     """The wall clock of the processes that get `env`."""
 
     def __init__(self, workspace, offset):
-        need_packages("libfaketime")
-        self.file = workspace / "clock"
-        self.env = {
-            "LD_PRELOAD": next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")),
-            "FAKETIME_TIMESTAMP_FILE": self.file,
-            "FAKETIME_NO_CACHE": 1,
-            "FAKETIME_DONT_FAKE_MONOTONIC": 1,
-        }
+        need_packages("gcc")
+        self.file, self.env = workspace / "clock", {"LD_PRELOAD": workspace / "clock.so"}
+        source = Path(__file__).with_name("shifted_clock.c")
+        Command(workspace, "gcc")("-shared", "-fPIC", f'-DOFFSET_LINK="{self.file}"', "-o", "clock.so", source)
         self.set(offset)
 
     def set(self, offset):
-        self.file.with_suffix(".new").write_text(f"{offset:+}\n")
+        self.file.with_suffix(".new").symlink_to(str(offset))
         self.file.with_suffix(".new").replace(self.file)
 
     def gateway(self, cluster, key):
@@ -83,18 +79,7 @@ def test_renamed_pool_is_not_replaced(s3_cluster):
     assert read(second, "box", "old") == read(s3, "box", "new") == data
 
 
-def test_gateway_with_a_wrong_clock_is_named(s3_cluster, workspace):
-    clock = Clock(workspace, 60)
-    gateway = clock.gateway(s3_cluster, s3_cluster.nacre.json("s3", "user", "create", "alice"))
-    gateway.wait_for_fault("clock is ahead")
-    clock.set(-60)
-    gateway.wait_for_fault("clock is behind")
-    assert "clock is behind" in gateway.process.output
-    clock.set(0)
-    gateway.wait_until_sound()
-
-
-def test_no_time_outlives_the_correction_of_a_clock(s3_cluster, workspace):
+def test_wrong_clock_is_named_and_does_not_outlive_its_correction(s3_cluster, workspace):
     nacre, clock = s3_cluster.nacre, Clock(workspace, YEAR)
     nacre("config", "set", "global", "s3_lifecycle_day_seconds", 4)
     gateway = clock.gateway(s3_cluster, nacre.json("s3", "user", "create", "alice"))
@@ -102,7 +87,11 @@ def test_no_time_outlives_the_correction_of_a_clock(s3_cluster, workspace):
     account = SwiftAccount(gateway)
     assert SwiftAccount(gateway, removed)("HEAD", "") == 204
     gateway.wait_for_fault("clock is ahead")
+    clock.set(-60)
+    gateway.wait_for_fault("clock is behind")
+    assert "clock is behind" in gateway.process.output
     clock.set(0)
+    gateway.wait_until_sound()
     assert account("HEAD", "") == 401
     nacre("s3", "key", "rm", "alice", removed["access_key"])
     wait_until("the key is refused", lambda: signed_request(gateway, "GET", "/", key=removed)[0] == 403)
