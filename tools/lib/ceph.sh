@@ -6,6 +6,8 @@
 ceph_packages=(ceph-mon ceph-mgr ceph-osd ceph-common qemu-block-extra qemu-utils)
 ceph_dir=
 ceph_osds=3
+# Or cephx.
+ceph_auth=none
 
 ceph_() { bounded 60 ceph -c "$ceph_dir/ceph.conf" "$@"; }
 
@@ -22,13 +24,13 @@ start_ceph() {
 fsid = $fsid
 mon_host = v2:127.0.0.1:$mon_port
 public_network = 127.0.0.0/8
-auth_cluster_required = none
-auth_service_required = none
-auth_client_required = none
+auth_cluster_required = $ceph_auth
+auth_service_required = $ceph_auth
+auth_client_required = $ceph_auth
 auth_allow_insecure_global_id_reclaim = false
 osd_crush_chooseleaf_type = 0
-osd_pool_default_size = 3
-osd_pool_default_min_size = 2
+osd_pool_default_size = $ceph_osds
+osd_pool_default_min_size = $((ceph_osds / 2 + 1))
 osd_pool_default_pg_autoscale_mode = off
 run_dir = $ceph_dir/run
 admin_socket = $ceph_dir/run/\$name.asok
@@ -49,6 +51,7 @@ log_file =
 log_to_file = false
 CONF
   {
+    [[ $ceph_auth == none ]] || make_ceph_keys
     monmaptool --create --clobber --fsid "$fsid" --addv a "[v2:127.0.0.1:$mon_port]" "$ceph_dir/monmap"
     ceph-mon -c "$ceph_dir/ceph.conf" --mkfs -i a --monmap "$ceph_dir/monmap"
   } >"$work/log/ceph-mkfs.log" 2>&1 || fail "ceph-mon --mkfs"
@@ -68,6 +71,16 @@ CONF
   wait_until 180 "Ceph to be active+clean" ceph_clean
   bounded 60 /usr/bin/rbd -c "$ceph_dir/ceph.conf" create --size 4G rbd/bench >>"$work/log/ceph-mkfs.log" 2>&1 ||
     fail "rbd create in Ceph"
+}
+
+# One keyring for the administrator and all daemons.
+make_ceph_keys() {
+  local name
+  for name in mon. client.admin mgr.x mds.{a,b,c} $(seq -f osd.%g 0 $((ceph_osds - 1))); do
+    printf '[%s]\nkey = %s\n' "$name" "$(ceph-authtool --gen-print-key)"
+    printf 'caps %s = "allow *"\n' mon mgr osd mds
+  done >"$ceph_dir/keyring"
+  sed -i "/^\[global\]/a keyring = $ceph_dir/keyring" "$ceph_dir/ceph.conf"
 }
 
 # "33 pgs: 33 active+clean; ...": all of them, the manager's own pool included.

@@ -33,6 +33,7 @@ def system(hosts, workspace):
 
 @pytest.mark.soak("kernel-xfstests")
 @needs("XFSTESTS")
+@pytest.mark.only_nacre("it needs `nacre up`")
 def test_fsx_and_fsstress_pass_while_servers_are_killed(hosts, system):
     for name in "fsx", "fsstress":
         system.add_program(Path(os.environ["XFSTESTS"]) / "ltp" / name)
@@ -53,6 +54,7 @@ def test_fsx_and_fsstress_pass_while_servers_are_killed(hosts, system):
 
 @pytest.mark.soak("kernel-pjdfstest")
 @needs("PJDFSTEST")
+@pytest.mark.only_nacre("it needs `nacre up`")
 def test_pjdfstest_passes(hosts, system):
     source = Path(os.environ["PJDFSTEST"])
     system.add_program(source / "pjdfstest")

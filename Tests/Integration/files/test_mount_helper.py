@@ -9,14 +9,14 @@ pytestmark = [pytest.mark.soak("kernel-clients"), pytest.mark.timeout(1800)]
 
 SCRIPT = """
 set -eu
-ip route add default via 10.0.2.2
+. /settings
 mkdir -p /storage
 options=name=proxmox,secretfile=/storage.secret,fs=files,ms_mode=prefer-crc
-attach() {{
-  timeout 100 /usr/bin/mount.ceph "{monitor}:$1" /storage -o "$options$2"
+attach() {
+  timeout 100 /usr/bin/mount.ceph "$MONITOR:$1" /storage -o "$options$2"
   # Proxmox knows by this line that the storage is mounted.
   grep ":$1 /storage ceph " /proc/mounts
-}}
+}
 attach / ""
 mkdir -p /storage/site/dump
 echo backup >/storage/site/dump/vzdump
@@ -28,13 +28,11 @@ umount /storage
 """
 
 
-def test_options_of_proxmox(hosts, workspace):
+def test_options_of_proxmox(files, workspace):
     system = GuestSystem(workspace, os.environ.get("KERNEL", ""))
     system.add_program("/usr/sbin/mount.ceph")
-    hosts.start()
-    nacre = hosts[0].nacre
-    monitor = nacre("fs", "volume", "create", "files").split("mount -t ceph ")[1].split(":/ ")[0]
-    nacre("fs", "authorize", "files", "client.proxmox", "/", "rw")
+    nacre = files.cluster.nacre
+    files.authorize("proxmox", "/", "rw")
     (system.files / "storage.secret").write_text(nacre("auth", "get-key", "client.proxmox") + "\n")
     (system.files / "storage.conf").write_text(nacre("config", "generate-minimal-conf") + "\n")
-    system.boot(hosts[0].run, "guest", SCRIPT.format(monitor=monitor)).finish()
+    files.boot(system, SCRIPT).finish()

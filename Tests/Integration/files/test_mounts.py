@@ -38,7 +38,8 @@ def test_two_mounts_see_the_same_tree(files, workspace):
     os.chmod(two / "link", 0o600)
     assert (one / "symlink").read_text() == "one" and os.getxattr(two / odd, "user.color") == b"red"
     assert ((one / odd).stat().st_nlink, (one / odd).stat().st_mode & 0o777) == (2, 0o600)
-    assert errno_of(os.setxattr, one / "link", "ceph.dir.pin", b"1") == errno.EOPNOTSUPP
+    if files.is_nacre:
+        assert errno_of(os.setxattr, one / "link", "ceph.dir.pin", b"1") == errno.EOPNOTSUPP
     assert errno_of(os.rmdir, two / "docs") == errno.ENOTEMPTY
 
     with open(one / "link", "r+") as first, open(two / "link", "r+") as second:
@@ -56,7 +57,7 @@ def test_two_mounts_see_the_same_tree(files, workspace):
 
 
 def test_caches_of_libcephfs_stay_right(files):
-    (one, _), (two, _) = files.mount(), files.mount()
+    (one, _), (two, _) = files.mount(buffers=True), files.mount(buffers=True)
     (two / "busy").mkdir()
     for count in range(5):
         assert len(os.listdir(one / "busy")) == count
@@ -82,7 +83,7 @@ def test_caches_of_libcephfs_stay_right(files):
     (one / "timed/new").touch()
     assert (two / "timed").stat().st_mtime > 1
 
-    files.fs("subvolume", "create", "files", "v", "--path", "/v", "--size", 1)
+    files.create_tree("/v", size=1)
     (one / "v/file").touch()
     (one / "v/.snap/s").mkdir()
     assert os.listdir(one / "v/.snap/s") == ["file"]
@@ -90,6 +91,7 @@ def test_caches_of_libcephfs_stay_right(files):
 
 
 @pytest.mark.long
+@pytest.mark.only_nacre("Ceph removes a subvolume file by file")
 def test_open_file_outlives_its_subvolume(files):
     path, _ = files.mount()
     files.fs("subvolume", "create", "files", "v", "--path", "/v")
@@ -144,8 +146,9 @@ for number in itertools.count():
 
 
 @pytest.mark.long
+@pytest.mark.only_nacre("it kills monitors and OSDs")
 def test_delivered_mail_survives_the_loss_of_all_daemons_and_clients(files):
-    mounts = [files.mount(), files.mount()]
+    mounts = [files.mount(buffers=True), files.mount()]
     for name in "tmp", "new":
         (mounts[0][0] / name).mkdir()
     writers = [files.python(f"writer{n}", DELIVERY, path, n) for n, (path, _) in enumerate(mounts)]
@@ -168,7 +171,7 @@ def test_delivered_mail_survives_the_loss_of_all_daemons_and_clients(files):
     wait_until("it stands by", lambda: "1 up:standby" in files.cluster.nacre("mds", "stat"))
 
     # The next server need not wait long for the clients that are killed.
-    files.fs("set", "files", "session_timeout", 5)
+    files.shorten_timeout()
     files.cluster.kill()
     delivered = [name for writer in writers for name in writer.output.split("\n")[:-1]]
     for _, process in mounts:
@@ -191,6 +194,7 @@ if sys.argv[3:]:
 
 
 @pytest.mark.long
+@pytest.mark.only_nacre("it needs `nacre up`")
 def test_nobody_waits_for_the_client_on_a_lost_host(hosts):
     hosts.start()
     fs = hosts[0].nacre.extended("fs")
@@ -230,13 +234,13 @@ def test_unmount_during_a_takeover_leaves_no_session(files):
     client.wait_for_output("_close_mds_session")
     files.cluster.kill(name)
     client.wait_for_output("has unmounted")
-    assert files.fs.json("client", "ls", "files") == []
+    assert files.sessions() == []
 
 
 @pytest.mark.long
 def test_evicted_client_cannot_write_and_its_synced_data_stays(files):
-    (one, process), (two, _) = files.mount(), files.mount()
-    files.fs("set", "files", "session_timeout", 5)
+    (one, process), (two, _) = files.mount(buffers=True), files.mount()
+    files.shorten_timeout()
     data = random_bytes(5 * MIB)
     script = "import os, sys, signal; f = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT); "
     script += "os.write(f, open('data', 'rb').read()); os.fdatasync(f); print('synced'); signal.pause()"
@@ -244,7 +248,7 @@ def test_evicted_client_cannot_write_and_its_synced_data_stays(files):
     files.python("writer", script, one / "file").wait_for_output("synced")
     process.suspend()
     assert_same((two / "file").read_bytes(), data)
-    assert len(files.fs.json("client", "ls", "files")) == 1
+    assert len(files.sessions()) == 1
     process.resume()
     assert not Command(files.workspace, "timeout", 5, "cp", "/etc/passwd").succeeds(one / "file")
     process.kill()
@@ -252,6 +256,7 @@ def test_evicted_client_cannot_write_and_its_synced_data_stays(files):
 
 
 @pytest.mark.long
+@pytest.mark.only_nacre("on Ceph, requests wait while the metadata pool is full")
 def test_full_pool_refuses_new_files_and_allows_removals(files):
     path, _ = files.mount()
     for name in "abc":
@@ -273,13 +278,14 @@ def test_full_pool_refuses_new_files_and_allows_removals(files):
 
 
 @pytest.mark.long
+@pytest.mark.only_nacre("it needs small OSDs")
 def test_full_osds_refuse_writes_and_allow_removals(workspace, pytestconfig):
     cluster = Cluster(workspace, pytestconfig.getoption("monitors"), pytestconfig.getoption("encrypted"))
     for number in cluster.osds:
         mount_new_disk(workspace, cluster.path / f"osd.{number}", "1G")
     cluster.start()
     files, run = FileSystem(cluster, workspace), Command(workspace)
-    path, _ = files.mount()
+    path, _ = files.mount(buffers=True)
     assert "No space" in run.refused("dd", "if=/dev/zero", f"of={path}/large", "bs=1M", "count=4096", "conv=fsync")
     assert "pool 'cephfs.files.data' is full (no space)" in cluster.nacre("health", "detail")
     (path / "large").unlink()
@@ -288,6 +294,7 @@ def test_full_osds_refuse_writes_and_allow_removals(workspace, pytestconfig):
 
 
 @pytest.mark.long
+@pytest.mark.only_nacre("it needs `nacre up`")
 def test_one_command_creates_a_file_system_on_a_host(workspace):
     host = SingleHost(workspace)
     host.up()

@@ -6,6 +6,7 @@ import stat
 
 import pytest
 from harness.commands import Command
+from harness.disks import MIB
 from harness.processes import wait_until
 from harness.workspace import TOP
 
@@ -13,11 +14,8 @@ from harness.workspace import TOP
 @pytest.fixture
 def ranks(files):
     """Two ranks and a standby. The subvolume `/mail` belongs to rank 1."""
-    files.cluster.start_daemon("mds.c", "mds", "--name", "c")
-    files.fs("set", "files", "max_mds", 2)
-    files.active(rank=1)
-    files.fs("subvolume", "create", "files", "mail", "--path", "/mail", "--mode", 750, "--size", "20M")
-    assert rank_of(files, "mail") == 1
+    files.add_rank()
+    files.create_tree("/mail", size=20 * MIB, mode=0o750, rank=1)
     return files
 
 
@@ -35,6 +33,7 @@ signal.pause()
 
 
 @pytest.mark.long
+@pytest.mark.only_nacre("it restarts monitors")
 def test_client_keeps_its_locks_if_it_changes_monitors_during_a_takeover(ranks):
     (path, process), cluster = ranks.mount(), ranks.cluster
     ranks.fs("set", "files", "session_timeout", 3600)
@@ -54,7 +53,7 @@ def test_client_keeps_its_locks_if_it_changes_monitors_during_a_takeover(ranks):
 
 @pytest.mark.long
 def test_mounts_cross_ranks_and_survive_their_takeovers(ranks, workspace):
-    (one, _), (two, _), run = ranks.mount(), ranks.mount(), Command(workspace)
+    (one, _), (two, _), run = ranks.mount(buffers=True), ranks.mount(), Command(workspace)
     assert stat.S_IMODE((one / "mail").stat().st_mode) == 0o750
     run("cp", "-a", TOP / "docs", one)
     run("mv", two / "docs", two / "mail")
@@ -68,12 +67,13 @@ def test_mounts_cross_ranks_and_survive_their_takeovers(ranks, workspace):
         run("diff", "-r", TOP / "docs", path)
     assert (two / "mail/open").read_text() == "kept" and os.listdir(one) == ["mail"]
     assert "quota" in run.refused("dd", "if=/dev/zero", f"of={one}/mail/large", "bs=1M", "count=100")
-    assert len(ranks.fs.json("client", "ls", "files")) == 3
+    assert len(ranks.sessions()) == 3
     assert "0=" in ranks.cluster.nacre("mds", "stat") and "1=" in ranks.cluster.nacre("mds", "stat")
     ranks.check()
 
 
 @pytest.mark.long
+@pytest.mark.only_nacre("Ceph moves trees that are in use")
 def test_rank_is_removed_and_added_while_a_client_stays(ranks, workspace):
     (stays, _), (leaves, _), run = ranks.mount(), ranks.mount("/mail"), Command(workspace)
     run("cp", "-a", TOP / "docs", leaves)
@@ -100,6 +100,7 @@ def test_rank_is_removed_and_added_while_a_client_stays(ranks, workspace):
 
 
 @pytest.mark.long
+@pytest.mark.only_nacre("it checks Nacre's messages")
 def test_other_ranks_serve_while_one_has_no_server(ranks):
     path, _ = ranks.mount()
     (path / "mail/file").write_text("kept")

@@ -12,11 +12,12 @@ from harness.processes import wait_until
 
 
 @pytest.mark.long
+@pytest.mark.only_nacre("Ceph's subvolumes have other paths and rules")
 def test_quota_snapshots_and_clones(files, workspace):
     subvolume = files.fs.extended("subvolume")
     subvolume("create", "files", "mail", "--size", "20M")
     assert subvolume("getpath", "files", "mail") == "/volumes/_nogroup/mail\n"
-    (top, _), (mail, _) = files.mount(), files.mount("/volumes/_nogroup/mail")
+    (top, _), (mail, _) = files.mount(), files.mount("/volumes/_nogroup/mail", buffers=True)
     old, run = random_bytes(6 * MIB), Command(workspace)
     (mail / "box").mkdir()
     (mail / "box/gone").write_text("gone")
@@ -52,6 +53,7 @@ def test_quota_snapshots_and_clones(files, workspace):
     files.check()
 
 
+@pytest.mark.only_nacre("Ceph's `fs authorize` knows no namespaces")
 def test_key_for_an_isolated_subvolume_reaches_no_other_name_or_data(files):
     import cephfs  # The smoke tests run without it.
 
@@ -97,7 +99,8 @@ def test_calls_of_ceph_csi(files):
             pool.set_namespace("csi")
             pool.write_full("csi.volumes.default", b"")
         assert call("subvolumegroup create") == call("subvolume create", sub_name="v", size=MIB, mode="777") == ""
-        assert call("subvolume getpath", sub_name="v") == "/volumes/csi/v"
+        path = call("subvolume getpath", sub_name="v")
+        assert (path if files.is_nacre else os.path.dirname(path)) == "/volumes/csi/v"
         call("subvolume resize", sub_name="v", new_size=str(2 * MIB))
         info = json.loads(call("subvolume info", sub_name="v"))
         assert (info["bytes_quota"], info["mode"], info["state"]) == (2 * MIB, 0o40777, "complete")

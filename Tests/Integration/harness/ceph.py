@@ -37,16 +37,17 @@ class CephClients:
 
 
 class RealCeph(CephClients):
-    """Ceph's programs, as clients of a real Ceph. It creates a pool."""
+    """Ceph's programs, as clients of a real Ceph. It creates a pool for images, unless told otherwise."""
 
-    def __init__(self, conf, workspace):
+    def __init__(self, conf, workspace, has_pool=True):
         self.conf = workspace / "real-ceph.conf"
         self.conf.write_text(Path(conf).read_text() + "admin_socket =\npid_file =\nlog_to_stderr = false\n")
         self.run = Command(workspace, env={"CEPH_CONF": self.conf})
         self.rbd, self.rados, self.ceph = (self.run.extended(name) for name in ("rbd", "rados", "ceph"))
-        self.pool = workspace.path.name
-        self.ceph("osd", "pool", "create", self.pool, 8)
-        self.rbd("pool", "init", self.pool)
+        if has_pool:
+            self.pool = workspace.path.name
+            self.ceph("osd", "pool", "create", self.pool, 8)
+            self.rbd("pool", "init", self.pool)
 
 
 def admit(cluster, workspace):

@@ -2,8 +2,12 @@
 
 import contextlib
 import itertools
+import json
 import os
+import re
 import sys
+
+import rados
 
 from .ceph import CephClients
 from .commands import Command
@@ -11,26 +15,42 @@ from .processes import wait_until
 
 numbers = itertools.count()
 
+# The daemons announce addresses on loopback, so the guest must send those to the emulator.
+SHARE_LOOPBACK = """
+ip addr del 127.0.0.1/8 dev lo
+echo 1 >/proc/sys/net/ipv4/conf/eth0/route_localnet
+ip route add 127.0.0.1/32 via 10.0.2.2
+"""
+
 
 class FileSystem:
     """A new file system in a cluster. `fs` runs `nacre fs`."""
+
+    is_nacre = True
+    shortest_timeout = 5
 
     def __init__(self, cluster, workspace, servers=("a",), name="files"):
         self.cluster, self.workspace, self.name = cluster, workspace, name
         self.fs = cluster.nacre.extended("fs")
         for server in servers:
-            cluster.start_daemon(f"mds.{server}", "mds", "--name", server)
+            self.start_server(server)
         self.fs("volume", "create", name)
         self.clients = CephClients(cluster, workspace)
         wait_until("rados is admitted", lambda: self.clients.run.succeeds("timeout", 10, "rados", "lspools"))
         if servers:
             self.active()
 
+    def start_server(self, name):
+        self.cluster.start_daemon(f"mds.{name}", "mds", "--name", name)
+
+    def servers(self):
+        return self.fs.json("status", self.name)["mdsmap"]
+
     def active(self, other_than=None, rank=0):
         """Waits for the server of a rank, and returns the name of its daemon."""
 
         def find():
-            servers = self.fs.json("status", self.name)["mdsmap"]
+            servers = self.servers()
             names = [f"mds.{each['name']}" for each in servers if each["state"] == "active" and each["rank"] == rank]
             return next((name for name in names if name != other_than), None)
 
@@ -49,11 +69,70 @@ class FileSystem:
         assert result.returncode == 0, result.stderr
         return result.stdout + result.stderr
 
+    def create_key(self, user, *capabilities):
+        self.cluster.nacre("auth", "get-or-create", f"client.{user}", *capabilities, "-o", f"{user}.keyring")
+
+    def shorten_timeout(self):
+        self.fs("set", self.name, "session_timeout", self.shortest_timeout)
+
+    def sessions(self):
+        return self.fs.json("client", "ls", self.name)
+
+    def session_of(self, user):
+        return next(each["id"] for each in self.sessions() if each["client_metadata"]["entity_id"] == user)
+
+    def evict(self, user):
+        self.fs("client", "evict", self.name, self.session_of(user))
+
+    def add_rank(self):
+        """Starts a third server, and waits for rank 1."""
+        self.start_server("c")
+        self.fs("set", self.name, "max_mds", 2)
+        self.active(rank=1)
+
+    def create_tree(self, path, size=0, mode=0o755, rank=0):
+        """Creates a directory that can have a quota and snapshots."""
+        name = os.path.basename(path)
+        self.fs("subvolume", "create", self.name, name, "--path", path, "--size", size, "--mode", f"{mode:o}")
+        assert self.fs.json("subvolume", "info", self.name, name)["rank"] == rank
+
+    def path_of(self, subvolume):
+        return self.fs("subvolume", "getpath", self.name, subvolume).strip()
+
+    def clone(self, source, snapshot, target, *options):
+        self.fs("subvolume", "snapshot", "clone", self.name, source, snapshot, target, *options)
+        status = self.fs.extended("clone", "status", self.name, target)
+        wait_until("it is copied", lambda: status.json()["status"]["state"] == "complete")
+
+    @contextlib.contextmanager
+    def manager(self, user):
+        """A function that sends a command of `fs` as drivers do. It returns the output or the error."""
+        conf = {"keyring": str(self.workspace / f"{user}.keyring")}
+        with rados.Rados(conffile=str(self.clients.conf), rados_id=user, conf=conf) as connection:
+
+            def call(words, status=0, **arguments):
+                command = {"prefix": f"fs {words}", "format": "json", "vol_name": self.name, **arguments}
+                code, output, message = connection.mgr_command(json.dumps(command), b"")
+                assert code == -status, message
+                return message if status else output.decode()
+
+            yield call
+
+    def boot(self, system, script, *users):
+        """Starts a guest. Its file /settings has MONITOR, and the key of each user under that name in capitals."""
+        monitor = re.search(r"127\.0\.0\.1:\d+", self.clients.conf.read_text())[0]
+        keys = [f"{user.upper()}={self.cluster.nacre('auth', 'get-key', f'client.{user}')}" for user in users]
+        (system.files / "settings").write_text("\n".join([f"MONITOR={monitor}", *keys, ""]))
+        return system.boot(Command(self.workspace), "guest", SHARE_LOOPBACK + script)
+
     def _key_options(self, user):
         return ("--id", user, "--keyring", self.workspace / f"{user}.keyring") if user else ()
 
-    def mount(self, root="/", user=None):
-        """Mounts it with ceph-fuse until the test ends. Returns the directory, and the process."""
+    def mount(self, root="/", user=None, buffers=False):
+        """Mounts it with ceph-fuse until the test ends. Returns the directory, and the process.
+
+        It has the options of the manual. With `buffers`, it caches data, as ceph-fuse does by default.
+        """
         path = self.workspace / f"mnt{next(numbers)}"
         path.mkdir()
         options = (
@@ -64,6 +143,7 @@ class FileSystem:
             root,
             *self._key_options(user),
             "--fuse_disable_pagecache=true",
+            f"--client_oc={str(buffers).lower()}",
         )
         process = self.clients.run.spawn(path.name, "ceph-fuse", *options, path)
         self.workspace.callback(Command(self.workspace, "umount", "--lazy", "--force").attempt, path)
