@@ -14,6 +14,7 @@ pytestmark = [pytest.mark.soak("kernel-clients"), pytest.mark.timeout(1800)]
 
 
 @pytest.mark.parametrize("ranks", [1, 2])
+@pytest.mark.only_nacre("it needs `nacre up`")
 def test_two_mounts_agree_while_servers_are_killed(hosts, workspace, ranks):
     system = GuestSystem(workspace, os.environ.get("KERNEL", ""))
     hosts.start()
@@ -50,3 +51,31 @@ def test_two_mounts_agree_while_servers_are_killed(hosts, workspace, ranks):
     fs("subvolume", "create", "files", "stop", "--path", "/stop")
     guest.finish()
     assert fs.json("check", "files")["found"] == 0
+
+
+def test_paused_reader_goes_on_and_evicted_client_changes_nothing(files, workspace):
+    system = GuestSystem(workspace, os.environ.get("KERNEL", ""))
+    # Linux looks only every five seconds whether it must renew its session.
+    files.fs("set", "files", "session_timeout", 30)
+    files.create_tree("/tree")
+    for user in "reader", "fenced":
+        files.authorize(user, "/", "rw")
+    with files.library() as client:
+        for name in "/tree/sub", "/steps":
+            client.mkdir(name, 0o755)
+        client.write(client.open("/tree/a", "w", 0o644), b"old", 0)
+    guest = files.boot(system, Path(__file__).with_name("kernel_sessions.sh").read_text(), "reader", "fenced")
+    guest.wait_for("awaits pause")
+    path, _ = files.mount()
+    guest.process.freeze()
+    (path / "tree/.snap/s").mkdir()
+    with open(path / "tree/a", "r+") as file:
+        file.write("new")
+    (path / "tree/b").touch()
+    (path / "steps/pause").touch()
+    guest.process.resume()
+    guest.wait_for("awaits eviction")
+    files.evict("fenced")
+    (path / "steps/eviction").touch()
+    guest.finish()
+    assert sorted(os.listdir(path / "tree")) == ["a", "b", "sub"] and (path / "tree/a").read_text() == "new"

@@ -1,0 +1,54 @@
+"""The calls of Rook and Manila. Neither runs itself."""
+
+import errno
+import json
+
+import pytest
+from harness.commands import Command
+
+pytestmark = pytest.mark.soak("file-clients")
+
+
+def test_calls_of_rook(files):
+    fs, pool = files.clients.ceph.extended("fs"), "cephfs.files.data"
+    group = fs.extended("subvolumegroup")
+    group("create", "files", "csi", f"--pool_layout={pool}")
+    group("pin", "files", "csi", "distributed", 1)
+    group("resize", "files", "csi", "inf")
+    fs("subvolume", "create", "files", "v", "--group_name", "csi", "--pool_layout", pool)
+    group.refused("rm", "files", "csi", status=errno.ENOTEMPTY)
+    group.refused("info", "files", "absent", status=errno.ENOENT)
+    info = group.json("info", "files", "csi")
+    assert (info["bytes_quota"], info["data_pool"]) == ("infinite", pool)
+
+
+def test_calls_of_manila(files):
+    files.create_key("manila", "mon", "allow r", "mgr", "allow rw")
+    guest = {"auth_id": "guest", "tenant_id": "project"}
+    with files.manager("manila") as call:
+        for share in "one", "two":
+            call("subvolume create", sub_name=share, size=1 << 30, namespace_isolated=True, mode="755")
+        key = call("subvolume authorize", sub_name="one", access_level="rw", **guest)
+        for level in "rw", "r":
+            assert call("subvolume authorize", sub_name="two", access_level=level, **guest) == key
+        assert json.loads(call("subvolume authorized_list", sub_name="two")) == [{"guest": "r"}]
+        call("subvolume authorize", errno.EPERM, sub_name="one", auth_id="guest", tenant_id="other")
+
+        (files.workspace / "guest.keyring").write_text(f"[client.guest]\nkey = {key}\n")
+        one, two = (files.mount(files.path_of(share), "guest")[0] for share in ("one", "two"))
+        (one / "file").write_text("text")
+        run = Command(files.workspace)
+        run.refused("touch", two / "file")
+        for words in "deauthorize", "evict":
+            call(f"subvolume {words}", sub_name="one", auth_id="guest")
+        assert [each["client_metadata"]["root"] for each in files.sessions()] == [files.path_of("two")]
+        assert run("ls", two) == ""
+        assert json.loads(call("subvolume authorized_list", sub_name="one")) == []
+        assert files.path_of("one") not in files.cluster.nacre("auth", "get", "client.guest")
+        call("subvolume deauthorize", sub_name="two", auth_id="guest")
+        files.cluster.nacre.refused("auth", "get", "client.guest", status=errno.ENOENT)
+
+        # The driver tells errors apart by these words.
+        assert "doesn't exist" in call("subvolume deauthorize", errno.ENOENT, sub_name="two", auth_id="guest")
+        refusal = call("subvolume authorize", errno.EPERM, sub_name="one", auth_id="manila", tenant_id="project")
+        assert "not allowed" in refusal.lower()
