@@ -143,7 +143,8 @@ public struct S3Users: Sendable {
     private func removeKey(_ accessKey: String, of user: Name) async throws(RADOSError) {
         do throws(RADOSError) {
             _ = try await perform(
-                [.assertExists, .removeOmap(keys: [Bytes(accessKey)])], on: KeyRecord.object(accessKey), user)
+                [.tryWhenFull, .assertExists, .removeOmap(keys: [Bytes(accessKey)])], on: KeyRecord.object(accessKey),
+                user)
         } catch {
             guard error.isAnswer, error.errno == Errno.noEntry else { throw error }
         }
@@ -245,7 +246,8 @@ public struct S3Users: Sendable {
             do throws(RADOSError) {
                 _ = try await perform(
                     [
-                        .assertExists, .compareAttribute(name: UserRecord.attribute, .equal, value: .bytes(bytes)),
+                        .tryWhenFull, .assertExists,
+                        .compareAttribute(name: UserRecord.attribute, .equal, value: .bytes(bytes)),
                         .setAttribute(name: UserRecord.attribute, value: record.encoded),
                     ], on: UserRecord.object(user), user)
                 return
