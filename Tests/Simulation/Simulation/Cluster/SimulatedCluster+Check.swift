@@ -102,7 +102,14 @@ extension SimulatedCluster {
         guard clients[0]?.readAll() == true else { return ["a client never had a map"] }
         guard becomesIdle() else { return ["the last reads did not end: \(states)"] }
         // Reads have repaired most of the earlier damage, so the scrubs get new damage to find.
-        if rottingDisk != nil { try injectBitRot() }
+        if let rottingDisk {
+            try injectBitRot()
+            // A store reads its latest writes from memory, so only a restart lets a scrub see their damage.
+            if disks[rottingDisk] != nil {
+                killOSD(rottingDisk)
+                _ = try waitUntilClean()
+            }
+        }
         areDisksFast = true
         return rottingDisk == nil || repairs() ? [] : ["what the disk lost was not repaired: \(states)"]
     }
