@@ -62,7 +62,7 @@ public struct Capabilities: Hashable, Sendable {
     }
 
     /// Whether the monitors show this file system to the client.
-    package func shows(fileSystem name: Name) -> Bool {
+    package func isVisible(fileSystem name: Name) -> Bool {
         monitor.contains { $0.rights.contains(.read) && ($0.fileSystem ?? name) == name }
     }
 
@@ -131,8 +131,8 @@ public struct OSDRights: OptionSet, Hashable, Sendable, CustomStringConvertible 
             (.administer, "*"),
         ]
         // `w` stands for both `write` and `register`, so it is shown once.
-        let shown = contains(.write) ? subtracting(.register) : self
-        return words.filter { shown.contains($0.0) }.map(\.1).joined(separator: " ")
+        let visible = contains(.write) ? subtracting(.register) : self
+        return words.filter { visible.contains($0.0) }.map(\.1).joined(separator: " ")
     }
 }
 

@@ -40,7 +40,7 @@ struct CapabilityParser {
 
     private mutating func monitorGrant() throws(AuthenticationError) -> [MonitorGrant] {
         let start = position
-        let first = word()
+        let first = token()
         if first == "profile" || (first == "allow" && accept("profile")) {
             let name = try value(mayHaveSign: true)
             guard let grants = MonitorGrant.profile(name) else { throw unknownProfile(name) }
@@ -58,7 +58,7 @@ struct CapabilityParser {
             return [grant]
         }
         let mark = position
-        let rights = word()
+        let rights = token()
         let fileSystem = accept("fsname") ? Name(try value(mayHaveSign: true)) : nil
         if rights == "*" || rights == "all" { return [MonitorGrant(rights: .all, fileSystem: fileSystem)] }
         guard let rights = Self.letters(rights) else { throw syntaxError(at: mark) }
@@ -69,7 +69,7 @@ struct CapabilityParser {
 
     private mutating func osdGrant() throws(AuthenticationError) -> [OSDGrant] {
         let start = position
-        let first = word()
+        let first = token()
         if first == "profile" {
             let name = try value(mayHaveSign: true)
             let (pool, namespace) = try scope()
@@ -93,7 +93,7 @@ struct CapabilityParser {
     private mutating func tag() throws(AuthenticationError) -> FileSystemTag {
         let mark = position
         let roles: [String: FileSystemPool.Role] = ["data": .data, "metadata": .metadata]
-        guard word() == FileSystemPool.application, let key = argument(), key == "*" || roles[key] != nil else {
+        guard token() == FileSystemPool.application, let key = argument(), key == "*" || roles[key] != nil else {
             throw syntaxError(at: mark)
         }
         let name = try value(mayHaveSign: true)
@@ -102,7 +102,7 @@ struct CapabilityParser {
 
     private mutating func osdRights() throws(AuthenticationError) -> OSDRights {
         let mark = position
-        let first = word()
+        let first = token()
         if first == "*" || first == "all" { return .all }
         var rights: OSDRights = []
         if let letters = Self.letters(first) {
@@ -119,8 +119,8 @@ struct CapabilityParser {
     }
 
     /// `rwx`, or some of these letters in this order.
-    private static func letters(_ word: String) -> String? {
-        !word.isEmpty && "rwx".filter(word.contains) == word ? word : nil
+    private static func letters(_ token: String) -> String? {
+        !token.isEmpty && "rwx".filter(token.contains) == token ? token : nil
     }
 
     private mutating func scope() throws(AuthenticationError) -> (pool: Name?, namespace: Name?) {
@@ -136,7 +136,7 @@ struct CapabilityParser {
     }
 
     /// The next word, without quotes; empty when there is none.
-    private mutating func word() -> String {
+    private mutating func token() -> String {
         skipSpaces()
         let start = position
         while position < text.count, !text[position].isWhitespace, !",;=\"'".contains(text[position]) { position += 1 }
@@ -146,7 +146,7 @@ struct CapabilityParser {
     /// Consumes the next word if it is the expected one.
     private mutating func accept(_ expected: String) -> Bool {
         let mark = position
-        if word() == expected { return true }
+        if token() == expected { return true }
         position = mark
         return false
     }
@@ -154,7 +154,7 @@ struct CapabilityParser {
     /// The name before an equals sign.
     private mutating func argument() -> String? {
         let mark = position
-        let name = word()
+        let name = token()
         if !name.isEmpty, position < text.count, text[position] == "=" { return name }
         position = mark
         return nil
@@ -174,7 +174,7 @@ struct CapabilityParser {
         if mayHaveSign, position < text.count, text[position] == "=" { position += 1 }
         skipSpaces()
         guard position < text.count, text[position] == "\"" || text[position] == "'" else {
-            let value = word()
+            let value = token()
             guard !value.isEmpty else { throw syntaxError(at: mark) }
             return value
         }

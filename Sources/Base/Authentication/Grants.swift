@@ -96,15 +96,15 @@ struct MonitorGrant: Hashable, Sendable {
     var command: String?
     var arguments: [String: String] = [:]
     /// Allows all commands that begin with this word.
-    var family: String?
+    var group: String?
     /// True if the command may not name an address without a nonce.
     var needsNonce = false
 
     func matchesCommand(_ words: String, _ given: [String: String]) -> Bool {
-        if let family { return words.hasPrefix(family + " ") }
+        if let group { return words.hasPrefix(group + " ") }
         if needsNonce, Self.isBareAddress(given["client"] ?? "") { return false }
-        return ([(words, given)] + Self.cephAliases(words, given)).contains { form in
-            command == form.0 && arguments.allSatisfy { form.1[$0.key] == $0.value }
+        return ([(words, given)] + Self.cephAliases(words, given)).contains { syntax in
+            command == syntax.0 && arguments.allSatisfy { syntax.1[$0.key] == $0.value }
         }
     }
 
@@ -143,7 +143,7 @@ struct MonitorGrant: Hashable, Sendable {
             ]
         case "backup":
             return profile("rbd").map {
-                $0 + [MonitorGrant(family: "backup service"), MonitorGrant(command: "service report")]
+                $0 + [MonitorGrant(group: "backup service"), MonitorGrant(command: "service report")]
             }
         case "mds":
             return [
@@ -155,7 +155,7 @@ struct MonitorGrant: Hashable, Sendable {
             return profile("rbd").map { $0 + commands.map { MonitorGrant(command: $0) } }
         case "rbd-read-only", "rbd-mirror-peer", "simple-rados-client", "read-only": return [read]
         case "read-write": return [MonitorGrant(rights: [.read, .write])]
-        case "role-definer": return [read, MonitorGrant(family: "auth")]
+        case "role-definer": return [read, MonitorGrant(group: "auth")]
         default: return OSDGrant.unsupportedProfiles.contains(name) ? [] : nil
         }
     }

@@ -67,13 +67,13 @@ public struct Keyring: Hashable, Sendable {
                 entries.isEmpty
                     ? "a [client.NAME] line must come before it" : "expected `key = …` or `caps mon = \"…\"`")
         }
-        let words = line[..<sign].split { $0.isWhitespace || $0 == "_" }
+        let fields = line[..<sign].split { $0.isWhitespace || $0 == "_" }
         let value = try Self.unquoted(line[line.index(after: sign)...].trimmed)
-        switch words.first {
-        case "key" where words.count == 1:
+        switch fields.first {
+        case "key" where fields.count == 1:
             guard let secret = Secret(text: value) else { throw AuthenticationError("the key is damaged") }
             entries[entries.count - 1].secret = secret
-        case "caps" where words.count == 2: entries[entries.count - 1].capabilities[String(words[1])] = value
+        case "caps" where fields.count == 2: entries[entries.count - 1].capabilities[String(fields[1])] = value
         // Old tools write this field.
         case "auid": break
         default: throw AuthenticationError("'\(line[..<sign].trimmed.prefix(80))' is neither `key` nor `caps SERVICE`")

@@ -87,10 +87,10 @@ extension Bytes {
     /// Compares in constant time: the duration depends only on the lengths.
     public func isSameSecret(as other: Bytes) -> Bool {
         guard count == other.count else { return false }
-        return withUnsafeBytes { mine in
-            other.withUnsafeBytes { theirs in
+        return withUnsafeBytes { local in
+            other.withUnsafeBytes { remote in
                 var difference: UInt8 = 0
-                for index in 0..<mine.count { difference |= mine[index] ^ theirs[index] }
+                for index in 0..<local.count { difference |= local[index] ^ remote[index] }
                 return difference == 0
             }
         }

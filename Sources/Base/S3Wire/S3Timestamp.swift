@@ -108,15 +108,15 @@ public struct S3Timestamp: Hashable, Comparable, Sendable {
 
     /// Parses the format of headers. The weekday is optional, and the zone must be UTC.
     package init?(header text: String) {
-        var words = text.split { " ,-".contains($0) }
-        if let first = words.first, first.first?.isLetter == true { words.removeFirst() }
-        guard words.count >= 4, let day = Int64(words[0]),
-            let month = Self.months.firstIndex(where: { words[1].lowercased().hasPrefix($0.lowercased()) }),
-            var year = Int64(words[2])
+        var fields = text.split { " ,-".contains($0) }
+        if let first = fields.first, first.first?.isLetter == true { fields.removeFirst() }
+        guard fields.count >= 4, let day = Int64(fields[0]),
+            let month = Self.months.firstIndex(where: { fields[1].lowercased().hasPrefix($0.lowercased()) }),
+            var year = Int64(fields[2])
         else { return nil }
-        if words.count > 4, !["gmt", "utc", "+0000", "0000"].contains(words[4].lowercased()) { return nil }
+        if fields.count > 4, !["gmt", "utc", "+0000", "0000"].contains(fields[4].lowercased()) { return nil }
         if year < 100 { year += year < 70 ? 2000 : 1900 }
-        let clock = words[3].split(separator: ":").compactMap { Int64($0) }
+        let clock = fields[3].split(separator: ":").compactMap { Int64($0) }
         guard clock.count == 3 else { return nil }
         self.init(year, Int64(month) + 1, day, clock[0], clock[1], clock[2])
     }

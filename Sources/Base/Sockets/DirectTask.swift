@@ -10,7 +10,7 @@ public final class DirectTask {
 
     /// Schedules one call of `body` for when everything that has arrived is read. Returns false if the calling thread
     /// is not reading: then nothing is scheduled, and the caller has to use the event loop.
-    public func follow() -> Bool {
+    public func schedule() -> Bool {
         let task = Unmanaged.passRetained(self)
         let isTaken = nacre_after_reading(
             { task in

@@ -24,7 +24,7 @@ public struct ByteWriter: ~Copyable {
     }
 
     @usableFromInline
-    mutating func refer(to bytes: Bytes) {
+    mutating func appendWithoutCopy(to bytes: Bytes) {
         runs.append(Payload.Run(position: count, bytes: bytes))
         runBytes += bytes.count
         if runs.count == Payload.mostRuns { shortestRun = .max }
@@ -32,19 +32,19 @@ public struct ByteWriter: ~Copyable {
 
     @usableFromInline
     mutating func grow(_ needed: Int) {
-        let room = max(capacity * 2, count + needed, 64)
-        let larger = ByteStorage.allocate(room)
+        let newCapacity = max(capacity * 2, count + needed, 64)
+        let larger = ByteStorage.allocate(newCapacity)
         UnsafeMutableRawPointer(larger.base).copyMemory(from: storage.base, byteCount: count)
         storage = larger
-        capacity = room
+        capacity = newCapacity
     }
 
     @inlinable
     mutating func advance(_ size: Int) -> UnsafeMutableRawPointer {
         if capacity - count < size { grow(size) }
-        let place = UnsafeMutableRawPointer(storage.base + count)
+        let destination = UnsafeMutableRawPointer(storage.base + count)
         setCount(count + size)
-        return place
+        return destination
     }
 
     @usableFromInline
@@ -66,7 +66,7 @@ public struct ByteWriter: ~Copyable {
     /// Writes the bytes without a length prefix.
     @inlinable
     public mutating func writeRaw(_ bytes: Bytes) {
-        guard bytes.count < shortestRun else { return refer(to: bytes) }
+        guard bytes.count < shortestRun else { return appendWithoutCopy(to: bytes) }
         bytes.withUnsafeBytes { writeRaw($0) }
     }
 
@@ -91,8 +91,8 @@ public struct ByteWriter: ~Copyable {
     /// Lets `body` write up to `limit` bytes in place. It returns how many it wrote.
     @inlinable
     public mutating func writeRaw(atMost limit: Int, _ body: (UnsafeMutableRawBufferPointer) -> Int) {
-        let place = advance(limit)
-        let written = body(UnsafeMutableRawBufferPointer(start: place, count: limit))
+        let destination = advance(limit)
+        let written = body(UnsafeMutableRawBufferPointer(start: destination, count: limit))
         precondition(written >= 0 && written <= limit, "\(written) of \(limit) bytes written")
         setCount(count - limit + written)
     }
@@ -135,10 +135,10 @@ public struct ByteWriter: ~Copyable {
     public mutating func versioned(_ version: UInt8, compatible: UInt8 = 1, _ body: (inout ByteWriter) -> Void) {
         writeU8(version)
         writeU8(compatible)
-        let place = count, before = runBytes
+        let destination = count, before = runBytes
         writeU32(0)
         body(&self)
-        patchU32(UInt32(count - place - 4 + runBytes - before), at: place)
+        patchU32(UInt32(count - destination - 4 + runBytes - before), at: destination)
     }
 
     /// Overwrites four bytes written before, for a length or checksum known only later.

@@ -5,8 +5,8 @@ import Reports
 /// Times in the formats that administrators know.
 extension Layout {
     /// A time in this machine's time zone, in the format of `ctime`, which `rbd` uses, too.
-    static func localTime(_ moment: Timestamp) -> String {
-        var clock = time_t(moment.seconds)
+    static func localTime(_ time: Timestamp) -> String {
+        var clock = time_t(time.seconds)
         var parts = tm()
         localtime_r(&clock, &parts)
         return text(parts, "%a %b %e %H:%M:%S %Y")

@@ -11,10 +11,10 @@ import Wire
 // spec and an option name different targets, the command is refused.
 
 extension ImageSpec {
-    /// The image, group or snapshot that a command operates on. `home` supplies the default pool and namespace.
+    /// The image, group or snapshot that a command operates on. `defaultPool` supplies the default pool and namespace.
     package init(
         spec: String?, pool: Name? = nil, namespace: Name? = nil, image: String? = nil, snapshot: Name? = nil,
-        from home: PoolSpec? = nil
+        from defaultPool: PoolSpec? = nil
     ) throws(CommandError) {
         guard let text = spec.nonEmpty ?? image.nonEmpty else {
             throw CommandError(errno: EINVAL, "no image is named: give [pool/]image")
@@ -23,13 +23,13 @@ extension ImageSpec {
             throw CommandError(errno: EINVAL, "the image is named twice: give [pool/]image or --image")
         }
         do throws(RBDError) {
-            let home = home ?? PoolSpec(pool: CephSettings.current.pool)
-            let place = PoolSpec(pool: pool.nonEmpty ?? home.pool, namespace: namespace.nonEmpty ?? home.namespace)
-            try place.check()
-            try self.init(parsing: text, from: place)
+            let defaultPool = defaultPool ?? PoolSpec(pool: CephSettings.current.pool)
+            let location = PoolSpec(pool: pool.nonEmpty ?? defaultPool.pool, namespace: namespace.nonEmpty ?? defaultPool.namespace)
+            try location.check()
+            try self.init(parsing: text, from: location)
             // With one '/', the text names only the pool, and not the namespace.
             if text.utf8.prefix(while: { $0 != UInt8(ascii: "@") }).count(where: { $0 == UInt8(ascii: "/") }) == 1 {
-                self.place.namespace = place.namespace
+                self.place.namespace = location.namespace
             }
             guard let snapshot = snapshot.nonEmpty else { return }
             guard self.snapshot == nil || self.snapshot == snapshot else {

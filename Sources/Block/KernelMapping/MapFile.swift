@@ -17,14 +17,14 @@ package struct MapFile: Hashable, Sendable {
     /// Reads the text of the file. Throws an error with the number of an invalid line, instead of guessing its meaning.
     package init(_ text: String) throws(LineError) {
         for (index, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated() {
-            let words = line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace).map(Self.unquoted)
-            guard let image = words.first else { continue }
-            guard words.count <= 2 else {
+            let fields = line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace).map(Self.unquoted)
+            guard let image = fields.first else { continue }
+            guard fields.count <= 2 else {
                 throw LineError(
                     line: index + 1,
-                    "'\(words[2])' is unexpected: write an image, then its options separated by commas")
+                    "'\(fields[2])' is unexpected: write an image, then its options separated by commas")
             }
-            let entry = Entry(line: index + 1, spec: String(image), options: words.count == 2 ? String(words[1]) : "")
+            let entry = Entry(line: index + 1, spec: String(image), options: fields.count == 2 ? String(fields[1]) : "")
             if let other = entries.first(where: { $0.spec == entry.spec }) {
                 throw LineError(line: index + 1, "'\(image)' is also in line \(other.line)")
             }

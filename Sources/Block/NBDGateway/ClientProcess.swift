@@ -71,9 +71,9 @@ package struct ClientProcess: Hashable, Sendable {
             }.joined()
         }
         let short = digits(bytes[..<4])
-        let places =
+        let locations =
             isShort ? [("tcp", short), ("tcp6", "0000000000000000FFFF0000" + short)] : [("tcp6", digits(bytes[...]))]
-        for (file, address) in places {
+        for (file, address) in locations {
             let local = "\(address):\(hexadecimal(Int(port), 4))"
             for line in (read("/proc/net/\(file)") ?? "").split(separator: "\n").dropFirst() {
                 let fields = line.split(separator: " ")

@@ -38,13 +38,13 @@ struct ExportClients {
 
     /// The connections that a request concerns. Unless it only lists them, the caller must close them.
     mutating func select(for request: ClientRequest) -> [ExportClient] {
-        let chosen =
+        let selected =
             switch request {
             case .list: all
             case .dropDead: all.filter { $0.isSilent() }
             case .drop(let name): all.filter { PeerName.matches($0.name, name) }
             }
-        if request != .list, !chosen.isEmpty { hasDroppedClient = true }
-        return chosen
+        if request != .list, !selected.isEmpty { hasDroppedClient = true }
+        return selected
     }
 }

@@ -44,12 +44,12 @@ struct FoundImage: Sendable {
         } else {
             spec = try ImageDirectory.spec(name, defaultPool: defaultPool)
         }
-        let place = try await cluster.pool(spec.place)
-        requestedPool = place
+        let ownPool = try await cluster.pool(spec.place)
+        requestedPool = ownPool
         let (images, led, isFormer) = try await Self.image(spec.image, of: try await cluster.images(in: spec.place))
         self.isFormerName = isFormer
         self.name = isFormer ? led.name : spec.image
-        pool = isFormer ? try await place.sibling(images.poolID, namespace: images.namespace) : place
+        pool = isFormer ? try await ownPool.sibling(images.poolID, namespace: images.namespace) : ownPool
         (info, snapshot) = try await images.info(led.name, at: spec.snapshot)
         let attachments = info.header.attachments
         if let number = options.attachment, number > attachments.lastNumber {

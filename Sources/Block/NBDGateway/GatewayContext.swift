@@ -21,12 +21,12 @@ final class GatewayContext: Sendable {
 
     /// Logs what has happened to a writer. The cluster's log gets each displacement once: from the gateway of the new
     /// owner, or from this one if there is none, or if it takes that owner for the same writer.
-    func record(_ news: OwnershipEvent, of user: ImageUser, about spec: ImageSpec) {
+    func record(_ event: OwnershipEvent, of user: ImageUser, about spec: ImageSpec) {
         // The device has reconnected.
-        if case .lost(let owner?) = news, owner.seat == user.seat, user.connection != nil { return }
-        log(news.line(about: spec, for: user))
+        if case .lost(let owner?) = event, owner.seat == user.seat, user.connection != nil { return }
+        log(event.line(about: spec, for: user))
         let client = ImageSpec.shown(user.peer)
-        switch news {
+        switch event {
         case .taken(let former): use.recordTakeover(spec, from: former)
         case .lost(nil): use.recordEvent(spec, "\(client) may no longer write")
         case .lost(let owner?) where (owner.seat.isEmpty || owner.seat == user.seat) && !owner.isShared,

@@ -21,7 +21,7 @@ public actor GatewayLoops {
     package private(set) var furtherConnections: [Cluster] = []
 
     private let first: GatewayLoop
-    private var choice: LoopChoice
+    private var selector: LoopChoice
     private var others: [Int: Task<GatewayLoop, any Error>] = [:]
     private let connect: @Sendable () async throws -> Cluster
 
@@ -29,7 +29,7 @@ public actor GatewayLoops {
     public init(_ first: Cluster, atMost most: Int = 1, connect: @escaping @Sendable () async throws -> Cluster) {
         self.first = GatewayLoop(number: 0, cluster: first, use: use.begin(0, on: first.loop))
         self.connect = connect
-        choice = LoopChoice(atMost: most)
+        selector = LoopChoice(atMost: most)
     }
 
     /// Uses only the event loop of this connection.
@@ -37,8 +37,8 @@ public actor GatewayLoops {
 
     /// The loop for an image of this pool. Followed by one `close`.
     func open(in pool: RADOSPool) async -> GatewayLoop {
-        for (number, busy) in await use.busy() { choice.measured(number, busy: busy) }
-        let number = choice.open()
+        for (number, busy) in await use.busy() { selector.measured(number, busy: busy) }
+        let number = selector.open()
         guard number > 0 else { return first }
         do {
             let loop = try await loop(number)
@@ -46,7 +46,7 @@ public actor GatewayLoops {
             return loop
         } catch {
             // Fall back to the first loop, which reports the error if the pool is gone.
-            choice.move(from: number, to: 0)
+            selector.move(from: number, to: 0)
             return first
         }
     }
@@ -70,7 +70,7 @@ public actor GatewayLoops {
     }
 
     /// An image of this loop was closed.
-    func close(_ loop: GatewayLoop) { choice.close(loop.number) }
+    func close(_ loop: GatewayLoop) { selector.close(loop.number) }
 
     /// Ends all connections, when no image is open any more.
     public func shutdown() async {

@@ -47,7 +47,7 @@ public final class GatewayUse: Sendable {
 
     /// Adds the clients, their loads and troubles, and the lines for the cluster's log to a gateway's report.
     package func fillReport(_ report: inout GatewayReport) async {
-        let all = await each { $0.sample() }
+        let all = await queryAllLoops { $0.sample() }
         report.use(all.flatMap(\.exports))
         report.setLoads(all.flatMap(\.loads) + state.withLock(\.ceph.loads))
         (report.displaced, report.waiting) = (all.flatMap(\.displaced), all.flatMap(\.waiting))
@@ -72,23 +72,23 @@ public final class GatewayUse: Sendable {
 
     /// The statistics of the images that are in use.
     package func statistics() async -> [(spec: ImageSpec, statistics: ImageStatistics)] {
-        await each(\.statistics).flatMap { $0 } + state.withLock(\.ceph.statistics)
+        await queryAllLoops(\.statistics).flatMap { $0 } + state.withLock(\.ceph.statistics)
     }
 
     /// The request to an image that has waited longest, and what it waits for.
     package func longestWait() async -> (seconds: UInt64, reason: String)? {
-        await each(\.longestWait).compactMap(\.self).max { $0.seconds < $1.seconds }
+        await queryAllLoops(\.longestWait).compactMap(\.self).max { $0.seconds < $1.seconds }
     }
 
     /// The number of each loop, and the percentage of time that it was recently busy.
-    func busy() async -> [(number: Int, busy: Int)] { await each { ($0.number, $0.busy) } }
+    func busy() async -> [(number: Int, busy: Int)] { await queryAllLoops { ($0.number, $0.busy) } }
 
     /// Asks all loops, except those that have ended.
-    private func each<Answer: Sendable>(_ question: @escaping @Sendable (LoopUse) -> Answer) async -> [Answer] {
-        var answers: [Answer] = []
+    private func queryAllLoops<Answer: Sendable>(_ query: @escaping @Sendable (LoopUse) -> Answer) async -> [Answer] {
+        var replies: [Answer] = []
         for use in state.withLock(\.loops) {
-            if let answer = try? await use.loop.submit({ question(use) }).get() { answers.append(answer) }
+            if let reply = try? await use.loop.submit({ query(use) }).get() { replies.append(reply) }
         }
-        return answers
+        return replies
     }
 }

@@ -20,7 +20,7 @@ public final class ImageDirectory: ExportDirectory {
     private let defaultPool: Name
     private let policy: ExportPolicy
     private let disks = SharedDisks<ImageExport.Key, ImageExport>()
-    private let homes = SharedDisks<ImageIdentity, ImageHome>()
+    private let sharedImages = SharedDisks<ImageIdentity, ImageHome>()
     private let user: ImageUser
     private let waitsForSpace: Bool
     private let gateway: GatewayContext
@@ -59,9 +59,9 @@ public final class ImageDirectory: ExportDirectory {
             if isAlone { try await Images(pool: found.pool).dropDeadClients(of: found.info) }
             let taken: @Sendable (ImageExport) async -> any Error = { export in await export.busyFailure }
             let disk = try await disks.use(key, refusal: isAlone ? taken : nil) { [self] in
-                let home = try await homes.use(key.identity) { [loops] in await ImageHome(in: found.pool, on: loops) }
-                do { return try await open(found, key, for: peer, isAlone: isAlone, at: home) } catch {
-                    await homes.release(home, key.identity)
+                let shared = try await sharedImages.use(key.identity) { [loops] in await ImageHome(in: found.pool, on: loops) }
+                do { return try await open(found, key, for: peer, isAlone: isAlone, at: shared) } catch {
+                    await sharedImages.release(shared, key.identity)
                     throw error
                 }
             }
@@ -86,20 +86,20 @@ public final class ImageDirectory: ExportDirectory {
     }
 
     private func open(
-        _ found: FoundImage, _ key: ImageExport.Key, for peer: String, isAlone: Bool, at home: ImageHome
+        _ found: FoundImage, _ key: ImageExport.Key, for peer: String, isAlone: Bool, at shared: ImageHome
     ) async throws -> ImageExport {
         var reader = user
         (reader.peer, reader.reopens) = (peer, true)
         let (user, spec) = (key.writer?.user(at: user, peer: peer) ?? reader, found.spec)
         let image = try await ImageSession<ExportReply>.open(
-            found.name, at: spec.snapshot, in: try await home.loop.own(found.pool), for: user,
+            found.name, at: spec.snapshot, in: try await shared.loop.own(found.pool), for: user,
             report: { [gateway] in gateway.record($0, of: user, about: spec) }, receiver: { ExportReceiver($0) })
         do {
             guard image.info.id == found.info.id else { throw FoundImage.isRenamed(spec) }
-            try await home.limits.add(image)
-            return try await image.loop.submit { [gateway, homes] in
-                ImageExport(found, key: key, image: image, isSingleConnection: isAlone, at: home, of: gateway) {
-                    await homes.release(home, key.identity)
+            try await shared.limits.add(image)
+            return try await image.loop.submit { [gateway, sharedImages] in
+                ImageExport(found, key: key, image: image, isSingleConnection: isAlone, at: shared, of: gateway) {
+                    await sharedImages.release(shared, key.identity)
                 }
             }.get()
         } catch {
@@ -142,11 +142,11 @@ public final class ImageDirectory: ExportDirectory {
             for pool in try await cluster.pools() where pool.application == Self.application {
                 let whole = try await cluster.pool(named: pool.name)
                 for namespace in try await [""] + allowed({ try await Namespaces(pool: whole).list() }) {
-                    let place = PoolSpec(pool: pool.name, namespace: namespace)
+                    let location = PoolSpec(pool: pool.name, namespace: namespace)
                     names += try await allowed {
-                        let images = try await Images(pool: cluster.pool(place)).list()
+                        let images = try await Images(pool: cluster.pool(location)).list()
                         hasSeenAny = true
-                        return images.map { "\(place)/\($0)" }
+                        return images.map { "\(location)/\($0)" }
                     }
                 }
             }

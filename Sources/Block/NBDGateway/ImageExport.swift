@@ -49,16 +49,16 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     /// Call this on the image's event loop. `closed` is called when the image is closed.
     init(
-        _ found: FoundImage, key: Key, image: ImageSession<ExportReply>, isSingleConnection: Bool, at home: ImageHome,
+        _ found: FoundImage, key: Key, image: ImageSession<ExportReply>, isSingleConnection: Bool, at shared: ImageHome,
         of gateway: GatewayContext, closed: @escaping @Sendable () async -> Void
     ) {
-        (spec, isDetached, limits, use) = (found.spec, found.isDetached, home.limits, home.loop.use)
+        (spec, isDetached, limits, use) = (found.spec, found.isDetached, shared.limits, shared.loop.use)
         (self.key, self.image, self.isSingleConnection) = (key, image, isSingleConnection)
         (self.gateway, self.closed) = (gateway, closed)
         image.takeCommands()
         image.objectLister = { images, info in try? await images.objectsToDiscard(of: info) }
-        image.onClientRequest = { [weak self] in self?.answer($0) ?? ServedClients() }
-        image.onLoss = { [weak self] in self?.displaced() }
+        image.onClientRequest = { [weak self] in self?.respond($0) ?? ServedClients() }
+        image.onLoss = { [weak self] in self?.handleLostOwnership() }
         // If the device uses this connection after all, it reconnects with a higher number.
         image.onSuperseded = { [weak self] in self?.disconnectAll() }
     }
@@ -192,25 +192,25 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     }
 
     /// Another writer has the image, or nobody may write.
-    private func displaced() {
+    private func handleLostOwnership() {
         sweep =
             sweep
             ?? image.loop.scheduleRepeatedTask(initialDelay: .zero, delay: Self.sweepInterval) { [weak self] _ in
-                _ = self?.answer(.dropDead)
+                _ = self?.respond(.dropDead)
             }
     }
 
-    private func answer(_ request: ClientRequest) -> ServedClients {
-        let chosen = connections.select(for: request)
+    private func respond(_ request: ClientRequest) -> ServedClients {
+        let selected = connections.select(for: request)
         let served = ServedClients(
-            chosen.map { .init(name: $0.name, followsSize: $0.followsSize || devices.contains($0.name)) },
-            isEnding: request != .list && chosen.count == connections.all.count)
+            selected.map { .init(name: $0.name, followsSize: $0.followsSize || devices.contains($0.name)) },
+            isEnding: request != .list && selected.count == connections.all.count)
         guard request != .list else { return served }
         for client in served.clients {
             let reason = request == .dropDead ? "its machine does not answer" : "an administrator has asked for it"
             gateway.record("\(client.name) was dropped, because \(reason)", about: spec)
         }
-        for client in chosen { client.disconnect() }
+        for client in selected { client.disconnect() }
         return served
     }
 

@@ -15,10 +15,10 @@ extension ByteWriter {
     }
 
     /// A placement group.
-    mutating func writeCeph(_ group: PGID) {
+    mutating func writeCeph(_ pg: PGID) {
         writeU8(1)
-        writeI64(group.pool.rawValue)
-        writeU32(group.seed)
+        writeI64(pg.pool.rawValue)
+        writeU32(pg.seed)
         writeI32(-1)
     }
 
@@ -31,9 +31,9 @@ extension ByteReader {
     /// A placement group.
     mutating func readCephGroup() throws(WireError) -> PGID {
         guard try readU8() == 1 else { throw WireError("a placement group of an unknown form") }
-        let group = PGID(pool: PoolID(try readI64()), seed: try readU32())
+        let pg = PGID(pool: PoolID(try readI64()), seed: try readU32())
         _ = try readI32()
-        return group
+        return pg
     }
 
     /// Reads a time that `ByteWriter.writeCephTime` wrote.

@@ -5,7 +5,7 @@ import Wire
 /// A process's address in Ceph's protocol: a network address, and a nonce that distinguishes its instances.
 public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
     /// The address type. `first` is msgr1, and `second` is msgr2.
-    public enum Form: UInt32, Sendable {
+    public enum Kind: UInt32, Sendable {
         case none = 0
         case first = 1
         case second = 2
@@ -22,13 +22,13 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
         case v6(UInt64, UInt64)
     }
 
-    public var form: Form
+    public var kind: Kind
     public var host: Host
     public var port: UInt16
     public var nonce: UInt32
 
-    public init(_ form: Form, _ host: Host, port: UInt16, nonce: UInt32) {
-        (self.form, self.host, self.port, self.nonce) = (form, host, port, nonce)
+    public init(_ kind: Kind, _ host: Host, port: UInt16, nonce: UInt32) {
+        (self.kind, self.host, self.port, self.nonce) = (kind, host, port, nonce)
     }
 
     /// No address.
@@ -41,11 +41,11 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// Parses the format of `description`, with or without a port; nil for anything else.
-    public init?(_ text: String, _ form: Form = .any) {
+    public init?(_ text: String, _ kind: Kind = .any) {
         guard let slash = text.lastIndex(of: "/"), let nonce = UInt32(text[text.index(after: slash)...]),
             let endpoint = Endpoint(String(text[..<slash]), defaultPort: 0), let host = Host(endpoint.host)
         else { return nil }
-        self.init(form, host, port: endpoint.port, nonce: nonce)
+        self.init(kind, host, port: endpoint.port, nonce: nonce)
     }
 
     /// Parses an address as commands take it: `10.0.0.5`, `fd00::/64`, `v1:[fd00::5]:0/123`. A missing port or nonce is
@@ -85,11 +85,11 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
         case 0: self = try Self.legacy(from: &reader)
         case 1:
             self = try reader.versioned("address", supported: 1) { r, _ throws(WireError) in
-                let form = Form(rawValue: try r.readU32()) ?? .none
+                let kind = Kind(rawValue: try r.readU32()) ?? .none
                 let nonce = try r.readU32()
                 let address = try r.readBytes(atMost: 128)
                 let (host, port) = try Self.socketAddress(in: address, familyIsSwapped: false)
-                return CephAddress(form, host, port: port, nonce: nonce)
+                return CephAddress(kind, host, port: port, nonce: nonce)
             }
         default: throw WireError("an address begins with \(marker)")
         }
@@ -118,7 +118,7 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
     public func encode(into writer: inout ByteWriter) {
         writer.writeU8(1)
         writer.versioned(1) { w in
-            w.writeU32(form.rawValue)
+            w.writeU32(kind.rawValue)
             w.writeU32(nonce)
             switch host {
             case .none: w.writeU32(0)

@@ -40,8 +40,8 @@ public enum CephInstance {
     }
 
     /// The synthetic address of a Nacre client instance. Ceph's clients pass it back unchanged to blocklist it.
-    public static func address(ofOurs run: UInt64, _ form: CephAddress.Form = .first) -> CephAddress {
-        CephAddress(form, .v6(syntheticPrefix, run), port: 0, nonce: 0)
+    public static func address(ofOurs run: UInt64, _ kind: CephAddress.Kind = .first) -> CephAddress {
+        CephAddress(kind, .v6(syntheticPrefix, run), port: 0, nonce: 0)
     }
 
     /// The prefix of synthetic addresses, which no real network uses: `fd00:6e61:6372:6500::/64`.

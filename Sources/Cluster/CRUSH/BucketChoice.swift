@@ -48,7 +48,7 @@ struct BucketChoice {
         case .list: list(node, bucket, attempt)
         case .tree: tree(node, bucket, attempt)
         case .straw: straw(node, attempt)
-        case .straw2: replaced(node, bucket, attempt, position: position)
+        case .straw2: straw2WithArguments(node, bucket, attempt, position: position)
         }
     }
 
@@ -94,7 +94,7 @@ struct BucketChoice {
     private static let slotBits: UInt64 = 15
 
     /// As `straw2`, but with the weights and IDs from the choose arguments.
-    private func replaced(
+    private func straw2WithArguments(
         _ node: Layout.Node, _ bucket: ItemID, _ attempt: UInt32, position: Int
     ) -> ItemID {
         guard let arguments else { preconditionFailure("bucket \(bucket) without choose arguments") }

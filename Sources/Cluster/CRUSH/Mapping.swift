@@ -46,7 +46,7 @@ extension CRUSHMap {
                         layout: layout, arguments: arguments, tunables: tunables, input: input, reweights: weights)
                     mapping.profile = tries
                     mapping.consultedOSDs = asked
-                    mapping.follow(steps, count: count, lists: lists, into: &result)
+                    mapping.runSteps(steps, count: count, lists: lists, into: &result)
                 }
             }
         }
@@ -95,7 +95,7 @@ private struct Mapping {
 
     /// `lists` has space for three times `count` items: the current list of the steps, the next list, and the devices
     /// found below the chosen items.
-    mutating func follow(
+    mutating func runSteps(
         _ steps: [Rule.Step], count: Int, lists: UnsafeMutablePointer<ItemID>, into result: inout [ItemID]
     ) {
         var current = lists

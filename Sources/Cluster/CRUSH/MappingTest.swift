@@ -188,14 +188,14 @@ private struct MappingTester {
             default: break
             }
         }
-        var reach = max(map.bucketSlots, map.deviceSlots)
+        var maxItems = max(map.bucketSlots, map.deviceSlots)
         let all = map.buckets + map.shadowBuckets
         for (type, (steps, count)) in wanted {
             var there = steps * all.lazy.filter { $0.type == type }.count
             if count > 0, count < there { there = count }
-            if there > 0, there < reach { reach = there }
+            if there > 0, there < maxItems { maxItems = there }
         }
-        return reach
+        return maxItems
     }
 
     private static func padded(_ text: String, _ width: Int) -> String {

@@ -11,7 +11,7 @@ struct TextLexer {
     }
 
     /// A word and where it begins; the end of the text is an empty word.
-    struct Word {
+    struct Token {
         var text: String
         var location: Location
     }
@@ -21,7 +21,7 @@ struct TextLexer {
     private var line = 1
     private var lineStart = 0
     /// The word that is taken next.
-    private(set) var next = Word(text: "", location: Location(line: 1, column: 1))
+    private(set) var next = Token(text: "", location: Location(line: 1, column: 1))
 
     /// The bytes must outlive the lexer.
     init(_ bytes: UnsafeRawBufferPointer) throws(CRUSHError) {
@@ -30,10 +30,10 @@ struct TextLexer {
     }
 
     /// Takes the next word.
-    mutating func consume() throws(CRUSHError) -> Word {
-        let word = next
+    mutating func consume() throws(CRUSHError) -> Token {
+        let token = next
         try advance()
-        return word
+        return token
     }
 
     private mutating func advance() throws(CRUSHError) {
@@ -50,7 +50,7 @@ struct TextLexer {
         guard position - begin <= CRUSHLimits.name else {
             throw CRUSHError(at: location, "a word of \(position - begin) bytes: at most \(CRUSHLimits.name)")
         }
-        next = Word(text: String(decoding: bytes[begin..<position], as: UTF8.self), location: location)
+        next = Token(text: String(decoding: bytes[begin..<position], as: UTF8.self), location: location)
     }
 
     private mutating func skipSpace() {

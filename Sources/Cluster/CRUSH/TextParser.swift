@@ -2,7 +2,7 @@ import Wire
 
 /// Parses a text map in two passes: first reads all statements, then resolves the names in them.
 struct TextParser {
-    private typealias Word = TextLexer.Word
+    private typealias Word = TextLexer.Token
     private typealias Location = TextLexer.Location
 
     private struct RawItem {
@@ -74,8 +74,8 @@ struct TextParser {
     // MARK: Words
 
     private mutating func expect(_ text: String) throws(CRUSHError) {
-        let word = try lexer.consume()
-        guard word.text == text else { throw expected("'\(text)'", word) }
+        let token = try lexer.consume()
+        guard token.text == text else { throw expected("'\(text)'", token) }
     }
 
     /// Consumes the next word if it equals `text`.
@@ -85,41 +85,41 @@ struct TextParser {
         return true
     }
 
-    private func expected(_ what: String, _ word: Word) -> CRUSHError {
-        CRUSHError(at: word.location, "\(what) expected, not \(word.text.isEmpty ? "the end" : "'\(word.text)'")")
+    private func expected(_ what: String, _ token: Word) -> CRUSHError {
+        CRUSHError(at: token.location, "\(what) expected, not \(token.text.isEmpty ? "the end" : "'\(token.text)'")")
     }
 
     private mutating func name(_ what: String) throws(CRUSHError) -> Word {
-        let word = try lexer.consume()
-        guard !word.text.isEmpty, word.text.utf8.allSatisfy(Validation.isNameByte) else { throw expected(what, word) }
-        return word
+        let token = try lexer.consume()
+        guard !token.text.isEmpty, token.text.utf8.allSatisfy(Validation.isNameByte) else { throw expected(what, token) }
+        return token
     }
 
     /// A whole number within a range, and its position.
     private mutating func number(
         _ what: String, in range: ClosedRange<Int>
     ) throws(CRUSHError) -> (value: Int, location: Location) {
-        let word = try lexer.consume()
-        let digits = word.text.utf8.drop { $0 == UInt8(ascii: "-") }
-        guard word.text.utf8.count - digits.count <= 1, !digits.isEmpty,
+        let token = try lexer.consume()
+        let digits = token.text.utf8.drop { $0 == UInt8(ascii: "-") }
+        guard token.text.utf8.count - digits.count <= 1, !digits.isEmpty,
             digits.allSatisfy({ (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) })
-        else { throw expected(what, word) }
-        guard let value = Int(word.text), range.contains(value) else {
+        else { throw expected(what, token) }
+        guard let value = Int(token.text), range.contains(value) else {
             throw CRUSHError(
-                at: word.location, "\(what) \(word.text): out of range, \(range.lowerBound) to \(range.upperBound)")
+                at: token.location, "\(what) \(token.text): out of range, \(range.lowerBound) to \(range.upperBound)")
         }
-        return (value, word.location)
+        return (value, token.location)
     }
 
     /// A weight as Ceph's tools read it: into a 32-bit float, truncated to 16 binary places.
     private mutating func weight() throws(CRUSHError) -> UInt32 {
-        let word = try lexer.consume()
-        guard word.text.utf8.allSatisfy({ "0123456789.eE+-".utf8.contains($0) }), Float(word.text) != nil else {
-            throw expected("a weight", word)
+        let token = try lexer.consume()
+        guard token.text.utf8.allSatisfy({ "0123456789.eE+-".utf8.contains($0) }), Float(token.text) != nil else {
+            throw expected("a weight", token)
         }
-        guard let weight = CRUSHWeight(text: word.text), weight <= CRUSHLimits.weight else {
+        guard let weight = CRUSHWeight(text: token.text), weight <= CRUSHLimits.weight else {
             throw CRUSHError(
-                at: word.location, "weight \(word.text): out of range, 0 to \(CRUSHLimits.weight)")
+                at: token.location, "weight \(token.text): out of range, 0 to \(CRUSHLimits.weight)")
         }
         return weight.rawValue
     }
@@ -150,13 +150,13 @@ struct TextParser {
     }
 
     /// Records that a class exists. Its number depends on where it is first named.
-    private mutating func use(_ word: Word) throws(CRUSHError) -> String {
-        guard classNames.insert(word.text).inserted else { return word.text }
+    private mutating func use(_ token: Word) throws(CRUSHError) -> String {
+        guard classNames.insert(token.text).inserted else { return token.text }
         guard parts.classes.count < CRUSHLimits.classes else {
-            throw CRUSHError(at: word.location, "more than \(CRUSHLimits.classes) device classes")
+            throw CRUSHError(at: token.location, "more than \(CRUSHLimits.classes) device classes")
         }
-        parts.classes.append(DeviceClass(id: Int32(parts.classes.count), name: word.text))
-        return word.text
+        parts.classes.append(DeviceClass(id: Int32(parts.classes.count), name: token.text))
+        return token.text
     }
 
     private mutating func define(_ name: Word, _ id: ItemID) throws(CRUSHError) {
@@ -184,8 +184,8 @@ struct TextParser {
         var bucket = RawBucket(type: type, name: try name("the name of a bucket"))
         try expect("{")
         while try !skip("}") {
-            let word = try lexer.consume()
-            switch word.text {
+            let token = try lexer.consume()
+            switch token.text {
             case "id": try id(of: &bucket)
             case "alg":
                 let kind = try name("a kind of bucket")
@@ -197,7 +197,7 @@ struct TextParser {
                     throw CRUSHError(at: hash.location, "hash \(hash.text): only 0 (rjenkins1) is known")
                 }
             case "item": try item(of: &bucket)
-            default: throw expected("id, alg, hash, item or '}'", word)
+            default: throw expected("id, alg, hash, item or '}'", token)
             }
         }
         guard bucket.kind != nil else { throw CRUSHError(at: type.location, "bucket '\(bucket.name.text)' has no alg") }
@@ -239,9 +239,9 @@ struct TextParser {
             throw CRUSHError(at: location, "rule \(value) appears twice")
         }
         try expect("type")
-        let word = try self.name("the kind of the rule")
-        guard let kind = Rule.Kind.allCases.first(where: { $0.description == word.text }) else {
-            throw CRUSHError(at: word.location, Rule.rejectionReason(toKind: "'\(word.text)'", of: name.text))
+        let token = try self.name("the kind of the rule")
+        guard let kind = Rule.Kind.allCases.first(where: { $0.description == token.text }) else {
+            throw CRUSHError(at: token.location, Rule.rejectionReason(toKind: "'\(token.text)'", of: name.text))
         }
         // Ceph 17 and later omit these, and compile them to the same values.
         let minSize = try skip("min_size") ? UInt8(try number("min_size", in: 0...255).value) : 1
@@ -259,12 +259,12 @@ struct TextParser {
 
     private mutating func step() throws(CRUSHError) -> RawStep {
         try expect("step")
-        let word = try lexer.consume()
-        var raw = RawStep(location: word.location)
+        let token = try lexer.consume()
+        var raw = RawStep(location: token.location)
         func value() throws(CRUSHError) -> UInt32 {
-            UInt32(try number(word.text, in: 0...Int(Int32.max)).value)
+            UInt32(try number(token.text, in: 0...Int(Int32.max)).value)
         }
-        switch word.text {
+        switch token.text {
         case "take":
             raw.item = try name("an item")
             if try skip("class") { raw.deviceClass = try name("a device class") }
@@ -273,7 +273,7 @@ struct TextParser {
             let count = Int32(try number("a count", in: -CRUSHLimits.replicas...CRUSHLimits.replicas).value)
             try expect("type")
             raw.type = try name("a type")
-            switch (word.text, mode.text) {
+            switch (token.text, mode.text) {
             case ("choose", "firstn"): raw.step = .chooseFirstN(count: count, type: .osd)
             case ("choose", "indep"): raw.step = .chooseIndep(count: count, type: .osd)
             case ("chooseleaf", "firstn"): raw.step = .chooseLeafFirstN(count: count, type: .osd)
@@ -287,7 +287,7 @@ struct TextParser {
         case "set_chooseleaf_vary_r": raw.step = .setChooseLeafVaryR(try value())
         case "set_chooseleaf_stable": raw.step = .setChooseLeafStable(try value())
         case "emit": raw.step = .emit
-        default: throw expected("a step", word)
+        default: throw expected("a step", token)
         }
         return raw
     }
@@ -296,16 +296,16 @@ struct TextParser {
 
     private mutating func arguments() throws(CRUSHError) {
         try expect("choose_args")
-        let word = try lexer.consume()
+        let token = try lexer.consume()
         // The set for all pools is -1, which Ceph's tools write as an unsigned number.
-        guard let unsigned = UInt64(word.text), unsigned == .max || unsigned <= UInt64(Int32.max) else {
-            throw expected("the number of a pool", word)
+        guard let unsigned = UInt64(token.text), unsigned == .max || unsigned <= UInt64(Int32.max) else {
+            throw expected("the number of a pool", token)
         }
         let set = Int64(bitPattern: unsigned)
         guard parts.chooseArguments[set] == nil else {
-            throw CRUSHError(at: word.location, "choose_args \(word.text) appears twice")
+            throw CRUSHError(at: token.location, "choose_args \(token.text) appears twice")
         }
-        locations[.argumentSet(set)] = word.location
+        locations[.argumentSet(set)] = token.location
         var arguments = ChooseArguments()
         try expect("{")
         while try !skip("}") {
@@ -470,9 +470,9 @@ struct TextParser {
             return .take(shadow)
         }
         guard let step = raw.step else { preconditionFailure("a step without content at \(raw.location)") }
-        guard let word = raw.type else { return step }
-        guard let type = typeNumbers[word.text] ?? (word.text == parts.types[.osd] ? .osd : nil) else {
-            throw CRUSHError(at: word.location, "there is no type '\(word.text)'")
+        guard let token = raw.type else { return step }
+        guard let type = typeNumbers[token.text] ?? (token.text == parts.types[.osd] ? .osd : nil) else {
+            throw CRUSHError(at: token.location, "there is no type '\(token.text)'")
         }
         switch step {
         case .chooseFirstN(let count, _): return .chooseFirstN(count: count, type: type)

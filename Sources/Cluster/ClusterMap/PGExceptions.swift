@@ -44,10 +44,10 @@ public struct PGExceptions: Hashable, Sendable {
 
     /// Changes the tables: an empty list, or `OSDID.none` for a primary, removes the PG's entry.
     public mutating func apply(_ changes: PGExceptions) {
-        for (group, osds) in changes.upmaps { upmaps[group] = osds.isEmpty ? nil : osds }
-        for (group, items) in changes.upmapItems { upmapItems[group] = items.isEmpty ? nil : items }
-        for (group, osds) in changes.temporary { temporary[group] = osds.isEmpty ? nil : osds }
-        for (group, osd) in changes.temporaryPrimaries { temporaryPrimaries[group] = osd == .none ? nil : osd }
+        for (pg, osds) in changes.upmaps { upmaps[pg] = osds.isEmpty ? nil : osds }
+        for (pg, items) in changes.upmapItems { upmapItems[pg] = items.isEmpty ? nil : items }
+        for (pg, osds) in changes.temporary { temporary[pg] = osds.isEmpty ? nil : osds }
+        for (pg, osd) in changes.temporaryPrimaries { temporaryPrimaries[pg] = osd == .none ? nil : osd }
     }
 
     /// Adds more changes, including those that remove entries. For each PG, the later change counts.
@@ -87,8 +87,8 @@ public struct PGExceptions: Hashable, Sendable {
                 (try PGID(from: &r), try value(&r))
             }
             table.reserveCapacity(entries.count)
-            for (group, value) in entries where table.updateValue(value, forKey: group) != nil {
-                throw WireError("PG \(group) appears twice among the exceptions")
+            for (pg, value) in entries where table.updateValue(value, forKey: pg) != nil {
+                throw WireError("PG \(pg) appears twice among the exceptions")
             }
             return table
         }

@@ -82,9 +82,9 @@ extension OSDMap {
 
 extension OSDMap {
     /// The OSDs of a PG. Empty when the pool or the PG does not exist, or its rule chooses none.
-    public func placement(of group: PGID) -> Placement {
+    public func placement(of pg: PGID) -> Placement {
         var buffer = PlacementBuffer()
-        if let pool = pools[group.pool] { place(group.seed, in: pool, into: &buffer) }
+        if let pool = pools[pg.pool] { place(pg.seed, in: pool, into: &buffer) }
         return buffer.placement
     }
 
@@ -103,15 +103,15 @@ extension OSDMap {
         var whole = self
         for osd in osds { whole.osds[osd]?.isUp = true }
         return pools.values.allSatisfy { pool in
-            func keeps(_ needed: Int, of set: [OSDID]) -> Bool {
+            func retainsCopies(_ needed: Int, of set: [OSDID]) -> Bool {
                 let members = set.filter { $0 != .none }
                 return members.count < needed || members.count(where: { !osds.contains($0) }) >= needed
             }
             let copies = pool.erasure?.minCopies(minSize: pool.minSize) ?? Int(pool.minSize)
             return whole.placements(of: pool).allSatisfy { placement in
                 // Some OSDs of the up set may not have a complete copy yet.
-                keeps(Int(pool.minSize), of: placement.up) && keeps(copies, of: placement.copies?.up ?? [])
-                    && keeps(copies, of: placement.copies?.acting ?? placement.acting)
+                retainsCopies(Int(pool.minSize), of: placement.up) && retainsCopies(copies, of: placement.copies?.up ?? [])
+                    && retainsCopies(copies, of: placement.copies?.acting ?? placement.acting)
             }
         }
     }
@@ -132,30 +132,30 @@ extension OSDMap {
     public func place(_ seed: UInt32, in pool: Pool, allUp: Bool = false, into buffer: inout PlacementBuffer) {
         buffer.clear()
         guard seed < pool.groupCount else { return }
-        let group = PGID(pool: pool.id, seed: seed)
+        let pg = PGID(pool: pool.id, seed: seed)
         let input = pool.placementInput(ofGroup: seed)
         choose(input, pool, into: &buffer)
         // The up set is built in place, from a copy of the raw one.
         buffer.up.append(contentsOf: buffer.raw)
-        if !exceptions.upmaps.isEmpty || !exceptions.upmapItems.isEmpty { applyUpmaps(group, to: &buffer.up) }
+        if !exceptions.upmaps.isEmpty || !exceptions.upmapItems.isEmpty { applyUpmaps(pg, to: &buffer.up) }
         let filled = pool.erasure.map { Array(buffer.up.lazy.filter { $0 != .none }.prefix($0.copies)) }
         removeOSDs(pool, &buffer.up) { $0.isUp || allUp && $0.exists }
         buffer.upPrimary = buffer.up.first { $0 != .none } ?? .none
         if osds.reducedAffinityCount > 0 { applyAffinity(input, pool, &buffer) }
-        applyTemporary(group, pool, allUp, &buffer)
-        if let filled { buffer.copies = copies(of: group, among: filled, in: buffer) }
+        applyTemporary(pg, pool, allUp, &buffer)
+        if let filled { buffer.copies = copies(of: pg, among: filled, in: buffer) }
     }
 
     /// The copies of an erasure-coded PG are the first positions that are filled, so a restart moves nothing. A primary
     /// from a later position replaces the last of them.
-    private func copies(of group: PGID, among filled: [OSDID], in buffer: PlacementBuffer) -> Placement.Copies {
-        func led(by primary: OSDID, _ osds: [OSDID]) -> [OSDID] {
+    private func copies(of pg: PGID, among filled: [OSDID], in buffer: PlacementBuffer) -> Placement.Copies {
+        func ordered(by primary: OSDID, _ osds: [OSDID]) -> [OSDID] {
             ([primary] + osds.filter { $0 != primary }).filter { $0 != .none }
         }
         let chosen = filled.contains(buffer.upPrimary) ? filled : filled.dropLast()
-        let up = led(by: buffer.upPrimary, chosen.filter(buffer.up.contains))
-        let isTemporary = exceptions.temporary[group] != nil
-        return Placement.Copies(up: up, acting: isTemporary ? led(by: buffer.primary, buffer.acting) : up)
+        let up = ordered(by: buffer.upPrimary, chosen.filter(buffer.up.contains))
+        let isTemporary = exceptions.temporary[pg] != nil
+        return Placement.Copies(up: up, acting: isTemporary ? ordered(by: buffer.primary, buffer.acting) : up)
     }
 
     /// The raw set. A rule for another kind or size of pool chooses nothing, as in Ceph 16.
@@ -186,16 +186,16 @@ extension OSDMap {
     /// An upmap with an OSD that is out is ignored as a whole, and so are the PG's items, as in Ceph 16. An item is
     /// ignored when its target is out or already in the set, or when its source is not in the set. Items apply in
     /// sequence, so two OSDs cannot be exchanged.
-    func applyUpmaps(_ group: PGID, to set: inout [OSDID]) {
-        if let osds = exceptions.upmaps[group] {
+    func applyUpmaps(_ pg: PGID, to set: inout [OSDID]) {
+        if let osds = exceptions.upmaps[pg] {
             if osds.contains(where: { $0 != .none && self.osds.isOut($0) }) { return }
             set.removeAll(keepingCapacity: true)
             set.append(contentsOf: osds)
         }
-        guard let items = exceptions.upmapItems[group] else { return }
+        guard let items = exceptions.upmapItems[pg] else { return }
         for item in items where item.to == .none || !osds.isOut(item.to) {
-            guard !set.contains(item.to), let place = set.firstIndex(of: item.from) else { continue }
-            set[place] = item.to
+            guard !set.contains(item.to), let position = set.firstIndex(of: item.from) else { continue }
+            set[position] = item.to
         }
     }
 
@@ -224,13 +224,13 @@ extension OSDMap {
 
     /// A temporary set is ignored if none of its OSDs is up. In a pool that can shift, OSDs that are down are left out
     /// of it.
-    private func applyTemporary(_ group: PGID, _ pool: Pool, _ allUp: Bool, _ buffer: inout PlacementBuffer) {
-        if !exceptions.temporary.isEmpty, let temporary = exceptions.temporary[group] {
+    private func applyTemporary(_ pg: PGID, _ pool: Pool, _ allUp: Bool, _ buffer: inout PlacementBuffer) {
+        if !exceptions.temporary.isEmpty, let temporary = exceptions.temporary[pg] {
             buffer.acting.append(contentsOf: temporary)
             removeOSDs(pool, &buffer.acting) { $0.isUp || allUp && $0.exists }
             buffer.primary = buffer.acting.first { $0 != .none } ?? .none
         }
-        if !exceptions.temporaryPrimaries.isEmpty, let primary = exceptions.temporaryPrimaries[group] {
+        if !exceptions.temporaryPrimaries.isEmpty, let primary = exceptions.temporaryPrimaries[pg] {
             buffer.primary = primary
         }
         guard buffer.acting.isEmpty else { return }

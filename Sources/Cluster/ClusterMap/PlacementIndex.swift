@@ -15,25 +15,25 @@ public struct PlacementIndex: Sendable {
 
     /// Places a PG as `OSDMap.place` does, and records what that depends on.
     public mutating func place(
-        _ group: PGID, in pool: Pool, of map: OSDMap, into buffer: inout OSDMap.PlacementBuffer
+        _ pg: PGID, in pool: Pool, of map: OSDMap, into buffer: inout OSDMap.PlacementBuffer
     ) {
-        map.place(group.seed, in: pool, into: &buffer)
-        for item in buffer.consultedOSDs { addDependency(group, item.osd) }
+        map.place(pg.seed, in: pool, into: &buffer)
+        for item in buffer.consultedOSDs { addDependency(pg, item.osd) }
         // Also record the chosen OSDs, because a rule may take an OSD without reading the OSD's reweight.
-        for item in buffer.chosen { addDependency(group, item.osd) }
+        for item in buffer.chosen { addDependency(pg, item.osd) }
         let exceptions = map.exceptions
-        if !exceptions.upmaps.isEmpty { exceptions.upmaps[group]?.forEach { addDependency(group, $0) } }
-        if !exceptions.upmapItems.isEmpty { exceptions.upmapItems[group]?.forEach { addDependency(group, $0.to) } }
-        if !exceptions.temporary.isEmpty { exceptions.temporary[group]?.forEach { addDependency(group, $0) } }
+        if !exceptions.upmaps.isEmpty { exceptions.upmaps[pg]?.forEach { addDependency(pg, $0) } }
+        if !exceptions.upmapItems.isEmpty { exceptions.upmapItems[pg]?.forEach { addDependency(pg, $0.to) } }
+        if !exceptions.temporary.isEmpty { exceptions.temporary[pg]?.forEach { addDependency(pg, $0) } }
     }
 
-    private mutating func addDependency(_ group: PGID, _ osd: OSDID?) {
+    private mutating func addDependency(_ pg: PGID, _ osd: OSDID?) {
         guard let osd, OSDID.valid.contains(osd.rawValue) else { return }
         let index = Int(osd.rawValue)
         if index >= dependents.count {
             dependents.append(contentsOf: repeatElement([], count: index + 1 - dependents.count))
         }
-        dependents[index].insert(group)
+        dependents[index].insert(pg)
     }
 
     /// PGs that have to be placed again.
@@ -63,8 +63,8 @@ public struct PlacementIndex: Sendable {
         moves.groups.formUnion(increment.exceptions.temporary.keys)
         moves.groups.formUnion(increment.exceptions.temporaryPrimaries.keys)
         // Leaves out entries of pools and PGs that no longer exist.
-        moves.groups = moves.groups.filter { group in
-            !moves.pools.contains(group.pool) && after.pools[group.pool].map { group.seed < $0.groupCount } ?? false
+        moves.groups = moves.groups.filter { pg in
+            !moves.pools.contains(pg.pool) && after.pools[pg.pool].map { pg.seed < $0.groupCount } ?? false
         }
         return moves
     }

@@ -6,7 +6,7 @@ import Wire
 /// Answers an administrator's commands.
 package protocol CommandAnswering: Sendable {
     /// Returns the monitor's reply, even if it reports a failure. Throws when no reply arrives.
-    func send(_ words: [String], _ arguments: [String: String], _ input: Bytes) async throws(CommandError)
+    func send(_ command: [String], _ arguments: [String: String], _ input: Bytes) async throws(CommandError)
         -> CommandReply
 }
 
@@ -24,19 +24,19 @@ package struct Administration: Sendable {
 
     /// Sends a read-only command, and returns the monitor's report.
     package func report<Answer: Report>(
-        _ words: String, _ arguments: [String: String] = [:]
+        _ command: String, _ arguments: [String: String] = [:]
     ) async throws(CommandError) -> Answer {
-        try Self.read(try await reply(words, arguments))
+        try Self.read(try await reply(command, arguments))
     }
 
     /// Sends a command that changes something, and returns the monitor's message.
-    package func sendChange(_ words: String, _ arguments: [String: String] = [:]) async throws(CommandError) -> String {
-        try await reply(words, arguments).message
+    package func sendChange(_ command: String, _ arguments: [String: String] = [:]) async throws(CommandError) -> String {
+        try await reply(command, arguments).message
     }
 
     /// Sends a command with a file.
-    package func send(_ words: String, _ arguments: [String: String], input: Bytes) async throws(CommandError) {
-        _ = try await reply(words, arguments, input)
+    package func send(_ command: String, _ arguments: [String: String], input: Bytes) async throws(CommandError) {
+        _ = try await reply(command, arguments, input)
     }
 
     /// Decodes the report in a reply.
@@ -47,9 +47,9 @@ package struct Administration: Sendable {
     }
 
     private func reply(
-        _ words: String, _ arguments: [String: String], _ input: Bytes = .empty
+        _ command: String, _ arguments: [String: String], _ input: Bytes = .empty
     ) async throws(CommandError) -> CommandReply {
-        let reply = try await monitor.send(words.split(separator: " ").map(String.init), arguments, input)
+        let reply = try await monitor.send(command.split(separator: " ").map(String.init), arguments, input)
         guard reply.errno == 0 else { throw CommandError(errno: reply.errno, reply.message) }
         return reply
     }

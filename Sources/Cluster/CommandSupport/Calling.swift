@@ -13,7 +13,7 @@ package struct Calling: Sendable {
     /// The cluster that is used if the command line names none.
     package private(set) var cluster = ClusterArguments()
     /// The identity that is used if the command line names none.
-    package private(set) var identity = KeyChoice.Words()
+    package private(set) var identity = KeyChoice.Arguments()
 
     /// An invocation with an empty environment.
     package init(_ program: ProgramName = .nacre) { self.program = program }
@@ -23,8 +23,8 @@ package struct Calling: Sendable {
         _ program: ProgramName, environment: (String) -> String?, arguments: inout [String]
     ) throws(CommandError) {
         if program.isOfCeph {
-            let words = environment("CEPH_ARGS")?.split(whereSeparator: \.isWhitespace).map(String.init) ?? []
-            arguments = try extractOptions(from: words) + arguments
+            let positionals = environment("CEPH_ARGS")?.split(whereSeparator: \.isWhitespace).map(String.init) ?? []
+            arguments = try extractOptions(from: positionals) + arguments
             if cluster.isEmpty() {
                 cluster.file = environment("CEPH_CONF")
             } else {
@@ -44,7 +44,7 @@ package struct Calling: Sendable {
     }
 
     /// The cluster and the identity that a command line refers to.
-    func choices(typed arguments: [String]) -> (cluster: ClusterArguments, identity: KeyChoice.Words) {
+    func choices(typed arguments: [String]) -> (cluster: ClusterArguments, identity: KeyChoice.Arguments) {
         var typed = Calling()
         _ = try? typed.extractOptions(from: Array(arguments.prefix { $0 != "--" }))
         return (typed.cluster.or(cluster), typed.identity.or(identity))
@@ -60,16 +60,16 @@ package struct Calling: Sendable {
     ]
 
     /// Applies these options, and returns the remaining words.
-    private mutating func extractOptions(from words: [String]) throws(CommandError) -> [String] {
-        var (others, rest) = ([String](), words.filter { $0 != "--" }[...])
-        while let word = rest.popFirst() {
-            let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+    private mutating func extractOptions(from arguments: [String]) throws(CommandError) -> [String] {
+        var (others, rest) = ([String](), arguments.filter { $0 != "--" }[...])
+        while let argument = rest.popFirst() {
+            let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
             guard let option = Self.options[parts[0]] else {
-                others.append(word)
+                others.append(argument)
                 continue
             }
             guard let value = parts.count == 2 ? parts[1] : rest.popFirst() else {
-                throw CommandError(errno: EINVAL, "CEPH_ARGS: the value of \(word) is missing", isUsage: true)
+                throw CommandError(errno: EINVAL, "CEPH_ARGS: the value of \(argument) is missing", isUsage: true)
             }
             self[keyPath: option] = value
         }

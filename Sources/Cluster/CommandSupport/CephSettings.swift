@@ -24,11 +24,11 @@ package struct CephSettings: Sendable {
     }
 
     /// Adds the key that the cluster's file names, unless one is given.
-    func completing(_ words: KeyChoice.Words) -> KeyChoice.Words {
-        var named = KeyChoice.Words()
+    func addingDefaultKey(_ keyArguments: KeyChoice.Arguments) -> KeyChoice.Arguments {
+        var named = KeyChoice.Arguments()
         (named.key, named.keyfile) = (value("key"), value("keyfile"))
         named.keyring = value("keyring")?.split { ",; \t".contains($0) }.joined(separator: ",")
-        return words.or(named)
+        return keyArguments.or(named)
     }
 
     /// No settings.
@@ -41,23 +41,23 @@ package struct CephSettings: Sendable {
         guard !Self.isDaemonCommand(arguments) else { return }
         var rest: [String] = []
         var typed = arguments[...]
-        while let word = typed.popFirst() {
-            guard word != "--" else {
-                rest += [word] + typed
+        while let argument = typed.popFirst() {
+            guard argument != "--" else {
+                rest += [argument] + typed
                 break
             }
-            let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+            let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             let name = parts[0].dropFirst(2).split(separator: "_", omittingEmptySubsequences: false).joined(
                 separator: "-")
-            if !word.hasPrefix("--") || !Self.isKnown(name) {
-                rest.append(word)
+            if !argument.hasPrefix("--") || !Self.isKnown(name) {
+                rest.append(argument)
             } else if parts.count == 2 {
                 values[name] = String(parts[1])
             } else if Self.switches.contains(name) {
                 values[name] = "true"
             } else if !name.hasPrefix("no-") {
                 guard let value = typed.popFirst() else {
-                    throw CommandError(errno: EINVAL, "\(word): its value is missing")
+                    throw CommandError(errno: EINVAL, "\(argument): its value is missing")
                 }
                 values[name] = value
             }

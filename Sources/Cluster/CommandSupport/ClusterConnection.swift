@@ -45,10 +45,10 @@ package struct ClusterConnection: CommandAnswering {
     }
 
     package func send(
-        _ words: [String], _ arguments: [String: String], _ input: Bytes
+        _ command: [String], _ arguments: [String: String], _ input: Bytes
     ) async throws(CommandError) -> CommandReply {
         do throws(RADOSError) {
-            return try await cluster.command(words, arguments: arguments, input: input, timeout: Self.commandTime)
+            return try await cluster.command(command, arguments: arguments, input: input, timeout: Self.commandTime)
         } catch {
             throw CommandError(error)
         }

@@ -133,9 +133,9 @@ private struct Scanner {
 
     /// The words of a name may be separated by blanks, hyphens or underscores.
     mutating func name() throws(CommandError) -> String {
-        let words = text(until: "=#;").split { $0.isWhitespace || $0 == "-" }
-        guard !words.isEmpty, rest.popFirst() == "=" else { throw failure("a setting has the form NAME = VALUE") }
-        return words.joined(separator: "_")
+        let fields = text(until: "=#;").split { $0.isWhitespace || $0 == "-" }
+        guard !fields.isEmpty, rest.popFirst() == "=" else { throw failure("a setting has the form NAME = VALUE") }
+        return fields.joined(separator: "_")
     }
 
     mutating func value() throws(CommandError) -> String {

@@ -98,13 +98,13 @@ package struct CredentialsFile: Hashable, Sendable {
             if fields.count > 1 { return ["": Dictionary(fields) { first, _ in first }] }
         }
         var (sections, section) = ([String: [Field: String]](), "")
-        for words in lines {
-            let line = words.joined(separator: " ")
+        for tokens in lines {
+            let line = tokens.joined(separator: " ")
             if line.hasPrefix("[") {
                 section = String(line.dropFirst().prefix { $0 != "]" })
                 continue
             }
-            for (field, value) in assignments(in: words) where sections[section]?[field] == nil {
+            for (field, value) in assignments(in: tokens) where sections[section]?[field] == nil {
                 let unquoted = value.count > 1 && "\"'".contains(value.prefix(1)) && value.first == value.last
                 let value = String(unquoted ? value.dropFirst().dropLast() : value)
                 if !value.isEmpty { sections[section, default: [:]][field] = value }
@@ -114,10 +114,10 @@ package struct CredentialsFile: Hashable, Sendable {
     }
 
     /// `name = value`, `name: value`, `access key  value`, or a shell's `export A=1 B=2`.
-    private static func assignments(in words: [Substring]) -> [(Field, Substring)] {
-        if words.first == "export" { return words.dropFirst().flatMap { assignments(in: [$0]) } }
-        if words.count == 3, words[1] == "key", let field = Field(words[0] + words[1]) { return [(field, words[2])] }
-        let line = words.prefix { $0 != "#" && $0 != ";" }.joined(separator: " ")
+    private static func assignments(in fields: [Substring]) -> [(Field, Substring)] {
+        if fields.first == "export" { return fields.dropFirst().flatMap { assignments(in: [$0]) } }
+        if fields.count == 3, fields[1] == "key", let field = Field(fields[0] + fields[1]) { return [(field, fields[2])] }
+        let line = fields.prefix { $0 != "#" && $0 != ";" }.joined(separator: " ")
         guard let sign = line.firstIndex(where: "=:".contains), let field = Field(line[..<sign]) else { return [] }
         return [(field, line[sign...].dropFirst().drop { $0 == " " })]
     }

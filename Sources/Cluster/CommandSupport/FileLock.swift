@@ -30,7 +30,7 @@ package final class FileLock: Sendable {
     }
 
     /// Runs `body` with the lock.
-    package static func holding(_ path: String, _ body: () throws(CommandError) -> Void) throws(CommandError) {
+    package static func withLock(_ path: String, _ body: () throws(CommandError) -> Void) throws(CommandError) {
         let lock = try FileLock(path)
         defer { withExtendedLifetime(lock) {} }
         try body()

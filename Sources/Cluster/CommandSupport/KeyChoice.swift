@@ -8,7 +8,7 @@ import Wire
 /// that do not exist. If a client without a key is refused, the error explains why none was found.
 package struct KeyChoice: Sendable {
     /// The options that select the key. Each is nil if it was not given.
-    package struct Words: Sendable {
+    package struct Arguments: Sendable {
         /// The whole name, `client.vms`.
         package var name: String?
         /// The name without `client.`.
@@ -30,11 +30,11 @@ package struct KeyChoice: Sendable {
         var hasNoKey: Bool { keyring == nil && keyfile == nil && key == nil }
 
         /// These options, with missing ones taken from `others`.
-        package func or(_ others: Words) -> Words {
-            var words = self
-            if name == nil, id == nil { (words.name, words.id) = (others.name, others.id) }
-            if hasNoKey { (words.keyring, words.keyfile, words.key) = (others.keyring, others.keyfile, others.key) }
-            return words
+        package func or(_ others: Arguments) -> Arguments {
+            var keyArguments = self
+            if name == nil, id == nil { (keyArguments.name, keyArguments.id) = (others.name, others.id) }
+            if hasNoKey { (keyArguments.keyring, keyArguments.keyfile, keyArguments.key) = (others.keyring, others.keyfile, others.key) }
+            return keyArguments
         }
     }
 
@@ -60,38 +60,38 @@ package struct KeyChoice: Sendable {
     }
 
     /// Finds the key. If no file is named, the default files in `directory` are used.
-    package init(_ words: Words, directory: String = KeyFiles.directory) {
-        self.init(finding: words, directory)
-        if words.key == nil { again = { KeyChoice(finding: words, directory).entry } }
+    package init(_ keyArguments: Arguments, directory: String = KeyFiles.directory) {
+        self.init(finding: keyArguments, directory)
+        if keyArguments.key == nil { again = { KeyChoice(finding: keyArguments, directory).entry } }
     }
 
-    private init(finding words: Words, _ directory: String) {
-        let text = words.entity
+    private init(finding keyArguments: Arguments, _ directory: String) {
+        let text = keyArguments.entity
         guard let name = EntityName(text) else {
             self.init(entry: nil, problem: "'\(text)' is not an entity: give -n client.NAME")
             return
         }
-        func alone(_ text: String, _ source: String) -> KeyChoice {
+        func fromBareSecret(_ text: String, _ source: String) -> KeyChoice {
             guard let secret = Secret(text: text.filter { !$0.isWhitespace && !"\"'".contains($0) }) else {
                 return KeyChoice(entry: nil, problem: "\(source) has no key")
             }
             return KeyChoice(Keyring.Entry(name: name, secret: secret))
         }
-        if let key = words.key {
-            self = alone(key, "--key")
+        if let key = keyArguments.key {
+            self = fromBareSecret(key, "--key")
             return
         }
-        if let path = words.keyfile {
+        if let path = keyArguments.keyfile {
             do throws(CommandError) {
-                self = alone(try LocalFile.text(path, atMost: 4096, what: "a key"), path)
+                self = fromBareSecret(try LocalFile.text(path, atMost: 4096, what: "a key"), path)
                 warning = KeyFiles.warning(path)
             } catch {
                 self.init(entry: nil, problem: error.description)
             }
             return
         }
-        let files = words.keyring.map { $0.split(separator: ",").map(String.init) }
-        let paths = files ?? KeyFiles.candidates(name, cluster: words.cluster, in: directory)
+        let files = keyArguments.keyring.map { $0.split(separator: ",").map(String.init) }
+        let paths = files ?? KeyFiles.candidates(name, cluster: keyArguments.cluster, in: directory)
         var problem = "there is no key of \(name) in \(paths.joined(separator: ", "))"
         // Only a file that was named is expected to exist.
         if files != nil, let missing = paths.first(where: { access($0, F_OK) != 0 }) {

@@ -33,9 +33,9 @@ package struct ClusterArguments: Sendable {
     /// These options, or those of the environment if they choose no cluster.
     func or(_ ambient: ClusterArguments) -> ClusterArguments {
         guard !isEmpty() else { return ambient }
-        var words = self
-        words.environmentFile = ambient.file ?? ambient.environmentFile
-        return words
+        var arguments = self
+        arguments.environmentFile = ambient.file ?? ambient.environmentFile
+        return arguments
     }
 
     /// The path of the cluster's configuration file. A file that is named takes precedence. If nothing was chosen, this
@@ -76,19 +76,19 @@ package enum MonitorAddresses {
 
     /// The given addresses, or those in the cluster's file. If a file is named and does not exist, that is an error
     /// even if addresses are given, because the user meant another cluster.
-    package static func chosen(
-        _ words: ClusterArguments, in directory: String = Self.directory
+    package static func resolve(
+        _ arguments: ClusterArguments, in directory: String = Self.directory
     ) throws(CommandError) -> [Endpoint] {
-        let path = try words.path(in: directory)
+        let path = try arguments.path(in: directory)
         let named = try path.map { path throws(CommandError) in
-            try ClusterFile(path, for: CephSettings.current.entity, cluster: words.cluster)
+            try ClusterFile(path, for: CephSettings.current.entity, cluster: arguments.cluster)
         }
-        if let monitors = words.monitors { return try parse(monitors) }
+        if let monitors = arguments.monitors { return try parse(monitors) }
         guard let path, let named else { return try parse(standard) }
         let hosts = named.value(of: "mon_host") ?? named.monitorAddresses.joined(separator: ",")
         guard !hosts.isEmpty else {
             // The file may contain only settings.
-            if words.isEmpty(in: directory) { return try parse(standard) }
+            if arguments.isEmpty(in: directory) { return try parse(standard) }
             throw CommandError(errno: EINVAL, "\(path) names no monitor: write `mon_host = HOST:PORT` into it")
         }
         do throws(CommandError) { return try parse(hosts) } catch {
@@ -102,18 +102,18 @@ package enum MonitorAddresses {
         let isSeparator: (Character) -> Bool = { ",; \t".contains($0) }
         var (endpoints, rest) = ([Endpoint](), text.drop(while: isSeparator))
         while !rest.isEmpty {
-            var forms = [rest.prefix { !isSeparator($0) }]
-            var end = forms[0].endIndex
+            var spellings = [rest.prefix { !isSeparator($0) }]
+            var end = spellings[0].endIndex
             if protocols.contains(where: rest.dropFirst().hasPrefix), rest.first == "[" {
                 var depth = 0
                 let inside = rest.dropFirst().prefix { character in
                     depth += character == "[" ? 1 : character == "]" ? -1 : 0
                     return depth >= 0
                 }
-                forms = inside.split(whereSeparator: isSeparator)
+                spellings = inside.split(whereSeparator: isSeparator)
                 end = rest[inside.endIndex...].firstIndex(where: isSeparator) ?? rest.endIndex
             }
-            for endpoint in try self.endpoints(of: forms) where !endpoints.contains(endpoint) {
+            for endpoint in try self.endpoints(of: spellings) where !endpoints.contains(endpoint) {
                 endpoints.append(endpoint)
             }
             rest = rest[end...].drop(while: isSeparator)
@@ -125,13 +125,13 @@ package enum MonitorAddresses {
     private static let protocols = ["v1:", "v2:", "any:"]
 
     /// The endpoints to try for a monitor with these addresses.
-    private static func endpoints(of forms: [Substring]) throws(CommandError) -> [Endpoint] {
-        var form = forms.first { $0.hasPrefix("v1:") } ?? forms[0]
+    private static func endpoints(of spellings: [Substring]) throws(CommandError) -> [Endpoint] {
+        var format = spellings.first { $0.hasPrefix("v1:") } ?? spellings[0]
         // `v2` may also be a host name.
-        let prefix = protocols.first { form.hasPrefix($0) && UInt16(form.dropFirst($0.count)) == nil }
-        form = form.dropFirst(prefix?.count ?? 0)
-        if let slash = form.lastIndex(of: "/"), UInt32(form[slash...].dropFirst()) != nil { form = form[..<slash] }
-        let endpoint = try Endpoint(reading: String(form), defaultPort: port)
+        let prefix = protocols.first { format.hasPrefix($0) && UInt16(format.dropFirst($0.count)) == nil }
+        format = format.dropFirst(prefix?.count ?? 0)
+        if let slash = format.lastIndex(of: "/"), UInt32(format[slash...].dropFirst()) != nil { format = format[..<slash] }
+        let endpoint = try Endpoint(reading: String(format), defaultPort: port)
         // A monitor on the default port accepts only Ceph's clients on Ceph's port, so try the default port too.
         guard prefix != nil, endpoint.port == cephPort else { return [endpoint] }
         return [endpoint, Endpoint(host: endpoint.host, port: port)]

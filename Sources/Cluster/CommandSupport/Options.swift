@@ -25,14 +25,14 @@ package struct ClusterOptions: ParsableArguments {
     package var cluster: String?
 
     /// The options from the command line, or else those from the environment.
-    private var words: ClusterArguments {
+    private var arguments: ClusterArguments {
         ClusterArguments(monitors: mon, file: conf, cluster: cluster).or(Calling.current.cluster)
     }
 
     /// Whether any option chooses a cluster.
-    package var isNamed: Bool { !words.isEmpty() }
+    package var isNamed: Bool { !arguments.isEmpty() }
 
-    package var monitors: [Endpoint] { get throws(CommandError) { try MonitorAddresses.chosen(words) } }
+    package var monitors: [Endpoint] { get throws(CommandError) { try MonitorAddresses.resolve(arguments) } }
 }
 
 /// The identity of the user, and its key. These have no effect while authentication is disabled.
@@ -66,15 +66,15 @@ package struct IdentityOptions: ParsableArguments {
 
     /// The chosen key. Prints a warning on standard error when others can read it.
     package func key(of cluster: String?) -> KeyChoice {
-        var words = KeyChoice.Words()
-        (words.name, words.id, words.keyring, words.keyfile, words.key) = (name, id, keyring, keyfile, key)
-        words.cluster = cluster
-        words = words.or(Calling.current.identity)
-        var choice = KeyChoice(CephSettings.current.completing(words))
+        var arguments = KeyChoice.Arguments()
+        (arguments.name, arguments.id, arguments.keyring, arguments.keyfile, arguments.key) = (name, id, keyring, keyfile, key)
+        arguments.cluster = cluster
+        arguments = arguments.or(Calling.current.identity)
+        var source = KeyChoice(CephSettings.current.addingDefaultKey(arguments))
         // A `ceph.conf` may name a keyring that does not exist here, so fall back to the default files.
-        if choice.entry == nil, case let usual = KeyChoice(words), usual.entry != nil { choice = usual }
-        if let warning = choice.warning { Terminal.printError("\(Calling.current.program): \(warning)\n") }
-        return choice
+        if source.entry == nil, case let usual = KeyChoice(arguments), usual.entry != nil { source = usual }
+        if let warning = source.warning { Terminal.printError("\(Calling.current.program): \(warning)\n") }
+        return source
     }
 }
 

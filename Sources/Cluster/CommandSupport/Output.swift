@@ -55,13 +55,13 @@ package struct Output: Sendable {
     package func show(text: String) { if !text.isEmpty { write(text) } }
 
     /// The text of a report that has its own plain and JSON forms.
-    package func text(_ answer: CephReport, as names: XMLNames) -> String {
+    package func text(_ reply: CephReport, as names: XMLNames) -> String {
         let text =
             switch format {
-            case .plain: answer.text
-            case .json: isPretty ? answer.pretty : answer.json
-            case .xml: XMLText.of(Bytes(answer.json), names, isPretty: isPretty)
-            case .yaml: YAMLText.of(Bytes(answer.json))
+            case .plain: reply.text
+            case .json: isPretty ? reply.pretty : reply.json
+            case .xml: XMLText.of(Bytes(reply.json), names, isPretty: isPretty)
+            case .yaml: YAMLText.of(Bytes(reply.json))
             }
         return text.isEmpty || text.hasSuffix("\n") ? text : text + "\n"
     }

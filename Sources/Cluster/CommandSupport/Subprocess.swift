@@ -16,7 +16,7 @@ package enum Subprocess {
     /// Runs a program and waits for it to exit; nil if it cannot be started. With `includesStderr`, the text includes
     /// standard error. `input` is its standard input, and must fit into a pipe.
     package static func run(
-        _ words: [String], includesStderr: Bool = true, input: String = "", textLimit: Int = 64 << 10
+        _ positionals: [String], includesStderr: Bool = true, input: String = "", textLimit: Int = 64 << 10
     ) -> End? {
         guard let source = source(of: input) else { return nil }
         defer { close(source) }
@@ -35,10 +35,10 @@ package enum Subprocess {
         } else {
             posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0)
         }
-        var arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) } + [nil]
+        var arguments: [UnsafeMutablePointer<CChar>?] = positionals.map { strdup($0) } + [nil]
         defer { for argument in arguments { free(argument) } }
         var child: pid_t = 0
-        let failed = posix_spawnp(&child, words[0], &actions, nil, &arguments, environ)
+        let failed = posix_spawnp(&child, positionals[0], &actions, nil, &arguments, environ)
         close(ends[1])
         guard failed == 0 else { return nil }
         let text = readAll(ends[0], textLimit)
@@ -49,17 +49,17 @@ package enum Subprocess {
 
     /// Runs a program that must succeed, and returns its output. `package` is the Debian package that has it.
     @discardableResult
-    package static func require(_ words: [String], from package: String, input: String = "") throws(CommandError)
+    package static func require(_ arguments: [String], from package: String, input: String = "") throws(CommandError)
         -> String
     {
-        guard let end = run(words, input: input) else {
-            throw CommandError(errno: ENOENT, "there is no program \(words[0]): install \(package)")
+        guard let end = run(arguments, input: input) else {
+            throw CommandError(errno: ENOENT, "there is no program \(arguments[0]): install \(package)")
         }
         guard end.status == 0 else {
             // Buffered standard output may follow the error.
-            let named = end.text.split(whereSeparator: \.isNewline).last { $0.hasPrefix(words[0] + ":") }
+            let named = end.text.split(whereSeparator: \.isNewline).last { $0.hasPrefix(arguments[0] + ":") }
             throw CommandError(
-                errno: EIO, "`\(words.joined(separator: " "))` has failed: \(named ?? end.lastLine[...])")
+                errno: EIO, "`\(arguments.joined(separator: " "))` has failed: \(named ?? end.lastLine[...])")
         }
         return end.text
     }

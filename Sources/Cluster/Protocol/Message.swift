@@ -10,7 +10,7 @@ public enum Message: Sendable {
     indirect case watchEvent(WatchEvent)
 
     private enum Kind: UInt8 {
-        case operation = 1, operationReply, group, monitor, heartbeat, watchEvent, replicaRead
+        case operation = 1, operationReply, pg, monitor, heartbeat, watchEvent, replicaRead
     }
 
     /// The message as bytes: a kind, then its encoding.
@@ -24,7 +24,7 @@ public enum Message: Sendable {
             writer.writeU8(Kind.operationReply.rawValue)
             reply.encode(into: &writer)
         case .group(let message):
-            writer.writeU8(Kind.group.rawValue)
+            writer.writeU8(Kind.pg.rawValue)
             message.encode(into: &writer)
         case .monitor(let message):
             writer.writeU8(Kind.monitor.rawValue)
@@ -64,7 +64,7 @@ public enum Message: Sendable {
             request.isForReplica = kind == .replicaRead
             self = .operation(request)
         case .operationReply: self = .operationReply(try OperationReply(from: &reader))
-        case .group: self = .group(try PGMessage(from: &reader))
+        case .pg: self = .group(try PGMessage(from: &reader))
         case .monitor: self = .monitor(try MonitorMessage(from: &reader))
         case .heartbeat: self = .heartbeat(try Heartbeat(from: &reader))
         case .watchEvent: self = .watchEvent(try WatchEvent(from: &reader))
@@ -74,28 +74,28 @@ public enum Message: Sendable {
 
     /// A capacity that holds the headers and the copied data, so that encoding a write allocates once.
     private var capacityHint: Int {
-        func copied(_ data: Bytes) -> Int { data.count < Payload.shortestRun ? data.count : 0 }
+        func copiedByteCount(_ data: Bytes) -> Int { data.count < Payload.shortestRun ? data.count : 0 }
         return switch self {
         case .operation(let request):
             request.steps.reduce(256) { sum, step in
                 switch step {
                 case .write(_, let data), .writeFull(let data), .append(let data), .compareExtent(_, let data):
-                    sum + copied(data)
+                    sum + copiedByteCount(data)
                 default: sum
                 }
             }
-        case .operationReply(let reply): reply.outputs.reduce(64) { $0 + copied($1) + 8 }
+        case .operationReply(let reply): reply.outputs.reduce(64) { $0 + copiedByteCount($1) + 8 }
         case .group(let message):
             switch message.body {
             case .replicate(_, let operations, _): operations.dataSize(inRunsBelow: Payload.shortestRun) + 768
             case .replicateTogether(_, let operations, _):
                 operations.dataSize(inRunsBelow: Payload.shortestRun) + 2048
-            case .flatWrite(let write): copied(write.change.data) + 512
+            case .flatWrite(let write): copiedByteCount(write.change.data) + 512
             case .push(let part):
                 part.pieces.reduce(512) { sum, piece in
-                    if case .data(_, let data) = piece { sum + copied(data) + 16 } else { sum + 16 }
+                    if case .data(_, let data) = piece { sum + copiedByteCount(data) + 16 } else { sum + 16 }
                 }
-            case .shards(.reply(_, .data(let data))): copied(data) + 64
+            case .shards(.reply(_, .data(let data))): copiedByteCount(data) + 64
             default: 256
             }
         case .monitor: 256

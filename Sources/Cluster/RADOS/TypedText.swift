@@ -8,15 +8,15 @@ package enum TypedText {
     package static func size(
         _ text: String, unit: UInt64, what: String, allowsZero: Bool
     ) throws(RADOSError) -> ByteCount {
-        let shown = Self.shown(text)
-        guard !text.hasPrefix("-") else { throw invalid("\(what) '\(shown)' is negative: give a size above 0") }
+        let formatted = Self.shown(text)
+        guard !text.hasPrefix("-") else { throw invalid("\(what) '\(formatted)' is negative: give a size above 0") }
         let unsigned = text.hasPrefix("+") ? text.dropFirst() : text[...]
         let digits = unsigned.prefix { $0.isASCII && $0.isNumber }
         guard !digits.isEmpty, let factor = ByteCount.factor(of: unsigned.dropFirst(digits.count), unit: unit) else {
-            throw invalid("\(what) '\(shown)' is not a size: give a whole number with B, K, M, G, T, P or E")
+            throw invalid("\(what) '\(formatted)' is not a size: give a whole number with B, K, M, G, T, P or E")
         }
         guard let number = UInt64(digits), !number.multipliedReportingOverflow(by: factor).overflow else {
-            throw invalid("\(what) '\(shown)' is too large: it does not fit into 64 bits")
+            throw invalid("\(what) '\(formatted)' is too large: it does not fit into 64 bits")
         }
         guard number > 0 || allowsZero else { throw invalid("\(what) is 0: give a size above 0") }
         return ByteCount(number * factor)

@@ -64,11 +64,11 @@ package struct JSONFields: JSONPart, ExpressibleByDictionaryLiteral {
     package subscript(name: String) -> any JSONPart {
         get { JSONText(json: fields.first { $0.name == name }?.json ?? "null") }
         set {
-            let place = fields.firstIndex { $0.name == name }
+            let position = fields.firstIndex { $0.name == name }
             if newValue.isAbsent {
-                if let place { fields.remove(at: place) }
-            } else if let place {
-                fields[place].json = newValue.json
+                if let position { fields.remove(at: position) }
+            } else if let position {
+                fields[position].json = newValue.json
             } else {
                 fields.append((name, newValue.json))
             }

@@ -6,7 +6,7 @@ import Wire
 package enum Text {
     /// Cuts a message to the limit of a reply. A longer one could not be decoded, and its sender would repeat the
     /// request forever.
-    package static func cut(_ message: String) -> String {
+    package static func truncated(_ message: String) -> String {
         guard message.utf8.count > MonitorLimits.message else { return message }
         let end = String.UnicodeScalarView(message.unicodeScalars.prefix(MonitorLimits.message / 4 - 3))
         return String(end) + "..."

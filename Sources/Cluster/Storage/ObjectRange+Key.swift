@@ -8,11 +8,11 @@ extension ObjectRange {
     public static let groupKey = Bytes("e")
 
     /// Decodes the value of the PG's key.
-    public init(of group: PGID, decoding value: Bytes) throws(WireError) {
-        guard value.count == 1, value[0] <= 32, group.seed >> UInt32(value[0]) == 0 else {
-            throw WireError("PG \(group) has no record of which objects belong to it")
+    public init(of pg: PGID, decoding value: Bytes) throws(WireError) {
+        guard value.count == 1, value[0] <= 32, pg.seed >> UInt32(value[0]) == 0 else {
+            throw WireError("PG \(pg) has no record of which objects belong to it")
         }
-        self.init(pool: group.pool, seed: group.seed, bits: Int(value[0]))
+        self.init(pool: pg.pool, seed: pg.seed, bits: Int(value[0]))
     }
 
     /// The value of the key.

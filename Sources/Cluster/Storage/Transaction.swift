@@ -179,18 +179,18 @@ extension Transaction {
             tag(.cloneRange, object, &writer)
             target.encode(into: &writer)
             for value in [offset, length, at] { writer.writeU64(value) }
-        case .setGroupKeys(let group, let entries):
+        case .setGroupKeys(let pg, let entries):
             writer.writeU8(Tag.setGroupKeys.rawValue)
-            group.encode(into: &writer)
+            pg.encode(into: &writer)
             writer.writeArray(entries) { $1.encode(into: &$0) }
-        case .removeGroupKeys(let group, let from, let to):
+        case .removeGroupKeys(let pg, let from, let to):
             writer.writeU8(Tag.removeGroupKeys.rawValue)
-            group.encode(into: &writer)
+            pg.encode(into: &writer)
             writer.writeBytes(from)
             writer.writeBytes(to)
-        case .removeGroup(let group):
+        case .removeGroup(let pg):
             writer.writeU8(Tag.removeGroup.rawValue)
-            group.encode(into: &writer)
+            pg.encode(into: &writer)
         }
     }
 
@@ -266,15 +266,15 @@ extension Transaction {
     }
 
     private static func groupOperation(_ tag: Tag, from reader: inout ByteReader) throws(WireError) -> Operation {
-        let group = try PGID(from: &reader)
+        let pg = try PGID(from: &reader)
         switch tag {
         case .setGroupKeys:
-            return .setGroupKeys(group, entries: try entries(from: &reader))
+            return .setGroupKeys(pg, entries: try entries(from: &reader))
         case .removeGroupKeys:
             let from = try reader.readBytes(atMost: StorageLimits.omapKey)
-            return .removeGroupKeys(group, from: from, to: try reader.readBytes(atMost: StorageLimits.omapKey))
+            return .removeGroupKeys(pg, from: from, to: try reader.readBytes(atMost: StorageLimits.omapKey))
         default:
-            return .removeGroup(group)
+            return .removeGroup(pg)
         }
     }
 

@@ -169,7 +169,7 @@ package struct FailureDetector {
         guard !reporters.isEmpty else { return nil }
         let domains = domains ?? FailureDomains(map)
         self.domains = domains
-        guard Set(reporters.map { domains[$0] }).count >= domains.needed(against: incarnation.id) else { return nil }
+        guard Set(reporters.map { domains[$0] }).count >= domains.requiredReporters(against: incarnation.id) else { return nil }
         let names = reporters.map(\.description).joined(separator: ", ")
         return Verdict(incarnation: incarnation, reason: "\(names) get no heartbeats from it")
     }

@@ -22,7 +22,7 @@ package struct FailureDomains {
     package subscript(osd: OSDID) -> ItemID { domains[osd] ?? ItemID(osd) }
 
     /// The number of domains that must report a failure: two, or fewer if there are not as many others.
-    package func needed(against target: OSDID) -> Int {
+    package func requiredReporters(against target: OSDID) -> Int {
         max(1, min(2, domainsWithUpOSD.subtracting([self[target]]).count))
     }
 }

@@ -7,7 +7,7 @@ package struct OSDTracker {
     /// The latest statistics of an OSD.
     package struct Report {
         package var statistics: OSDStatistics
-        package var groups: [PGID: PGStatistics]
+        package var pgs: [PGID: PGStatistics]
         /// The times of this incarnation's first and latest report.
         package var lastHeard: (first: UInt64, last: UInt64)
         /// The recovery rate of the OSD's PGs.
@@ -71,7 +71,7 @@ package struct OSDTracker {
 
     /// Records the statistics of an OSD that is up.
     package mutating func record(_ statistics: OSDStatistics, now: UInt64) {
-        var report = Report(statistics: statistics, groups: [:], lastHeard: (first: now, last: now))
+        var report = Report(statistics: statistics, pgs: [:], lastHeard: (first: now, last: now))
         // Ratios and sums are computed from these numbers. Impossible ones must not crash the monitor.
         report.statistics.capacity = min(statistics.capacity, TrackerLimits.capacity)
         report.statistics.used = min(statistics.used, report.statistics.capacity)
@@ -79,9 +79,9 @@ package struct OSDTracker {
             (report.progress, report.reads, report.writes) = (before.progress, before.reads, before.writes)
             report.pools = before.pools
             report.lastHeard.first = before.lastHeard.first
-            if !statistics.isWhole { report.groups = before.groups }
+            if !statistics.isWhole { report.pgs = before.pgs }
         }
-        for group in statistics.groups { report.groups[group.group] = group }
+        for pg in statistics.groups { report.pgs[pg.group] = pg }
         report.progress.addSample(statistics.recoveredObjects, statistics.recoveredBytes, now: now)
         if let traffic = statistics.performance?.traffic {
             report.reads.addSample(traffic.reads, traffic.readBytes, now: now)

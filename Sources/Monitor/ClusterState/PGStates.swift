@@ -6,7 +6,7 @@ import Wire
 /// The state of a PG, as far as a monitor knows it.
 package struct PGState {
     package var id: PGID
-    package var group: PGTable.Group
+    package var pg: PGTable.PG
     /// The state that the primary reports for the current acting set; nil when it has not reported.
     package var reported: PGStatistics.State?
     /// The whole report of the primary.
@@ -26,7 +26,7 @@ package struct PGState {
     /// True for an erasure-coded PG unless every keeper that is up is known to have its shards. Until then, any OSD may
     /// be a former keeper whose shards are needed.
     package var mayLackShards: Bool {
-        guard group.placement.copies != nil else { return false }
+        guard pg.placement.copies != nil else { return false }
         guard let reported, reported.contains(.active) else { return true }
         return !reported.isDisjoint(with: [.recovering, .recoveryUnfound, .recoveryTooFull])
             || reported.contains(.degraded) && !reported.contains(.undersized)
@@ -36,11 +36,11 @@ package struct PGState {
 /// Works out the states of PGs from the map and the reports of their primaries.
 package struct PGStates {
     private let map: OSDMap
-    private let groups: PGTable
+    private let pgs: PGTable
     private let watch: OSDTracker
 
-    package init(_ map: OSDMap, _ groups: PGTable, _ watch: OSDTracker) {
-        (self.map, self.groups, self.watch) = (map, groups, watch)
+    package init(_ map: OSDMap, _ pgs: PGTable, _ watch: OSDTracker) {
+        (self.map, self.pgs, self.watch) = (map, pgs, watch)
     }
 
     /// The PGs of a pool in order.
@@ -51,19 +51,19 @@ package struct PGStates {
 
     /// Uses the primary's report if it is about the current acting set. Otherwise, the state follows from the map.
     private func state(of id: PGID, in pool: Pool) -> PGState {
-        guard let group = groups[id] else { preconditionFailure("group \(id) is not in the table") }
+        guard let pg = pgs[id] else { preconditionFailure("group \(id) is not in the table") }
         var state = PGState(
-            id: id, group: group, name: "unknown", isServing: false, isDegraded: false, waitingFor: [], reason: nil)
-        let members = group.placement.members
-        let missing = group.wanted.filter { !members.contains($0) }
-        if let primary = group.placement.primary, let report = watch.reports[primary],
-            report.statistics.epoch >= group.since, let reported = report.groups[id]
+            id: id, pg: pg, name: "unknown", isServing: false, isDegraded: false, waitingFor: [], reason: nil)
+        let members = pg.placement.members
+        let missing = pg.wanted.filter { !members.contains($0) }
+        if let primary = pg.placement.primary, let report = watch.reports[primary],
+            report.statistics.epoch >= pg.since, let reported = report.pgs[id]
         {
             state.reported = reported.state
             state.statistics = reported
             state.name = reported.state.text
             // An active PG with too few shards only serves what is replicated.
-            let lacksShards = group.placement.keepers.count < pool.erasure?.dataShards ?? 0
+            let lacksShards = pg.placement.keepers.count < pool.erasure?.dataShards ?? 0
             state.isServing =
                 reported.state.contains(.active) && !(lacksShards && reported.state.contains(.recoveryUnfound))
             state.isDegraded = !reported.state.isDisjoint(with: [.undersized, .degraded])
@@ -72,9 +72,9 @@ package struct PGStates {
         } else {
             state.waitingFor = missing
             state.isAwaited =
-                group.placement.actingCopies.count >= pool.minCopies
-                && group.placement.primary.map(watch.awaited.contains) ?? false
-            if group.placement.primary != nil, members.count < Int(pool.size) {
+                pg.placement.actingCopies.count >= pool.minCopies
+                && pg.placement.primary.map(watch.awaited.contains) ?? false
+            if pg.placement.primary != nil, members.count < Int(pool.size) {
                 state.name = PGStatistics.State.undersized.text
                 state.isDegraded = true
             }
@@ -85,14 +85,14 @@ package struct PGStates {
 
     private func reason(_ state: PGState, _ pool: Pool) -> String {
         if !state.waitingFor.isEmpty { return "waits for " + state.waitingFor.map(describe).joined(separator: ", ") }
-        if state.group.wanted.count < pool.copyCount {
+        if state.pg.wanted.count < pool.copyCount {
             let rule = map.crush.rule(RuleID(pool.rule))?.name ?? "\(pool.rule)"
             // If there are unused OSDs, the rule cannot reach them, so new OSDs must be added where it can.
-            let place = map.osds.count < Int(pool.size) ? "" : " where rule '\(rule)' can choose them"
+            let location = map.osds.count < Int(pool.size) ? "" : " where rule '\(rule)' can choose them"
             let other = pool.erasure == nil ? ", or lower the size of pool '\(pool.name)'" : ""
-            return "has \(state.group.wanted.count) of \(pool.size) OSDs: add OSDs\(place)\(other)"
+            return "has \(state.pg.wanted.count) of \(pool.size) OSDs: add OSDs\(location)\(other)"
         }
-        guard let primary = state.group.placement.primary else { return "has no OSD" }
+        guard let primary = state.pg.placement.primary else { return "has no OSD" }
         return state.name == "unknown" ? "waits for the report of \(primary)" : "is \(state.name) on \(primary)"
     }
 

@@ -5,7 +5,7 @@ import Wire
 
 /// The OSDs of every PG, and the epoch in which they last changed.
 package struct PGTable {
-    package struct Group {
+    package struct PG {
         package var placement: OSDMap.Placement
         /// The OSDs that the PG would have if all OSDs were up: in an erasure-coded pool its keepers, without holes.
         package var wanted: [OSDID]
@@ -18,22 +18,22 @@ package struct PGTable {
         package var since: Epoch
     }
 
-    package private(set) var groups: [PoolID: [Group]] = [:]
+    package private(set) var pgs: [PoolID: [PG]] = [:]
     private var placements = PlacementIndex()
 
     package init(_ map: OSDMap) {
         place(placements.moves(from: nil, to: map, by: nil), map)
     }
 
-    package subscript(group: PGID) -> Group? {
-        guard let pool = groups[group.pool], group.seed < pool.count else { return nil }
+    package subscript(group: PGID) -> PG? {
+        guard let pool = pgs[group.pool], group.seed < pool.count else { return nil }
         return pool[Int(group.seed)]
     }
 
     /// Updates the table for a new map. Only PGs that the change may have moved are mapped again.
     package mutating func handleMapChange(_ map: OSDMap, after before: OSDMap, _ increment: OSDMap.Increment) {
         guard increment.mayMoveGroups(after: before) else { return }
-        for pool in increment.removedPools { groups[pool] = nil }
+        for pool in increment.removedPools { pgs[pool] = nil }
         place(placements.moves(from: before, to: map, by: increment), map)
     }
 
@@ -41,18 +41,18 @@ package struct PGTable {
         var buffer = OSDMap.PlacementBuffer()
         for id in moves.pools {
             guard let pool = map.pools[id] else { continue }
-            groups[id] = pool.groups.map { placed($0, pool, map, &buffer) }
+            pgs[id] = pool.groups.map { placed($0, pool, map, &buffer) }
         }
         for id in moves.groups {
             guard let pool = map.pools[id.pool] else { continue }
-            let group = placed(id, pool, map, &buffer)
-            groups[id.pool]?[Int(id.seed)] = group
+            let pg = placed(id, pool, map, &buffer)
+            pgs[id.pool]?[Int(id.seed)] = pg
         }
     }
 
     private mutating func placed(
         _ id: PGID, _ pool: Pool, _ map: OSDMap, _ buffer: inout OSDMap.PlacementBuffer
-    ) -> Group {
+    ) -> PG {
         placements.place(id, in: pool, of: map, into: &buffer)
         let placement = buffer.placement
         var wanted = pool.erasure == nil ? placement.acting : placement.up
@@ -60,17 +60,17 @@ package struct PGTable {
             map.place(id.seed, in: pool, allUp: true, into: &buffer)
             wanted = pool.erasure == nil ? buffer.acting : buffer.up.filter { $0 != .none }
         }
-        var group = Group(
+        var pg = PG(
             placement: placement, wanted: wanted, bits: pool.bits(ofGroup: id.seed),
             isPausedForMerge: pool.isPausedForMerge(id.seed),
             since: map.epoch)
         if let before = self[id], Self.hasSameMembers(before.placement, placement),
-            before.placement.primary == placement.primary, before.bits == group.bits,
-            before.isPausedForMerge == group.isPausedForMerge
+            before.placement.primary == placement.primary, before.bits == pg.bits,
+            before.isPausedForMerge == pg.isPausedForMerge
         {
-            group.since = before.since
+            pg.since = before.since
         }
-        return group
+        return pg
     }
 
     private static func hasSameMembers(_ one: OSDMap.Placement, _ other: OSDMap.Placement) -> Bool {

@@ -42,7 +42,7 @@ extension ConsensusCore {
             guard isStuck, leading.promises[me] != nil, isSupported || !hasMajority else { return }
         } else {
             let claim = connectivity.claim(members, committed: state.committed, now: now)
-            guard choice(claim: claim) == me, leaderLease.until <= now || leaderLease.leader == me,
+            guard preferredLeader(claim: claim) == me, leaderLease.until <= now || leaderLease.leader == me,
                 connectivity.isChosen(members, now: now)
             else { return }
         }

@@ -285,7 +285,7 @@ package struct ConsensusCore: Sendable {
             beat.leads = hasMajority ? leading?.ballot : nil
             beat.follows = following
             beat.claim = claim
-            beat.choice = choice(claim: claim)
+            beat.choice = preferredLeader(claim: claim)
             beat.linkScores = heard
             beat.watermark = watermark
             beat.receiverWatermark = state.peerWatermarks[member]
@@ -294,7 +294,7 @@ package struct ConsensusCore: Sendable {
     }
 
     /// The member that should lead: the current leader, as long as it holds this member's lease.
-    func choice(claim: UInt8) -> MemberID? {
+    func preferredLeader(claim: UInt8) -> MemberID? {
         if leading != nil { return me }
         if leaderLease.until > now, leaderLease.leader != me { return leaderLease.leader }
         return connectivity.best(state.members, claim: claim, now: now)

@@ -48,14 +48,14 @@ extension ConsensusCore {
     /// The reply to a rolled-back member, or to a clone of a member; nil for all others. The sender of such a message
     /// is otherwise ignored.
     package func rollbackNotice(to message: ConsensusMessage, from member: MemberID) -> ConsensusMessage? {
-        guard case .beat(let beat) = message, let word = beat.watermark, let known = state.peerWatermarks[member],
-            word.isBehind(known)
+        guard case .beat(let beat) = message, let watermark = beat.watermark, let known = state.peerWatermarks[member],
+            watermark.isBehind(known)
         else { return nil }
-        var answer = QuorumHeartbeat(
+        var reply = QuorumHeartbeat(
             sent: Stamp(incarnation: incarnation, time: now), committed: state.committed, promised: state.promised)
-        answer.echo = beat.sent
-        answer.receiverWatermark = known
-        return .beat(answer)
+        reply.echo = beat.sent
+        reply.receiverWatermark = known
+        return .beat(reply)
     }
 
     /// Records a member's own watermark, and the one that it remembers for this member.
@@ -67,7 +67,7 @@ extension ConsensusCore {
         }
         // The sender has heard of this incarnation, and would have reported a higher watermark if it had one.
         if beat.echo?.incarnation == incarnation { confirmed.insert(member) }
-        guard let theirs = beat.watermark, theirs.promised <= beat.promised, theirs.accepted <= beat.committed.next,
+        guard let remote = beat.watermark, remote.promised <= beat.promised, remote.accepted <= beat.committed.next,
             let members = state.members, members.contains(me), members.contains(member)
         else { return }
         // A removed member may be added again, so it is forgotten only when others need the space.
@@ -76,7 +76,7 @@ extension ConsensusCore {
         {
             state.peerWatermarks = state.peerWatermarks.filter { members.contains($0.key) }
         }
-        state.peerWatermarks[member] = state.peerWatermarks[member]?.merged(with: theirs) ?? theirs
+        state.peerWatermarks[member] = state.peerWatermarks[member]?.merged(with: remote) ?? remote
     }
 
     /// Whether this member may promise something to another one, or rely on what that one promises.

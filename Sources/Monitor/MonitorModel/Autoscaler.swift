@@ -41,7 +41,7 @@ package struct Autoscaler {
     package var isPaused: Bool { view.quorum.count(where: \.isMember) <= 1 }
 
     /// Why a pool takes no step towards its target, although the cluster is healthy.
-    package func obstacle(for pool: Pool, reaching target: UInt32) -> String? {
+    package func blockingReason(for pool: Pool, reaching target: UInt32) -> String? {
         if isPaused { return "only one monitor votes" }
         if view.map.flags.contains(.noAutoscale) { return "the flag noautoscale is set" }
         if view.records.option("nopgchange", of: pool.id) != nil { return "nopgchange is set" }
@@ -55,7 +55,7 @@ package struct Autoscaler {
         var (next, after) = (step(of: pool, towards: target), view.map)
         next.placementGroupCount = next.wantedPlacementGroupCount
         after.pools[pool.id] = next
-        after = after.mended(after: view.map, view.records, pools: [next])
+        after = after.withRepairedPlacement(after: view.map, view.records, pools: [next])
         if after.fewestOSDs(of: next) ?? 0 < Int(pool.size) { return "its rule would find too few OSDs for a PG" }
         return view.overfilledOSD(in: after).map { "\($0.osd) would be nearly full" }
     }
@@ -109,7 +109,7 @@ package struct Autoscaler {
     }
 
     private func osds(of pool: Pool) -> Set<OSDID> {
-        Set((view.groups.groups[pool.id] ?? []).flatMap(\.wanted)).subtracting([.none])
+        Set((view.pgs.pgs[pool.id] ?? []).flatMap(\.wanted)).subtracting([.none])
     }
 
     /// The share that `target_size_ratio` or `bulk` announces. Ratios are relative to those of the pools on the same OSDs.

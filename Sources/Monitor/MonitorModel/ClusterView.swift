@@ -7,7 +7,7 @@ import Wire
 package struct ClusterView {
     package let identity: MonitorIdentity
     package let map: OSDMap
-    package let groups: PGTable
+    package let pgs: PGTable
     package let watch: OSDTracker
     /// The time of day, in seconds since 1970.
     package let wallSeconds: UInt64
@@ -52,7 +52,7 @@ package struct ClusterView {
     package let lockSilence: UInt64
 
     package init(
-        identity: MonitorIdentity, map: OSDMap, groups: PGTable, watch: OSDTracker, wallSeconds: UInt64,
+        identity: MonitorIdentity, map: OSDMap, pgs: PGTable, watch: OSDTracker, wallSeconds: UInt64,
         records: MonitorRecords, unguessable: @escaping (Int) -> Bytes, osdsWithKey: @escaping () -> Set<OSDID>,
         peerLevels: @escaping () -> (osds: [OSDID: FormatLevel], clients: [String: FormatLevel]),
         connectedEntities: @escaping () -> Set<String>, quorum: [QuorumMember], firstMap: @escaping () -> Bytes,
@@ -65,7 +65,7 @@ package struct ClusterView {
     ) {
         self.identity = identity
         self.map = map
-        self.groups = groups
+        self.pgs = pgs
         self.watch = watch
         self.wallSeconds = wallSeconds
         self.records = records
@@ -91,8 +91,8 @@ package struct ClusterView {
     }
 
     /// The PGs of a pool in order.
-    package func states(of pool: Pool) -> [PGState] { PGStates(map, groups, watch).states(of: pool) }
+    package func states(of pool: Pool) -> [PGState] { PGStates(map, pgs, watch).states(of: pool) }
 
     /// All PGs in order.
-    package var allStates: [PGState] { PGStates(map, groups, watch).all }
+    package var allStates: [PGState] { PGStates(map, pgs, watch).all }
 }

@@ -7,7 +7,7 @@ import Wire
 /// session may fail without closing it.
 package struct GatewayTracker {
     /// The latest report of a gateway.
-    package struct Seen {
+    package struct LatestReport {
         package var report: GatewayReport
         /// The entity that the gateway has authenticated as, and a checksum that identifies its key.
         package var entity: String
@@ -18,7 +18,7 @@ package struct GatewayTracker {
         fileprivate var lastHeard: UInt64
     }
 
-    package private(set) var seen: [String: Seen] = [:]
+    package private(set) var seen: [String: LatestReport] = [:]
     /// The names of gateways, by the sessions in which they reported.
     private var namesBySession: [SessionID: String] = [:]
     private var now: UInt64
@@ -52,7 +52,7 @@ package struct GatewayTracker {
         let isGoingOn = before.map { $0.session == session && $0.isConnected } ?? false
         if let before { namesBySession[before.session] = nil }
         namesBySession[session] = report.name
-        seen[report.name] = Seen(
+        seen[report.name] = LatestReport(
             report: report, entity: entity, keyMark: isGoingOn ? before?.keyMark ?? 0 : keyMark(), session: session,
             lastHeard: now)
     }

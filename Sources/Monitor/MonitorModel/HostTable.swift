@@ -47,19 +47,19 @@ package struct HostTable {
         var others: [(machine: String, name: EntityName)] = []
         for name in gateways {
             let machine = String(name.text.dropFirst(Self.gatewayPrefix.count))
-            guard let place = hosts.firstIndex(where: { $0.name == machine }) else {
+            guard let position = hosts.firstIndex(where: { $0.name == machine }) else {
                 others.append((machine, name))
                 continue
             }
-            hosts[place].gateway = name
+            hosts[position].gateway = name
         }
         for (machine, name) in others {
             let free = hosts.indices.filter { hosts[$0].gateway == nil }
-            let place =
+            let position =
                 free.first { hosts[$0].osds.contains { map.osds[$0]?.machine == machine } }
                 ?? free.first { hosts[$0].isCalled(machine) }
-            if let place {
-                hosts[place].gateway = name
+            if let position {
+                hosts[position].gateway = name
             } else {
                 hosts.append(Host(name: machine, gateway: name))
             }
@@ -69,8 +69,8 @@ package struct HostTable {
             var near = hosts.indices.filter { hosts[$0].addresses.contains(address) }
             // The whole host may be down. Its address cannot belong to another one that is up.
             if near.isEmpty { near = hosts.indices.filter { hosts[$0].formerAddresses.contains(address) } }
-            let place = hosts.firstIndex { $0.name == member.monitor.name } ?? (near.count == 1 ? near[0] : nil)
-            hosts[place ?? self.hostIndex(ofMachine: member.monitor.name)].monitors.append(member)
+            let position = hosts.firstIndex { $0.name == member.monitor.name } ?? (near.count == 1 ? near[0] : nil)
+            hosts[position ?? self.hostIndex(ofMachine: member.monitor.name)].monitors.append(member)
         }
         hosts.sort { $0.name < $1.name }
     }
@@ -78,7 +78,7 @@ package struct HostTable {
     /// The index of the host of a machine. A missing host is added.
     private mutating func hostIndex(ofMachine machine: String) -> Int {
         let exact = hosts.firstIndex { $0.name == machine }
-        if let place = exact ?? hosts.firstIndex(where: { $0.isCalled(machine) }) { return place }
+        if let position = exact ?? hosts.firstIndex(where: { $0.isCalled(machine) }) { return position }
         hosts.append(Host(name: machine))
         return hosts.count - 1
     }

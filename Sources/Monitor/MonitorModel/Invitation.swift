@@ -7,7 +7,7 @@ package struct Invitation: Hashable, Sendable {
     /// The addresses of monitors.
     package var monitors: [Endpoint]
     /// The entity that was invited.
-    package var guest: EntityName
+    package var invitee: EntityName
     /// The guest's key.
     package var secret: Secret
 
@@ -18,22 +18,22 @@ package struct Invitation: Hashable, Sendable {
 
     /// The monitors, the end of the guest's name, and the key, separated by slashes.
     package var token: String {
-        let places = monitors.map(\.description).joined(separator: ",")
-        return "\(places)/\(guest.text.dropFirst(Self.prefix.count))/\(secret.text)"
+        let addresses = monitors.map(\.description).joined(separator: ",")
+        return "\(addresses)/\(invitee.text.dropFirst(Self.prefix.count))/\(secret.text)"
     }
 
-    package init(monitors: [Endpoint], guest: EntityName, secret: Secret) {
-        (self.monitors, self.guest, self.secret) = (monitors, guest, secret)
+    package init(monitors: [Endpoint], invitee: EntityName, secret: Secret) {
+        (self.monitors, self.invitee, self.secret) = (monitors, invitee, secret)
     }
 
     /// Nil if the text is not a complete token.
     package init?(token: String) {
         let parts = token.split(separator: "/", maxSplits: 2, omittingEmptySubsequences: false)
-        guard parts.count == 3, let guest = EntityName(Self.prefix + parts[1]),
+        guard parts.count == 3, let invitee = EntityName(Self.prefix + parts[1]),
             let secret = Secret(text: String(parts[2]))
         else { return nil }
-        let places = parts[0].split(separator: ",", omittingEmptySubsequences: false).map { Endpoint(String($0)) }
-        guard !places.isEmpty, !places.contains(nil) else { return nil }
-        self.init(monitors: places.compactMap { $0 }, guest: guest, secret: secret)
+        let addresses = parts[0].split(separator: ",", omittingEmptySubsequences: false).map { Endpoint(String($0)) }
+        guard !addresses.isEmpty, !addresses.contains(nil) else { return nil }
+        self.init(monitors: addresses.compactMap { $0 }, invitee: invitee, secret: secret)
     }
 }

@@ -47,8 +47,8 @@ extension OSDMap {
     /// names do not prove that two OSDs are on one machine, because two machines may have the same name. Equal
     /// addresses do.
     package func change(of osd: OSDID, to machine: String, reported: [OSDID: String]) -> MachineChange {
-        let places = crush.parents(of: crush.disk(of: osd))
-        guard let before = osds[osd]?.machine, places.count == 1, let host = places.first, isHost(host),
+        let locations = crush.parents(of: crush.disk(of: osd))
+        guard let before = osds[osd]?.machine, locations.count == 1, let host = locations.first, isHost(host),
             host.name == before || host.name == Self.shortened(before)
         else { return .none }
         let name = self.host(ofMachine: machine)

@@ -50,7 +50,7 @@ package struct MapDraft {
     }
 
     /// Adds an OSD, or marks it up or down.
-    package mutating func settle(_ osd: OSDID, _ record: OSDRecord) {
+    package mutating func updateOSD(_ osd: OSDID, _ record: OSDRecord) {
         precondition(!settled.contains(osd), "\(osd) changes twice in epoch \(epoch)")
         settled.insert(osd)
         map.osds[osd] = record
@@ -176,9 +176,9 @@ package struct MapDraft {
     private mutating func removeDeadTemporarySets() {
         guard !settled.isEmpty else { return }
         var changes = PGExceptions()
-        for (group, osds) in map.exceptions.temporary
-        where map.pools[group.pool]?.canShift == false && !osds.contains(where: map.isUp) {
-            changes.temporary[group] = []
+        for (pg, osds) in map.exceptions.temporary
+        where map.pools[pg.pool]?.canShift == false && !osds.contains(where: map.isUp) {
+            changes.temporary[pg] = []
         }
         if !changes.isEmpty { set(changes) }
     }

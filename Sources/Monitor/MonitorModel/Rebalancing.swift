@@ -36,7 +36,7 @@ extension ClusterView {
             let states = states(of: pool), placements = other.placements(of: other.pools[pool.id] ?? pool)
             let pieces = Dictionary(grouping: placements.indices) { Pool.stableModulo(UInt32($0), pool.groupCount) }
             for (parent, seeds) in pieces {
-                let state = states[Int(parent)], before = state.group.placement
+                let state = states[Int(parent)], before = state.pg.placement
                 let (copy, shard) = movedBytes(of: state.statistics?.counts ?? PGStatistics.Counts(), in: pool)
                 for after in seeds.map({ placements[$0] }) {
                     // An OSD that has a copy now needs no more space for it.
@@ -70,8 +70,8 @@ extension ClusterView {
 
     /// The balancer's next step, and the OSD that it would fill too far.
     package var balancerStep: (changes: PGExceptions, moves: Int, overfilled: OSDID?) {
-        let groups = map.pools.values.reduce(0) { $0 + $1.groupCount }
-        let plan = Balancer.plan(for: map, limit: Int(Self.stepSize(of: groups)))
+        let pgs = map.pools.values.reduce(0) { $0 + $1.groupCount }
+        let plan = Balancer.plan(for: map, limit: Int(Self.stepSize(of: pgs)))
         guard !plan.moves.isEmpty else { return (plan.changes, 0, nil) }
         var after = map
         after.exceptions.apply(plan.changes)
@@ -85,12 +85,12 @@ extension ClusterView {
     }
 
     /// The most PGs of this many that one step may move: a twentieth.
-    package static func stepSize(of groups: UInt32) -> UInt32 { max(1, groups / 20) }
+    package static func stepSize(of pgs: UInt32) -> UInt32 { max(1, pgs / 20) }
 }
 
 extension OSDMap {
     /// This map as the monitors would store it after `earlier`: with the upmaps that mend these pools, or all.
-    package func mended(after earlier: OSDMap, _ records: MonitorRecords, pools: [Pool]? = nil) -> OSDMap {
+    package func withRepairedPlacement(after earlier: OSDMap, _ records: MonitorRecords, pools: [Pool]? = nil) -> OSDMap {
         var map = self
         map.exceptions.apply(
             upmapChanges(of: pools ?? poolsInOrder, after: earlier, shardsPerDomain: records.shardsPerDomain))

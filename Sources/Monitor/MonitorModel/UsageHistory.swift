@@ -44,7 +44,7 @@ package struct UsageHistory {
 
     package init(_ records: MonitorRecords) {
         func samples(_ prefix: String) -> [Sample] {
-            records.under(Bytes(prefix)).flatMap { String($0.value).split(separator: "\n") }
+            records.withPrefix(Bytes(prefix)).flatMap { String($0.value).split(separator: "\n") }
                 .compactMap { Sample($0.split(separator: " ").compactMap { UInt64($0) }) }.sorted { $0.time < $1.time }
         }
         (recent, daily) = (samples("usage/hour/"), samples("usage/day/"))

@@ -15,11 +15,11 @@ extension MonitorRecords {
 
     /// The addresses of the waiting monitors.
     package var joiningMonitors: [Endpoint] {
-        under(Bytes(Self.joiningMonitors)).compactMap { Endpoint(String($0.value)) }
+        withPrefix(Bytes(Self.joiningMonitors)).compactMap { Endpoint(String($0.value)) }
     }
 
     /// The names of the waiting monitors, including those that are offline.
-    package var joiningMonitorNames: [String] { under(Bytes(Self.joiningMonitors)).map { String($0.key) } }
+    package var joiningMonitorNames: [String] { withPrefix(Bytes(Self.joiningMonitors)).map { String($0.key) } }
 
     package static func isJoiningMonitor(_ key: Bytes) -> Bool { String(key).hasPrefix(joiningMonitors) }
 

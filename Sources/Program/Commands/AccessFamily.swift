@@ -73,7 +73,7 @@ extension Administration {
 
     /// Writes the keyring, unless it has this key already. A keyring with another key is not replaced: it may be for another cluster.
     private func keep(_ entity: EntityReport, in path: String, makingDirectory: Bool) throws(CommandError) {
-        guard let mine = entity.entry else {
+        guard let local = entity.entry else {
             throw CommandError(errno: EPROTO, "the monitor sent a key that cannot be read")
         }
         if makingDirectory, mkdir(KeyFiles.directory, 0o755) != 0, errno != EEXIST {
@@ -84,10 +84,10 @@ extension Administration {
         }
         if access(path, F_OK) == 0 {
             let existing = try KeyFiles.read(path)
-            if existing[mine.name]?.secret == mine.secret { return }
+            if existing[local.name]?.secret == local.secret { return }
             throw CommandError(
                 errno: EEXIST, "\(path) has other keys: move it away, or name another file with --keyring FILE")
         }
-        try LocalFile.write(Bytes(Keyring([mine]).text), to: path, mode: 0o600)
+        try LocalFile.write(Bytes(Keyring([local]).text), to: path, mode: 0o600)
     }
 }

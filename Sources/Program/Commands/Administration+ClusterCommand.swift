@@ -13,15 +13,15 @@ extension Administration {
         let entry = Command.entry, program = Calling.current.program
         var arguments: [String: String]
         do { arguments = try command.arguments } catch { throw CommandError(errno: EINVAL, "\(error)") }
-        let form = entry.form(
+        let format = entry.outputFormat(
             for: program.rawValue, isOfCeph: program.isOfCeph, isForPeople: output.format == .plain)
-        arguments["form"] = form
+        arguments["form"] = format
         try await PoolDeletion.check(entry.wireCommand, arguments, monitor)
         let reply = try await monitor.send(
             entry.wireCommand.split(separator: " ").map(String.init), arguments, try files.read(Command.inputKind))
         // Monitors of earlier releases support only one report format.
         let special =
-            form == nil && Command.Answer.self != CephReport.self ? nil : try? CephReport(json: reply.output)
+            format == nil && Command.Answer.self != CephReport.self ? nil : try? CephReport(json: reply.output)
         let names = XMLNames(program.isOfCeph ? entry.root : "report")
         guard reply.errno == 0 else {
             if let special { try files.write(output.text(special, as: names), output) }
@@ -31,8 +31,8 @@ extension Administration {
             try files.write(output.text(special, as: names), output)
             output.printMessage(special.note ?? "")
         } else if Command.Answer.self != NoReport.self {
-            let answer: Command.Answer = try Self.read(reply)
-            let text = output.text(answer, as: names, endsLine: command.endsLine, command.text)
+            let response: Command.Answer = try Self.read(reply)
+            let text = output.text(response, as: names, endsLine: command.endsLine, command.text)
             try files.write(text, output, isSecret: command.isSecret)
         } else if !reply.output.isEmpty {
             // The output may go to a file, which must not contain status messages.

@@ -9,20 +9,20 @@ package enum CephArguments {
 
     /// Returns the arguments without these options. `--admin-daemon SOCKET` becomes the command `daemon`.
     package static func normal(_ typed: [String]) -> [String] {
-        var (words, rest) = ([String](), typed[...])
+        var (arguments, rest) = ([String](), typed[...])
         var socket: String?
-        while let word = rest.popFirst() {
-            if word == "--" { return words + [word] + rest }
-            if ignoredFlags.contains(word) { continue }
-            let parts = word.split(separator: "=", maxSplits: 1).map(String.init)
+        while let argument = rest.popFirst() {
+            if argument == "--" { return arguments + [argument] + rest }
+            if ignoredFlags.contains(argument) { continue }
+            let parts = argument.split(separator: "=", maxSplits: 1).map(String.init)
             switch parts.first {
             case "--admin-daemon": socket = parts.count == 2 ? parts[1] : rest.popFirst()
             case "--period" where parts.count == 2: break
             case "--period": rest = rest.dropFirst()
-            default: words.append(word)
+            default: arguments.append(argument)
             }
         }
-        return socket.map { ["daemon", $0] + words } ?? words
+        return socket.map { ["daemon", $0] + arguments } ?? arguments
     }
 
     /// Turns the named arguments of a command on pools, as in `osd pool get --pool rbd --var size`, into positional ones.
@@ -43,32 +43,32 @@ package enum CephArguments {
     /// True if no command was typed. Each line of standard input is then a command.
     package static func hasNoCommand(_ typed: [String]) -> Bool {
         var rest = typed[...]
-        while let word = rest.popFirst() {
-            guard options.contains(String(word.prefix { $0 != "=" })) else { return false }
-            if !word.contains("=") { rest = rest.dropFirst() }
+        while let argument = rest.popFirst() {
+            guard options.contains(String(argument.prefix { $0 != "=" })) else { return false }
+            if !argument.contains("=") { rest = rest.dropFirst() }
         }
         return true
     }
 
     /// Splits a line into words like a shell: quotes keep blanks together. Throws when a quote is not closed.
     package static func split(_ line: String) throws(CommandError) -> [String] {
-        var (words, word, quote, isWord) = ([String](), "", Character?.none, false)
+        var (arguments, argument, quote, isWord) = ([String](), "", Character?.none, false)
         for character in line {
             if let open = quote {
-                if character == open { quote = nil } else { word.append(character) }
+                if character == open { quote = nil } else { argument.append(character) }
             } else if character == "\"" || character == "'" {
                 (quote, isWord) = (character, true)
             } else if character.isWhitespace {
-                if isWord { words.append(word) }
-                (word, isWord) = ("", false)
+                if isWord { arguments.append(argument) }
+                (argument, isWord) = ("", false)
             } else {
-                word.append(character)
+                argument.append(character)
                 isWord = true
             }
         }
         guard quote == nil else {
             throw CommandError(errno: EINVAL, "a closing quote is missing: \(line)", isUsage: true)
         }
-        return isWord ? words + [word] : words
+        return isWord ? arguments + [argument] : arguments
     }
 }

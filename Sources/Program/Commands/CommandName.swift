@@ -37,9 +37,9 @@ package struct CommandName {
             let both = "\(argument) \(rest.first ?? "")"
             let longer = choices.first { $0.names.contains(both) }
             if longer != nil { rest.removeFirst() }
-            if let chosen = longer ?? choices.first(where: { $0.names.contains(argument) }) {
-                words.append(chosen.names[0])
-                (command, choices) = (chosen, chosen.below())
+            if let selected = longer ?? choices.first(where: { $0.names.contains(argument) }) {
+                words.append(selected.names[0])
+                (command, choices) = (selected, selected.below())
             } else if argument == "help" {
                 return ["help"] + words + rest
             } else if argument.hasPrefix("-") {
@@ -83,12 +83,12 @@ package struct CommandName {
         "reweight", "reweight-subtree", "rm", "rollback", "setcrushmap", "truncate", "tunables",
     ]
 
-    private func unknown(_ parents: [String], _ word: String) -> CommandError {
+    private func unknown(_ parents: [String], _ argument: String) -> CommandError {
         // A typing error must not lead the user to a command that moves or removes data.
         let known = all(below: []).filter { Self.destructiveCommands.isDisjoint(with: $0) }
         // Compares only the first characters. A word longer than any command is not a typing error, and the time grows
         // with the square of the length.
-        let typed = word.prefix(32)
+        let typed = argument.prefix(32)
         func distance(_ other: [String]) -> Int {
             // A command of another group is suggested only if its name is the same, or nearly so.
             (other.last ?? "").difference(from: typed).count + 2 * other.dropLast().difference(from: parents).count
@@ -99,7 +99,7 @@ package struct CommandName {
         func line(_ words: [String]) -> String { words.joined(separator: " ") }
         return CommandError(
             errno: status,
-            "unknown command '\(line(parents + [word]))', the nearest is '\(line(nearest))': see "
+            "unknown command '\(line(parents + [argument]))', the nearest is '\(line(nearest))': see "
                 + "`\(line(names + parents + ["--help"]))`", isUsage: true)
     }
 

@@ -9,7 +9,7 @@ package enum CommandTree {
 
     /// The top-level command groups of `nacre`.
     package static let families: [any ParsableCommand.Type] = [
-        rbd, rados, Family<FileSystemGroups>.self, HostCommand.self, PoolCommand.self, PlacementGroupCommand.self,
+        rbd, rados, MonitorCommandGroup<FileSystemGroups>.self, HostCommand.self, PoolCommand.self, PlacementGroupCommand.self,
         CrushToolCommand.self,
         AuthCommand.self, SettingsCommand.self, LogCommand.self, WatchCommand.self, ImageCommandTree.slow,
         TopCommand.self,
@@ -18,14 +18,14 @@ package enum CommandTree {
     /// The commands that are listed last.
     package static let others: [any ParsableCommand.Type] =
         [UpgradeCommand.self, TurnCommand.self, ReportCommand.self]
-        + ClusterCommands.below("").filter { $0._commandName != ReportCommand._commandName } + CephCommandGroups.all
+        + ClusterCommands.subcommands("").filter { $0._commandName != ReportCommand._commandName } + CephCommandGroups.all
 
     /// The commands of `nacre mds`.
-    package static let mds = ClusterCommands.below("mds")
+    package static let mds = ClusterCommands.subcommands("mds")
 
     /// The commands of `nacre osd`.
     package static let osd: [any ParsableCommand.Type] =
-        ClusterCommands.below("osd") + [
+        ClusterCommands.subcommands("osd") + [
             BalanceCommand.self, BlocklistCommand.self, CRUSHCommand.self, PoolCommand.self, StoreCommand.self,
             BulkScrubCommand<Shallow, OfOSD>.self, BulkScrubCommand<Deep, OfOSD>.self,
             BulkScrubCommand<Repairing, OfOSD>.self,

@@ -7,7 +7,7 @@ import Wire
 
 /// A host that has joined with a token, but has not yet revoked the invitation. Until then, all steps can be repeated
 /// with the same token. Once the directory records the cluster's addresses, they can also be repeated without it.
-package struct Guest: Sendable {
+package struct JoiningHost: Sendable {
     private let name: EntityName
     private let directory: String
 
@@ -20,22 +20,22 @@ package struct Guest: Sendable {
             throw CommandError(
                 errno: EINVAL, "--join has no whole token: copy the command that `nacre auth invite` shows, to its end")
         }
-        name = invitation.guest
+        name = invitation.invitee
         self.directory = directory
         let existing = try Membership(in: directory)
         // The token may be used up already, if the host was stopped after the join was complete.
-        if existing?.guest == name.text { return }
+        if existing?.invitee == name.text { return }
         let connection = try await Self.connect(invitation)
-        let answer: Result<(EntityReport, OSDMap), CommandError>
+        let reply: Result<(EntityReport, OSDMap), CommandError>
         do throws(CommandError) {
             let silent = Administration(monitor: connection, output: Output(format: .json, isPretty: false) { _ in })
             let report: EntityReport = try await silent.report("auth join", ["entity": name.text])
-            answer = .success((report, try await connection.map()))
+            reply = .success((report, try await connection.map()))
         } catch {
-            answer = .failure(error)
+            reply = .failure(error)
         }
         await connection.close()
-        let (report, map) = try answer.get()
+        let (report, map) = try reply.get()
         if let cluster = existing?.cluster, cluster != map.cluster {
             throw CommandError(
                 errno: EEXIST,
@@ -48,20 +48,20 @@ package struct Guest: Sendable {
         try Membership.keep(administrator, in: directory)
         var member = existing ?? Membership(monitors: invitation.monitors, cluster: map.cluster)
         member.monitors = map.monitors.isEmpty ? invitation.monitors : map.monitors.map(\.endpoint)
-        (member.cluster, member.guest, member.isInvited) = (map.cluster, name.text, true)
+        (member.cluster, member.invitee, member.isInvited) = (map.cluster, name.text, true)
         try member.save(in: directory)
     }
 
     /// Resumes an interrupted join without the token; nil for a host that has finished joining.
     package init?(unfinishedIn directory: String) throws(CommandError) {
         guard let member = try Membership(in: directory), member.isInvited,
-            let name = member.guest.flatMap({ EntityName($0) })
+            let name = member.invitee.flatMap({ EntityName($0) })
         else { return nil }
         (self.name, self.directory) = (name, directory)
     }
 
     private static func connect(_ invitation: Invitation) async throws(CommandError) -> ClusterConnection {
-        let entry = Keyring.Entry(name: invitation.guest, secret: invitation.secret)
+        let entry = Keyring.Entry(name: invitation.invitee, secret: invitation.secret)
         do throws(CommandError) {
             return try await .open(monitors: invitation.monitors, key: KeyChoice(entry), timeoutSeconds: 10)
         } catch {

@@ -17,10 +17,10 @@ extension ClusterConnection {
     /// monitors. A monitor at another address may already be called `name`, so the returned key determines the name.
     /// Nil if the cluster has enough monitors, unless `always` is set.
     package static func bootstrapState(
-        forVolunteer name: String, at place: Endpoint, always: Bool, of monitors: [Endpoint], key: KeyChoice
+        forVolunteer name: String, at address: Endpoint, always: Bool, of monitors: [Endpoint], key: KeyChoice
     ) async throws(CommandError) -> BootstrapState? {
         do throws(CommandError) {
-            let arguments = ["name": name, "address": "\(place)", "always": "\(always)"]
+            let arguments = ["name": name, "address": "\(address)", "always": "\(always)"]
             return try await bootstrapState("volunteer", arguments, monitors, key)
         } catch {
             guard error.errno == EEXIST else { throw error }
@@ -37,9 +37,9 @@ extension ClusterConnection {
             reply = .success(try await cluster.send(["auth", word], arguments, .empty))
         } catch { reply = .failure(error) }
         await cluster.close()
-        let answer = try reply.get()
-        guard answer.errno == 0 else { throw CommandError(errno: answer.errno, answer.message) }
-        do throws(WireError) { return try BootstrapState(decoding: answer.output) } catch {
+        let response = try reply.get()
+        guard response.errno == 0 else { throw CommandError(errno: response.errno, response.message) }
+        do throws(WireError) { return try BootstrapState(decoding: response.output) } catch {
             throw CommandError(errno: EPROTO, "\(error): are this program and the monitor of the same version?")
         }
     }

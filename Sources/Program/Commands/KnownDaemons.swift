@@ -48,14 +48,14 @@ package struct KnownDaemons: Hashable, Sendable {
     /// Parses a line. Unreadable parts are skipped, because a later release may write more.
     package init(_ text: String) {
         for part in text.split(separator: ",") {
-            let words = part.split(separator: " ")
-            if words.count == 1, words[0].hasPrefix(Self.monitorPrefix) {
-                monitor = String(words[0].dropFirst(Self.monitorPrefix.count))
+            let fields = part.split(separator: " ")
+            if fields.count == 1, fields[0].hasPrefix(Self.monitorPrefix) {
+                monitor = String(fields[0].dropFirst(Self.monitorPrefix.count))
             }
-            guard words.count >= 3, let id = UniqueID(String(words[1])), let osd = Int32(words[2]) else { continue }
+            guard fields.count >= 3, let id = UniqueID(String(fields[1])), let osd = Int32(fields[2]) else { continue }
             var store = Store(id: id, osd: OSDID(osd))
-            store.isRemoved = words.dropFirst(3).contains { $0 == Self.removed }
-            stores[String(words[0])] = store
+            store.isRemoved = fields.dropFirst(3).contains { $0 == Self.removed }
+            stores[String(fields[0])] = store
         }
     }
 

@@ -30,7 +30,7 @@ package struct Membership: Hashable, Sendable {
     /// How many OSDs the host should have; nil for the default.
     package var osds: Int?
     /// The guest entity with which the host joined; nil for the host where the cluster was created.
-    package var guest: String?
+    package var invitee: String?
     /// True until the host's join token has been revoked.
     package var isInvited = false
     /// The network for traffic between OSDs; nil if they use the one for clients.
@@ -51,7 +51,7 @@ package struct Membership: Hashable, Sendable {
         /// The address of this host's monitor, or `none`.
         static let monitor = "mon_listen"
         static let osds = "osds"
-        static let guest = "joined_as"
+        static let invitee = "joined_as"
         static let invited = "joining"
         static let known = "daemons"
         static let clusterNetwork = "cluster_network"
@@ -79,21 +79,21 @@ package struct Membership: Hashable, Sendable {
     package init?(in directory: String) throws(CommandError) {
         let path = "\(directory)/\(Self.clusterFile)"
         guard access(path, F_OK) == 0 else { return nil }
-        monitors = try MonitorAddresses.chosen(ClusterArguments(file: path))
+        monitors = try MonitorAddresses.resolve(ClusterArguments(file: path))
         let file = try ClusterFile(path, for: EntityName.administrator.text)
         cluster = file.value(of: Key.cluster).flatMap { UniqueID($0) }
         osds = file.value(of: Key.osds).flatMap { Int($0) }
-        guest = file.value(of: Key.guest)
+        invitee = file.value(of: Key.invitee)
         (clusterNetwork, ports) = (file.value(of: Key.clusterNetwork), file.value(of: Key.ports))
         isInvited = file.value(of: Key.invited) != nil
         known = KnownDaemons(file.value(of: Key.known) ?? "")
-        if let place = file.value(of: Key.monitor) {
-            monitor = place == "none" ? .none : .at(try Endpoint(reading: place, defaultPort: MonitorAddresses.port))
+        if let address = file.value(of: Key.monitor) {
+            monitor = address == "none" ? .none : .at(try Endpoint(reading: address, defaultPort: MonitorAddresses.port))
         }
     }
 
     package func save(in directory: String) throws(CommandError) {
-        try FileLock.holding("\(directory)/\(Self.lock)") { () throws(CommandError) in try write(in: directory) }
+        try FileLock.withLock("\(directory)/\(Self.lock)") { () throws(CommandError) in try write(in: directory) }
     }
 
     private func write(in directory: String) throws(CommandError) {
@@ -105,7 +105,7 @@ package struct Membership: Hashable, Sendable {
         case .none: lines.append("\(Key.monitor) = none")
         }
         if let osds { lines.append("\(Key.osds) = \(osds)") }
-        if let guest { lines.append("\(Key.guest) = \(guest)") }
+        if let invitee { lines.append("\(Key.invitee) = \(invitee)") }
         if isInvited { lines.append("\(Key.invited) = true") }
         if let clusterNetwork { lines.append("\(Key.clusterNetwork) = \(clusterNetwork)") }
         if let ports { lines.append("\(Key.ports) = \(ports)") }
@@ -117,7 +117,7 @@ package struct Membership: Hashable, Sendable {
     /// Changes the membership in the directory, if there is one. Only one change happens at a time.
     package static func change(in directory: String, _ body: (inout Membership) -> Void) throws(CommandError) {
         guard access("\(directory)/\(clusterFile)", F_OK) == 0 else { return }
-        try FileLock.holding("\(directory)/\(lock)") { () throws(CommandError) in
+        try FileLock.withLock("\(directory)/\(lock)") { () throws(CommandError) in
             guard let before = try Membership(in: directory) else { return }
             var member = before
             body(&member)
@@ -136,20 +136,20 @@ package struct Membership: Hashable, Sendable {
     // MARK: Addresses
 
     /// Changes the address of this host's monitor.
-    package mutating func move(to place: Endpoint) {
-        if case .at(let before) = monitor, before != place, let index = monitors.firstIndex(of: before) {
-            monitors.removeAll { $0 == place }
-            monitors.insert(place, at: min(index, monitors.count))
+    package mutating func move(to address: Endpoint) {
+        if case .at(let before) = monitor, before != address, let index = monitors.firstIndex(of: before) {
+            monitors.removeAll { $0 == address }
+            monitors.insert(address, at: min(index, monitors.count))
             monitors.removeAll { $0 == before }
         }
-        monitor = .at(place)
+        monitor = .at(address)
     }
 
     /// Updates the monitor addresses from a map, if it has any. A map with an old address of this host's own monitor is
     /// ignored: other monitors may have moved too, and only this host may know that.
-    package mutating func follow(_ monitors: [MonitorRecord]) {
+    package mutating func updateMonitors(_ monitors: [MonitorRecord]) {
         let own = monitors.first { $0.name == known.monitor }
-        if let own, case .at(let place) = monitor, own.endpoint != place { return }
+        if let own, case .at(let address) = monitor, own.endpoint != address { return }
         if !monitors.isEmpty { self.monitors = monitors.map(\.endpoint) }
     }
 
@@ -159,9 +159,9 @@ package struct Membership: Hashable, Sendable {
     package static func key(of name: EntityName = .administrator, in directory: String) -> KeyChoice {
         let path = "\(directory)/\(keyring)"
         guard access(path, F_OK) == 0 else { return .none }
-        var words = KeyChoice.Words()
-        (words.name, words.keyring) = (name.text, path)
-        return KeyChoice(words)
+        var keyArguments = KeyChoice.Arguments()
+        (keyArguments.name, keyArguments.keyring) = (name.text, path)
+        return KeyChoice(keyArguments)
     }
 
     /// The key of an entity in the directory.
@@ -172,7 +172,7 @@ package struct Membership: Hashable, Sendable {
 
     /// Stores a key, and keeps the others.
     package static func keep(_ entry: Keyring.Entry, in directory: String) throws(CommandError) {
-        try FileLock.holding("\(directory)/\(lock)") { () throws(CommandError) in
+        try FileLock.withLock("\(directory)/\(lock)") { () throws(CommandError) in
             try KeyFiles.keep(entry, in: "\(directory)/\(keyring)")
         }
     }

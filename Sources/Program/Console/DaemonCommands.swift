@@ -124,7 +124,7 @@ struct PollingOptions: ParsableArguments {
 struct MonitorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "mon", abstract: "Run a monitor, or ask about monitors.",
-        subcommands: [Run.self] + ClusterCommands.below("mon"), defaultSubcommand: Run.self)
+        subcommands: [Run.self] + ClusterCommands.subcommands("mon"), defaultSubcommand: Run.self)
 
     struct Run: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -183,8 +183,8 @@ struct MonitorCommand: AsyncParsableCommand {
             configuration.announced = listener.announced
             configuration.name = name
             configuration.lostEpoch = acceptLostEpochs.map { Epoch($0) }
-            if let join { configuration.join = try MonitorAddresses.chosen(ClusterArguments(monitors: join)) }
-            var words = KeyChoice.Words()
+            if let join { configuration.join = try MonitorAddresses.resolve(ClusterArguments(monitors: join)) }
+            var words = KeyChoice.Arguments()
             words.keyring = keyring
             let key = join == nil ? .none : KeyChoice(words.or(Calling.current.identity))
             try await ProcessRunner.run(as: "mon.\(name)", metrics: metrics.listener(), announce: announce) {

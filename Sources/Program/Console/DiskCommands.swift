@@ -12,7 +12,7 @@ struct DiskCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "disk", abstract: "Show, add, replace and remove disks while the other daemons run.",
         discussion: "Commands that change a disk run on its host, as root. If one is interrupted, repeat it.",
-        subcommands: ClusterCommands.below("disk") + [
+        subcommands: ClusterCommands.subcommands("disk") + [
             Scan.self, Add.self, Replace.self, Remove.self, Eject.self, Check.self, Open.self, Key.self,
         ])
 
@@ -143,7 +143,7 @@ struct DiskCommand: AsyncParsableCommand {
     struct Key: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "key", abstract: "Show, export, import and delete the keys of encrypted disks.",
-            subcommands: ClusterCommands.below("disk key"))
+            subcommands: ClusterCommands.subcommands("disk key"))
     }
 }
 

@@ -61,10 +61,10 @@ package enum Program {
         var last: CommandError?
         while let line = readLine() {
             do {
-                let words = CephArguments.normal(OutputForm.separated(in: try CephArguments.split(line)))
-                if words.isEmpty { continue }
-                if ["quit", "exit", "q"].contains(words[0]) { break }
-                try await run(options + words, of: path)
+                let arguments = CephArguments.normal(OutputForm.separated(in: try CephArguments.split(line)))
+                if arguments.isEmpty { continue }
+                if ["quit", "exit", "q"].contains(arguments[0]) { break }
+                try await run(options + arguments, of: path)
             } catch {
                 if let last { Terminal.printError(ProgramName.ceph.line(last)) }
                 last = failure(error)
@@ -107,25 +107,25 @@ package enum Program {
     private static func targets(of command: any ParsableCommand) throws -> [String]? {
         var named: [String]?
         // The targets that a command reports take precedence over those of its option groups.
-        func look(at value: Any) throws {
+        func inspect(at value: Any) throws {
             if let found = value as? any NamesTargets {
                 named = try (named ?? []) + found.targets
             } else {
-                for child in Mirror(reflecting: value).children { try look(at: child.value) }
+                for child in Mirror(reflecting: value).children { try inspect(at: child.value) }
             }
         }
-        try look(at: command)
+        try inspect(at: command)
         return named
     }
 
     /// The words of every command of `rbd`.
     package static var imageCommands: [String] {
-        func below(_ command: any ParsableCommand.Type, _ words: [String]) -> [String] {
+        func commandPaths(_ command: any ParsableCommand.Type, _ arguments: [String]) -> [String] {
             let commands = command.configuration.subcommands
             return commands.isEmpty
-                ? [words.joined(separator: " ")] : commands.flatMap { below($0, words + [$0._commandName]) }
+                ? [arguments.joined(separator: " ")] : commands.flatMap { commandPaths($0, arguments + [$0._commandName]) }
         }
-        return below(CommandTree.rbd, [])
+        return commandPaths(CommandTree.rbd, [])
     }
 
     /// The command that was typed after the program's own name.

@@ -10,17 +10,17 @@ enum Shortcut {
     /// Parses the arguments of the program with this name. Nil if the full parser is needed: for help, for errors, or
     /// for other command groups.
     static func command(_ arguments: [String], of program: String?) -> (any ParsableCommand)? {
-        func family(_ name: String?) -> (any ParsableCommand.Type)? { families.first { $0._commandName == name } }
-        let called = family(program)
-        guard let family = called ?? family(arguments.first),
-            let ordered = try? CommandName(family).ordered(Array(arguments.dropFirst(called == nil ? 1 : 0)))
+        func commandGroup(_ name: String?) -> (any ParsableCommand.Type)? { families.first { $0._commandName == name } }
+        let called = commandGroup(program)
+        guard let commandGroup = called ?? commandGroup(arguments.first),
+            let ordered = try? CommandName(commandGroup).ordered(Array(arguments.dropFirst(called == nil ? 1 : 0)))
         else { return nil }
-        return command(below: family, ordered)
+        return command(below: commandGroup, ordered)
     }
 
-    /// Parses the subcommand of `family` that the arguments begin with.
-    static func command(below family: any ParsableCommand.Type, _ arguments: [String]) -> (any ParsableCommand)? {
-        let (command, rest) = find(below: family, arguments)
+    /// Parses the subcommand of `group` that the arguments begin with.
+    static func command(below group: any ParsableCommand.Type, _ arguments: [String]) -> (any ParsableCommand)? {
+        let (command, rest) = find(below: group, arguments)
         // A request for help returns another command.
         guard command.configuration.subcommands.isEmpty, let parsed = try? command.parseAsRoot(rest),
             type(of: parsed) == command
@@ -30,11 +30,11 @@ enum Shortcut {
 
     /// The subcommand that the leading words name, and the remaining arguments.
     static func find(
-        below family: any ParsableCommand.Type, _ arguments: [String]
+        below group: any ParsableCommand.Type, _ arguments: [String]
     ) -> (command: any ParsableCommand.Type, rest: [String]) {
-        var (command, rest) = (family, arguments[...])
-        while let word = rest.first,
-            let next = command.configuration.subcommands.first(where: { $0._commandName == word })
+        var (command, rest) = (group, arguments[...])
+        while let argument = rest.first,
+            let next = command.configuration.subcommands.first(where: { $0._commandName == argument })
         {
             command = next
             rest.removeFirst()

@@ -12,7 +12,7 @@ enum TypedArguments {
             guard let text = String(validatingCString: argument) else {
                 throw CommandError(
                     errno: EINVAL,
-                    "argument '\(shown(argument))' is not UTF-8: names are text, type it in a UTF-8 terminal")
+                    "argument '\(displayText(argument))' is not UTF-8: names are text, type it in a UTF-8 terminal")
             }
             arguments.append(text)
         }
@@ -20,7 +20,7 @@ enum TypedArguments {
     }
 
     /// The beginning of an argument, with `\xe9` for bytes that are not ASCII.
-    private static func shown(_ argument: UnsafePointer<CChar>) -> String {
+    private static func displayText(_ argument: UnsafePointer<CChar>) -> String {
         let bytes = UnsafeRawBufferPointer(start: argument, count: strnlen(argument, 64))
         return bytes.map { byte in
             guard byte < 0x20 || byte >= 0x7f else { return String(UnicodeScalar(byte)) }

@@ -146,7 +146,7 @@ struct UpCommand: AsyncParsableCommand {
         up.classes = try classes.load()
         up.key = identity.key(of: nil)
         up.token = join
-        if let mon { up.others = try MonitorAddresses.chosen(ClusterArguments(monitors: mon)) }
+        if let mon { up.others = try MonitorAddresses.resolve(ClusterArguments(monitors: mon)) }
         (up.hasMonitor, up.hasMetadataServer) = (!noMon, !noMds)
         up.disks = osdDisk
         up.osdsPerDisk = osdsPerDisk

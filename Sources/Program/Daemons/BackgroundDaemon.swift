@@ -19,8 +19,8 @@ extension RunningDaemon {
         // A key that may not report may not do the work either.
         let report = ServiceReport(service, name: name).encoded
         do throws(CommandError) {
-            let words = ServiceReport.words.joined(separator: " ")
-            try await ClusterConnection(cluster: cluster).silent.send(words, [:], input: report)
+            let command = ServiceReport.words.joined(separator: " ")
+            try await ClusterConnection(cluster: cluster).silent.send(command, [:], input: report)
         } catch {
             await cluster.shutdown()
             throw error
@@ -52,7 +52,7 @@ extension RunningDaemon {
 extension ServiceReport.Service {
     /// Does the service's work until the task is cancelled, and then ends the connection.
     func run(on cluster: Cluster, name: String, _ logger: Logger) async {
-        await DaemonReporter.during(cluster, kind: rawValue, name: name) {
+        await DaemonReporter.withReporting(cluster, kind: rawValue, name: name) {
             switch self {
             case .backup: await FurtherServices.runBackups(on: cluster, name: name, logger)
             case .mds: preconditionFailure("a metadata server needs an address")

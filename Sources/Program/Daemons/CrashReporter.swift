@@ -65,8 +65,8 @@ enum CrashReporter {
             // A user's clusters share the directory.
             let monitors = CrashReport.values("monitor", in: text)
             guard monitors.isEmpty || !addresses.isDisjoint(with: monitors) else { continue }
-            let words = CrashReport.postCommand.split(separator: " ").map(String.init)
-            guard (try? await cluster.command(words, input: Bytes(text)))?.errno == 0 else { break }
+            let command = CrashReport.postCommand.split(separator: " ").map(String.init)
+            guard (try? await cluster.command(command, input: Bytes(text)))?.errno == 0 else { break }
             directory.remove(name)
         }
         await cluster.shutdown()

@@ -5,7 +5,7 @@ import Wire
 /// Tells the monitors what a gateway or a service waits for, what has failed, and how its jobs are doing.
 struct DaemonReporter: Sendable {
     /// What a gateway knows beyond its first connection.
-    struct More: Sendable {
+    struct GatewayDetails: Sendable {
         var connections: [Cluster] = []
         /// The oldest request that may not have been sent to the cluster.
         var wait: DaemonReport.Wait?
@@ -18,7 +18,7 @@ struct DaemonReporter: Sendable {
     /// A request of a gateway is a little older than the one that it has caused, whose age is also rounded down.
     private static let marginSeconds: UInt64 = 10
 
-    init(_ cluster: Cluster, kind: String, name: String, more: @escaping @Sendable () async -> More = { More() }) {
+    init(_ cluster: Cluster, kind: String, name: String, more: @escaping @Sendable () async -> GatewayDetails = { GatewayDetails() }) {
         task = Task {
             var report = DaemonReport(kind: kind, name: name)
             await PeriodicJobs().run("report", every: DaemonReport.period) {
@@ -38,13 +38,13 @@ struct DaemonReporter: Sendable {
     }
 
     /// Reports while `body` runs.
-    static func during(_ cluster: Cluster, kind: String, name: String, _ body: () async -> Void) async {
+    static func withReporting(_ cluster: Cluster, kind: String, name: String, _ body: () async -> Void) async {
         let reporter = DaemonReporter(cluster, kind: kind, name: name)
         await body()
         await reporter.end()
     }
 
-    private static func fill(_ report: DaemonReport, _ cluster: Cluster, _ more: More) async -> DaemonReport {
+    private static func fill(_ report: DaemonReport, _ cluster: Cluster, _ more: GatewayDetails) async -> DaemonReport {
         var report = report, troubles: [ClientTrouble] = []
         for connection in [cluster] + more.connections { troubles.append(await connection.trouble()) }
         (report.faults, report.invalidRules) = (more.faults, more.invalidRules)

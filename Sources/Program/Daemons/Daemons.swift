@@ -99,10 +99,10 @@ extension RunningDaemon {
     ) async throws(CommandError) -> (daemon: RunningDaemon, serving: MonitorDaemon.Serving) {
         var configuration = configuration
         if !hasMaps(in: configuration.directory) { try MountPoints.check(configuration.directory) }
-        let place =
+        let location =
             SysfsDevice(holding: configuration.directory)
             ?? SysfsDevice(holding: LocalFile.directory(of: configuration.directory))
-        guard place?.mapperName?.hasPrefix(EncryptedDisk.prefix) != true else {
+        guard location?.mapperName?.hasPrefix(EncryptedDisk.prefix) != true else {
             throw CommandError(
                 errno: EINVAL,
                 "\(configuration.directory) is on a disk whose key the monitors keep: give a monitor another disk")

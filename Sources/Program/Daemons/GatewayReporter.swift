@@ -27,8 +27,8 @@ package final class GatewayReporter: Sendable {
     private static let (requestTimeout, finalTimeout): (Duration, Duration) = (.seconds(10), .seconds(2))
 
     /// Starts reporting. `baseReport` holds the gateway's name and addresses.
-    init(_ cluster: Cluster, _ place: GatewayReport, _ use: GatewayUse? = nil) {
-        (self.cluster, self.baseReport, self.use) = (cluster, place, use)
+    init(_ cluster: Cluster, _ baseReport: GatewayReport, _ use: GatewayUse? = nil) {
+        (self.cluster, self.baseReport, self.use) = (cluster, baseReport, use)
         reporting.withLock { $0 = Task { await self.run() } }
     }
 

@@ -6,8 +6,8 @@ import RBD
 extension ImageUser {
     /// The image user that acts for the clients on the host of an NBD server.
     static func gateway(at addresses: [ListenAddress], isShared: Bool, isExclusive: Bool = false) -> ImageUser {
-        let seat = Seat.gateway(host: HostName.current, boot: boot, addresses: addresses.map(\.description))
-        var user = ImageUser(rule: isShared ? .shared : .alone, seat: seat)
+        let identity = Seat.gateway(host: HostName.current, boot: boot, addresses: addresses.map(\.description))
+        var user = ImageUser(rule: isShared ? .shared : .alone, seat: identity)
         user.yields = isExclusive
         return user
     }

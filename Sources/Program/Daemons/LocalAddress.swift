@@ -4,7 +4,7 @@ import Glibc
 /// Finds the address of this host that another host sees.
 enum LocalAddress {
     /// The address that the system would use to reach this endpoint; nothing is sent. Nil if there is none.
-    static func towards(_ endpoint: Endpoint) -> String? { ofSocket(endpoint, connect) }
+    static func sourceAddress(_ endpoint: Endpoint) -> String? { ofSocket(endpoint, connect) }
 
     /// Whether this address can be used for listening, on any port. The host may get it only after the start of this process.
     static func isBindable(_ host: String) -> Bool { ofSocket(Endpoint(host: host, port: 0), bind) != nil }

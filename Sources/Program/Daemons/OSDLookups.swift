@@ -52,17 +52,17 @@ actor OSDLookups: CephLookups {
         guard let cluster = await cluster() else { return .retry }
         do {
             switch lookup {
-            case .source(let place, let snap, let version):
-                guard let name = ObjectName(place.name.array) else { return .failed(Errno.nameTooLong) }
-                return try await Self.copy(name, in: try await Self.pool(of: place, cluster), at: snap, version)
-            case .copyUp(let place):
-                guard let object = try await Self.imageObject(at: place, cluster) else { return .proceed }
+            case .source(let locator, let snap, let version):
+                guard let name = ObjectName(locator.name.array) else { return .failed(Errno.nameTooLong) }
+                return try await Self.copy(name, in: try await Self.pool(of: locator, cluster), at: snap, version)
+            case .copyUp(let locator):
+                guard let object = try await Self.imageObject(at: locator, cluster) else { return .proceed }
                 return .context(object.copyUpContext)
-            case .rollback(let place, let snap):
-                try await Self.imageObject(at: place, cluster)?.restoreParent(of: snap)
+            case .rollback(let locator, let snap):
+                try await Self.imageObject(at: locator, cluster)?.restoreParent(of: snap)
                 return .proceed
-            case .versions(let place):
-                return try await checkVersions(at: place, cluster)
+            case .versions(let locator):
+                return try await checkVersions(at: locator, cluster)
             case .detach(let clone, let parent, let snap):
                 guard try await cluster.map().pools[clone.pool] != nil else { return .proceed }
                 let isNeeded = try await Images(pool: try await Self.pool(of: clone, cluster)).clonesNeedParent(
@@ -90,13 +90,13 @@ actor OSDLookups: CephLookups {
         [Errno.timedOut, Errno.tryAgain].contains(errno) ? .retry : .failed(errno)
     }
 
-    private static func pool(of place: CephLookup.ObjectLocator, _ cluster: Cluster, _ id: PoolID? = nil) async throws
+    private static func pool(of locator: CephLookup.ObjectLocator, _ cluster: Cluster, _ id: PoolID? = nil) async throws
         -> RADOSPool
     {
-        guard let name = try await cluster.map().pools[id ?? place.pool]?.name else {
+        guard let name = try await cluster.map().pools[id ?? locator.pool]?.name else {
             throw RADOSError(errno: Errno.noEntry, "the pool is not known")
         }
-        guard let namespace = String(validating: place.namespace.array, as: UTF8.self) else {
+        guard let namespace = String(validating: locator.namespace.array, as: UTF8.self) else {
             throw RADOSError(errno: Errno.invalid, "the namespace is not UTF-8", isAnswer: true)
         }
         return try await cluster.pool(named: name, namespace: Name(namespace))
@@ -105,19 +105,19 @@ actor OSDLookups: CephLookups {
     // MARK: Images
 
     /// Nil if no image has this object.
-    private static func imageObject(at place: CephLookup.ObjectLocator, _ cluster: Cluster) async throws -> ImageObject?
+    private static func imageObject(at locator: CephLookup.ObjectLocator, _ cluster: Cluster) async throws -> ImageObject?
     {
-        guard let found = ImageNaming.image(ofData: place.name) else { return nil }
+        guard let found = ImageNaming.image(ofData: locator.name) else { return nil }
         let pools = try await cluster.map().pools
-        if let clusterContext = found.pool, pools[clusterContext] == nil, pools[place.pool] != nil { return nil }
-        let images = Images(pool: try await pool(of: place, cluster, found.pool))
-        return try await ImageObject(place.name, number: found.number, in: place.pool, ofImage: found.id, images)
+        if let clusterContext = found.pool, pools[clusterContext] == nil, pools[locator.pool] != nil { return nil }
+        let images = Images(pool: try await pool(of: locator, cluster, found.pool))
+        return try await ImageObject(locator.name, number: found.number, in: locator.pool, ofImage: found.id, images)
     }
 
-    private func checkVersions(at place: CephLookup.ObjectLocator, _ cluster: Cluster) async throws -> CephLookup.Result
+    private func checkVersions(at locator: CephLookup.ObjectLocator, _ cluster: Cluster) async throws -> CephLookup.Result
     {
-        let image = ImageKey(pool: place.pool, namespace: place.namespace, prefix: place.name.array.dropLast(16))
-        guard !imagesWithoutGaps.contains(image), let object = try await Self.imageObject(at: place, cluster) else {
+        let image = ImageKey(pool: locator.pool, namespace: locator.namespace, prefix: locator.name.array.dropLast(16))
+        guard !imagesWithoutGaps.contains(image), let object = try await Self.imageObject(at: locator, cluster) else {
             return .proceed
         }
         // All objects are refused, because `rbd export-diff` can hang if it fails after it has begun to read.

@@ -27,7 +27,7 @@ struct DirectReaderTests {
                 var bytes = [UInt8](repeating: 0, count: 16)
                 let count = recv(descriptor, &bytes, bytes.count, 0)
                 // The task must run although the event loop has seen no event.
-                return DirectTask { [direct] in direct.succeed(count) }.follow()
+                return DirectTask { [direct] in direct.succeed(count) }.schedule()
             }
         }
 

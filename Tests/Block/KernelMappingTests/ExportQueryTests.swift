@@ -39,14 +39,14 @@ import Wire
             sent == [0, 0, 0, 3] + Array("IHAVEOPT".utf8) + [0, 0, 0, 7, 0, 0, 0, 15, 0, 0, 0, 5]
                 + Array("rbd/a".utf8) + [0, 2, 0, 1, 0, 2])
         #expect(question.needed == 0)
-        #expect(question.answer == ExportProperties(size: 1 << 30, flags: 0x65, identity: "f.1.2", name: "a"))
+        #expect(question.reply == ExportProperties(size: 1 << 30, flags: 0x65, identity: "f.1.2", name: "a"))
     }
 
     @Test func furtherQueryReusesConnection() throws {
-        var (question, words) = ExportQuery.following(.describe, "a")
+        var (question, words) = ExportQuery.nextRequest(.describe, "a")
         #expect(words.array.starts(with: Array("IHAVEOPT".utf8) + [0, 0, 0, 6]))
         _ = try feed(reply(to: 6, 3, export) + reply(to: 6, 1, []), to: &question)
-        #expect(question.answer == ExportProperties(size: 1 << 30, flags: 0x65, identity: nil))
+        #expect(question.reply == ExportProperties(size: 1 << 30, flags: 0x65, identity: nil))
     }
 
     /// `nacre nbd --memory` and other servers serve their disk under any name.

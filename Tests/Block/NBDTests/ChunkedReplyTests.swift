@@ -5,8 +5,8 @@ import Wire
 
 /// Transcripts of the transmission phase with structured replies and with extended headers.
 @Suite struct ChunkedReplyTests {
-    let structured = NegotiatedOptions(form: .structured, contexts: ["base:allocation", "x-test:colour"])
-    let extended = NegotiatedOptions(form: .extended, contexts: ["base:allocation", "x-test:colour"])
+    let structured = NegotiatedOptions(format: .structured, contexts: ["base:allocation", "x-test:colour"])
+    let extended = NegotiatedOptions(format: .extended, contexts: ["base:allocation", "x-test:colour"])
 
     private func error(_ failure: IOFailure, in received: [UInt8], headerBytes: Int = 20) -> Bool {
         guard received.count > headerBytes + 6 else { return false }
@@ -99,7 +99,7 @@ import Wire
             (8, [(1 << 40, 3)], [65_536, 3]),
         ]
         for each in cases {
-            let session = Session(NegotiatedOptions(form: .structured, contexts: ["base:allocation"]))
+            let session = Session(NegotiatedOptions(format: .structured, contexts: ["base:allocation"]))
             session.send(ClientBytes.request(Command.blockStatus, flags: each.flags, length: 65_536))
             #expect(session.export.calls == ["base:allocation 0+65536\(each.flags == 0 ? "" : " one")"])
             session.export.answerStatus(each.extents)
@@ -110,7 +110,7 @@ import Wire
 
     @Test func extentCountIsLimited() {
         let session = Session(
-            HeldExport(size: 1 << 40), terms: NegotiatedOptions(form: .structured, contexts: ["base:allocation"]))
+            HeldExport(size: 1 << 40), terms: NegotiatedOptions(format: .structured, contexts: ["base:allocation"]))
         session.send(ClientBytes.request(Command.blockStatus, length: .max))
         session.export.answerStatus((0..<100_000).map { (512, $0 % 2) })
         #expect(session.drain().count == 20 + 4 + 8 * Limits.statusExtents)
@@ -139,7 +139,7 @@ import Wire
             session.send(request)
             #expect(error(.invalid, in: session.drain()))
         }
-        let without = Session(NegotiatedOptions(form: .structured))
+        let without = Session(NegotiatedOptions(format: .structured))
         without.send(ClientBytes.request(Command.blockStatus, cookie: 3, length: 1))
         #expect(error(.invalid, in: without.drain()), "no context was chosen")
     }
@@ -187,7 +187,7 @@ import Wire
     @Test func requestWith64BitLengthIsNotSplit() {
         let size: UInt64 = 1 << 50
         let session = Session(
-            HeldExport(size: size), terms: NegotiatedOptions(form: .extended, contexts: ["base:allocation"]))
+            HeldExport(size: size), terms: NegotiatedOptions(format: .extended, contexts: ["base:allocation"]))
         session.send(
             ClientBytes.extended(Command.trim, length: size) + ClientBytes.extended(Command.writeZeroes, length: size)
                 + ClientBytes.extended(Command.cache, cookie: 4, length: size)
@@ -235,7 +235,7 @@ import Wire
             let session = Session(terms)
             session.send(request)
             guard case .violation = session.machine.end else {
-                Issue.record("\(terms.form) takes a request of another form")
+                Issue.record("\(terms.format) takes a request of another form")
                 continue
             }
         }
@@ -275,9 +275,9 @@ import Wire
         for terms in [structured, extended] {
             let session = Session(HeldExport(size: 202_893), terms: terms)
             session.send(
-                terms.form == .extended
+                terms.format == .extended
                     ? ClientBytes.extended(Command.read, offset: 202_752, length: 512) : ClientBytes.read(202_752, 512))
-            #expect(error(.invalid, in: session.drain(), headerBytes: terms.form == .extended ? 32 : 20))
+            #expect(error(.invalid, in: session.drain(), headerBytes: terms.format == .extended ? 32 : 20))
         }
     }
 }

@@ -35,14 +35,14 @@ import Testing
             #expect(
                 handshake.send(ClientBytes.contexts(OptionCode.setMetaContext, "disk", ["base:allocation"]))
                     == .describe(name: "disk"))
-            #expect(handshake.machine.described(disk, &handshake.output) == .wait)
+            #expect(handshake.machine.replyWithInfo(disk, &handshake.output) == .wait)
             #expect(handshake.send(ClientBytes.option(OptionCode.startTLS)) == .beginEncryption)
             var again = handshake
             #expect(handshake.send(ClientBytes.go("disk")) == .open(name: "disk"))
             #expect(handshake.machine.opened(disk, &handshake.output) == .beginTransmission(NegotiatedOptions()))
             _ = again.send(ClientBytes.option(OptionCode.structuredReply) + ClientBytes.go("disk"))
             #expect(
-                again.machine.opened(disk, &again.output) == .beginTransmission(NegotiatedOptions(form: .structured)))
+                again.machine.opened(disk, &again.output) == .beginTransmission(NegotiatedOptions(format: .structured)))
         }
     }
 

@@ -32,10 +32,10 @@ import Wire
                 case .describe(let name):
                     action =
                         name == "yes"
-                        ? handshake.machine.described(disk, &handshake.output)
+                        ? handshake.machine.replyWithInfo(disk, &handshake.output)
                         : handshake.machine.refused(OpenFailure(.notFound, "no \(name)"), &handshake.output)
                 case .list:
-                    action = handshake.machine.listed(["yes"], &handshake.output)
+                    action = handshake.machine.replyWithList(["yes"], &handshake.output)
                 case .beginTransmission, .close:
                     return (handshake.drain(), actions, bytes.count - start + handshake.input.readableBytes)
                 case .beginEncryption:
@@ -107,7 +107,7 @@ import Wire
     }
 
     private func randomRequest(
-        cookie: UInt64, size: UInt64, _ form: NegotiatedOptions.Form = .simple, _ random: inout Seeded
+        cookie: UInt64, size: UInt64, _ form: NegotiatedOptions.ReplyFormat = .simple, _ random: inout Seeded
     ) -> Expected {
         let type = UInt16.random(in: 0...8, using: &random)
         let command = type == Command.disconnect ? Command.write : type
@@ -160,14 +160,14 @@ import Wire
         return expected
     }
 
-    @Test(.whenOptimised, arguments: [NegotiatedOptions.Form.simple, .structured, .extended])
-    func everyRequestGetsOneCorrectReply(form: NegotiatedOptions.Form) {
+    @Test(.whenOptimised, arguments: [NegotiatedOptions.ReplyFormat.simple, .structured, .extended])
+    func everyRequestGetsOneCorrectReply(form: NegotiatedOptions.ReplyFormat) {
         var random = Seeded(seed: Seeded.ofThisRun("\(#function) \(form)"))
         for _ in 0..<Seeded.rounds(100) {
             // Whole sectors only, because a partial last sector has special rules.
             let size = UInt64.random(in: 0...600, using: &random) * 512
             // Contexts can be selected only with chunked replies.
-            let terms = NegotiatedOptions(form: form, contexts: form == .simple ? [] : ["base:allocation"])
+            let terms = NegotiatedOptions(format: form, contexts: form == .simple ? [] : ["base:allocation"])
             let session = Session(HeldExport(size: size), terms: terms)
             let requests = (0..<Int.random(in: 1...400, using: &random)).map {
                 randomRequest(cookie: UInt64($0), size: size, form, &random)
@@ -227,7 +227,7 @@ import Wire
     }
 
     /// The same check for chunked replies, which carry their lengths.
-    private func check(_ received: [UInt8], _ form: NegotiatedOptions.Form, against requests: [Expected]) {
+    private func check(_ received: [UInt8], _ form: NegotiatedOptions.ReplyFormat, against requests: [Expected]) {
         var replies = ByteBuffer(bytes: received)
         var answered: Set<UInt64> = []
         while let magic = replies.readInteger(as: UInt32.self) {
@@ -257,8 +257,8 @@ import Wire
     @Test func garbageNeverCrashes() {
         var random = Seeded(seed: Seeded.ofThisRun(#function))
         for _ in 0..<Seeded.rounds(2000) {
-            let form = [NegotiatedOptions.Form.simple, .structured, .extended].randomElement(using: &random)!
-            let session = Session(terms: NegotiatedOptions(form: form, contexts: ["base:allocation", "x-test:colour"]))
+            let form = [NegotiatedOptions.ReplyFormat.simple, .structured, .extended].randomElement(using: &random)!
+            let session = Session(terms: NegotiatedOptions(format: form, contexts: ["base:allocation", "x-test:colour"]))
             var bytes = (0..<Int.random(in: 1...20, using: &random)).flatMap { cookie in
                 randomRequest(cookie: UInt64(cookie), size: session.export.size, form, &random).bytes.prefix(5000)
             }

@@ -15,7 +15,7 @@ import Testing
             self.disk = disk
             machine = Transmission(
                 connection: ConnectionID(1), export: disk,
-                negotiated: NegotiatedOptions(form: .structured, contexts: disk.description.contexts),
+                negotiated: NegotiatedOptions(format: .structured, contexts: disk.description.contexts),
                 budget: ByteBudget()
             ) {}
         }

@@ -20,7 +20,7 @@ import Testing
     /// Queries the disk's contexts and returns their names. Also checks the numbers that SET assigns.
     private func ask(_ handshake: inout Handshake, _ code: UInt32, _ queries: [String]) -> [String]? {
         guard handshake.send(ClientBytes.contexts(code, "disk", queries)) == .describe(name: "disk") else { return nil }
-        guard handshake.machine.described(disk, &handshake.output) == .wait else { return nil }
+        guard handshake.machine.replyWithInfo(disk, &handshake.output) == .wait else { return nil }
         var received: [String] = []
         while let (_, option, type, length) = handshake.output.readMultipleIntegers(
             as: (UInt64, UInt32, UInt32, UInt32).self)
@@ -55,7 +55,7 @@ import Testing
         #expect(ask(&handshake, set, []) == [])
         #expect(ask(&handshake, set, ["base:", "qemu:", "x-other:thing"]) == [], "a namespace chooses nothing")
         #expect(ask(&handshake, set, ["qemu:allocation-depth", "base:allocation", "base:allocation"])?.count == 2)
-        #expect(go(&handshake) == NegotiatedOptions(form: .structured, contexts: Array(disk.contexts[..<2])))
+        #expect(go(&handshake) == NegotiatedOptions(format: .structured, contexts: Array(disk.contexts[..<2])))
     }
 
     @Test func contextNamesAreComparedBytewise() {
@@ -114,7 +114,7 @@ import Testing
             #expect(handshake.replies() == [.extendedHeadersRequired])
             #expect(ask(&handshake, set, ["base:allocation"])?.count == 1)
             var old = handshake
-            #expect(go(&handshake) == NegotiatedOptions(form: .extended, contexts: ["base:allocation"]))
+            #expect(go(&handshake) == NegotiatedOptions(format: .extended, contexts: ["base:allocation"]))
             guard case .close(.violation) = old.send(ClientBytes.option(OptionCode.exportName, Array("disk".utf8)))
             else {
                 Issue.record("EXPORT_NAME after extended headers is served")
@@ -137,7 +137,7 @@ import Testing
                         ? ClientBytes.option(code, Array("disk".utf8)) : ClientBytes.info(code, "disk"))
                 _ =
                     code == OptionCode.info
-                    ? handshake.machine.described(disk, &handshake.output)
+                    ? handshake.machine.replyWithInfo(disk, &handshake.output)
                     : handshake.machine.opened(disk, &handshake.output)
                 let received = handshake.drain()
                 let start = code == OptionCode.exportName ? 0 : 22

@@ -56,7 +56,7 @@ import Testing
     @Test func infoOptionRepliesLikeGoButKeepsNegotiating() {
         var handshake = Handshake()
         #expect(handshake.send(ClientBytes.info(OptionCode.info, "a")) == .describe(name: "a"))
-        #expect(handshake.machine.described(disk, &handshake.output) == .wait)
+        #expect(handshake.machine.replyWithInfo(disk, &handshake.output) == .wait)
         #expect(handshake.drain() == information(OptionCode.info))
         #expect(handshake.send(ClientBytes.go("a")) == .open(name: "a"))
         #expect(handshake.machine.opened(disk, &handshake.output) == .beginTransmission(NegotiatedOptions()))
@@ -134,7 +134,7 @@ import Testing
         var handshake = Handshake()
         #expect(handshake.send(ClientBytes.option(OptionCode.list)) == .list)
         let long = String(repeating: "l", count: 1024)
-        #expect(handshake.machine.listed(["a", "pool/b", long], &handshake.output) == .wait)
+        #expect(handshake.machine.replyWithList(["a", "pool/b", long], &handshake.output) == .wait)
         let expected =
             ServerBytes.option(3, .server, be(1 as UInt32) + Array("a".utf8))
             + ServerBytes.option(3, .server, be(6 as UInt32) + Array("pool/b".utf8)) + ServerBytes.option(3, .ack)
@@ -144,7 +144,7 @@ import Testing
         #expect(handshake.replies() == [.shutdown])
         #expect(handshake.send(ClientBytes.option(OptionCode.list)) == .list)
         let many = [String](repeating: "x", count: Limits.listedNames + 1)
-        #expect(handshake.machine.listed(many, &handshake.output) == .wait)
+        #expect(handshake.machine.replyWithList(many, &handshake.output) == .wait)
         #expect(handshake.replies() == [.tooBig])
     }
 
@@ -172,7 +172,7 @@ import Testing
         for _ in 0..<100 {
             _ = listing.send(ClientBytes.info(OptionCode.info, "x"))
             for _ in 0..<3 { #expect(listing.machine.timeExpired() == .wait, "the server is to move") }
-            _ = listing.machine.described(disk, &listing.output)
+            _ = listing.machine.replyWithInfo(disk, &listing.output)
             _ = listing.send(ClientBytes.option(99, [1, 2, 3]))
             #expect(listing.machine.timeExpired() == .wait)
         }
@@ -253,7 +253,7 @@ import Testing
             for _ in 1..<Limits.idleOptions { #expect(flood.send(ClientBytes.option(99)) == .wait) }
             #expect(
                 flood.send(ClientBytes.option(OptionCode.list)) == .list, "a client that lists exports may continue")
-            #expect(flood.machine.listed(["a"], &flood.output) == .wait)
+            #expect(flood.machine.replyWithList(["a"], &flood.output) == .wait)
         }
         for _ in 0..<Limits.idleOptions { #expect(flood.send(ClientBytes.option(99)) == .wait) }
         guard case .close(.violation) = flood.send(ClientBytes.option(99)) else {

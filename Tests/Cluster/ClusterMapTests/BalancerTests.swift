@@ -332,7 +332,7 @@ import Wire
         map.pools[PoolID(1)]?.rule = 0
         let plan = Balancer.plan(for: map)
         #expect(plan.skipped[PoolID(1)]?.description.contains("in two ways") == true)
-        #expect(plan.moves.isEmpty && Balancer.ideals(of: map).isEmpty)
+        #expect(plan.moves.isEmpty && Balancer.idealCopyCounts(of: map).isEmpty)
     }
 
     /// The balancer obeys a two-step rule: two hosts in each of two racks.

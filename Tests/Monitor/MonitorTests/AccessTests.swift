@@ -333,10 +333,10 @@ import Wire
             here.credential(for: .monitor, at: address).map { String($0.label) }
         }
         #expect(shown("10.0.0.1:6789") == "mon.b")
-        here.answered(at: "10.0.0.1:6789", isRefusal: true)
+        here.recordReply(at: "10.0.0.1:6789", isRefusal: true)
         #expect(shown("10.0.0.1:6789") == "mon.a" && shown("10.0.0.2:6789") == "mon.b")
         // If that key is rejected too, the two keys alternate.
-        here.answered(at: "10.0.0.1:6789", isRefusal: true)
+        here.recordReply(at: "10.0.0.1:6789", isRefusal: true)
         #expect(shown("10.0.0.1:6789") == "mon.b")
         #expect(here.admission(for: Bytes("mon.c")) == nil && here.takeRefusedMonitor() && !here.takeRefusedMonitor())
     }

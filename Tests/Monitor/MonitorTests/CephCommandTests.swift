@@ -64,7 +64,7 @@ import Wire
         for address in entries { try change("rm", address) }
         try change("rm", "10.0.9.0/24", #","range":"range""#)
         #expect(try listed().isEmpty)
-        #expect(world.core.records.under(Bytes("blocklisted/")).isEmpty)
+        #expect(world.core.records.withPrefix(Bytes("blocklisted/")).isEmpty)
     }
 
     // MARK: Arguments

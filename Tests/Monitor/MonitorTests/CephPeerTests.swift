@@ -71,7 +71,7 @@ import Wire
         #expect(request.words == ["tell"])
         #expect(request.arguments == ["who": "mon.\(World.identity.name)", "args": "mon_status", "form": "ceph"])
         let reply = CommandReply(number: request.number, errno: 0, message: "", output: .empty)
-        guard case .send(let answer, _)? = try peers.answered(reply, on: session, leads: true).first else {
+        guard case .send(let answer, _)? = try peers.handleReply(reply, on: session, leads: true).first else {
             throw WireError("no answer")
         }
         #expect(answer.kind == CephMessage.Kind.managerCommandAnswer.rawValue && answer.tid == 3)
@@ -95,7 +95,7 @@ import Wire
         /// The number of maps that the client gets with the next epoch.
         func sentWithTheNext() -> Int {
             map.epoch = map.epoch.next
-            return peers.follow(map, nil).count
+            return peers.advance(map, nil).count
         }
         #expect(sentWithTheNext() == 1 && sentWithTheNext() == 0)
     }
@@ -146,7 +146,7 @@ import Wire
         let actions = try peers.received(CephMessage(.ping, front: .empty), from: session, leads: true)
         guard case .forward(let request, _)? = actions.first else { throw WireError("no question") }
         let reply = try world.command(world.open(.client), request.number, request.words.joined(separator: " "))
-        guard case .send(let answer, _)? = try peers.answered(reply, on: session, leads: true).first else {
+        guard case .send(let answer, _)? = try peers.handleReply(reply, on: session, leads: true).first else {
             throw WireError("no answer")
         }
         var reader = ByteReader(answer.front)

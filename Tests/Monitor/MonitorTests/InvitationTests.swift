@@ -13,7 +13,7 @@ import Wire
         for places in ["10.1.0.5:6789", "[fd00::1]:6789,node1.example:3300"] {
             let invitation = try #require(Invitation(token: "\(places)/4f3a9c12/\(secret.text)"))
             #expect(invitation.monitors.map(\.description).joined(separator: ",") == places)
-            #expect(invitation.guest.text == "client.invited-4f3a9c12" && invitation.secret == secret)
+            #expect(invitation.invitee.text == "client.invited-4f3a9c12" && invitation.secret == secret)
             #expect(invitation.token == "\(places)/4f3a9c12/\(secret.text)")
             for cut in 1..<invitation.token.utf8.count {
                 #expect(Invitation(token: String(invitation.token.dropLast(cut))) == nil, "without the last \(cut)")
@@ -29,7 +29,7 @@ import Wire
         let invited = try world.command(world.open(.client, as: "client.admin"), 1, "auth invite")
         let token = try #require(
             String(invited.output).split(separator: "\"").first { Invitation(token: String($0)) != nil })
-        let guest = try #require(Invitation(token: String(token))).guest.text
+        let guest = try #require(Invitation(token: String(token))).invitee.text
         func join() throws -> CommandReply {
             let session = world.open(.client, incarnation: world.nowMilliseconds, as: guest)
             return try world.command(session, 1, "auth join", ["entity": guest])

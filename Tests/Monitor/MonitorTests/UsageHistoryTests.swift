@@ -37,6 +37,6 @@ import Wire
         let after = try details()
         #expect(
             before.history.dropLast(12).allSatisfy(after.history.contains) && after.growthPerDay == before.growthPerDay)
-        #expect(world.core.records.under(Bytes("usage/")).count <= 25 + 3)
+        #expect(world.core.records.withPrefix(Bytes("usage/")).count <= 25 + 3)
     }
 }

@@ -146,7 +146,7 @@ import Wire
         let client = world.open(.client, incarnation: 4001)
         let reply = try world.command(
             client, request.number, request.words.joined(separator: " "), request.arguments, input: request.input)
-        guard case .send(let response, _)? = try peers.answered(reply, on: session, leads: true).first else {
+        guard case .send(let response, _)? = try peers.handleReply(reply, on: session, leads: true).first else {
             throw WireError("no answer")
         }
         return (reply.errno, reply.message, response.data.joined)

@@ -24,8 +24,8 @@ import Wire
         try body(path)
     }
 
-    private func words(_ change: (inout KeyChoice.Words) -> Void) -> KeyChoice.Words {
-        var words = KeyChoice.Words()
+    private func words(_ change: (inout KeyChoice.Arguments) -> Void) -> KeyChoice.Arguments {
+        var words = KeyChoice.Arguments()
         change(&words)
         return words
     }
@@ -36,7 +36,7 @@ import Wire
             "far.keyring": "[client.x]\nkey = \(Self.key)\n",
         ]
         try directory(files) { path in
-            #expect(KeyChoice(KeyChoice.Words(), directory: path).entry?.name == .administrator)
+            #expect(KeyChoice(KeyChoice.Arguments(), directory: path).entry?.name == .administrator)
             #expect(KeyChoice(words { $0.id = "x" }, directory: path).problem?.contains("no key of client.x") == true)
             let far = KeyChoice(words { ($0.name, $0.cluster) = ("client.x", "far") }, directory: path)
             #expect(far.entry?.secret?.text == Self.key && far.warning == nil)

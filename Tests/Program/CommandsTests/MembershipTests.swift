@@ -21,7 +21,7 @@ import Wire
             var member = Membership(
                 monitors: [place, Endpoint(host: "10.0.0.2", port: 7000)], cluster: UniqueID(high: 0x4000, low: 2 << 62)
             )
-            (member.monitor, member.osds, member.guest, member.isInvited) = (monitor, 0, "client.invited-1", true)
+            (member.monitor, member.osds, member.invitee, member.isInvited) = (monitor, 0, "client.invited-1", true)
             try member.save(in: directory)
             #expect(try Membership(in: directory) == member)
         }

@@ -19,7 +19,7 @@ import Testing
     private func chosen(
         given: String? = nil, file: String? = nil, cluster: String? = nil
     ) throws -> String {
-        try MonitorAddresses.chosen(
+        try MonitorAddresses.resolve(
             ClusterArguments(monitors: given, file: file, cluster: cluster), in: directory.path
         ).map(\.description).joined(separator: " ")
     }

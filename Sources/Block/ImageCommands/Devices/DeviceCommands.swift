@@ -125,7 +125,7 @@ struct MapCommand: AsyncParsableCommand {
     /// Continues after a failure, and throws all failures at the end.
     private func mapAll() throws(CommandError) {
         let text = try LocalFile.text(mapFile, atMost: MappingLimits.mapFileBytes, what: "a map file")
-        func wrong(_ line: Int, _ reason: String) -> CommandError {
+        func lineError(_ line: Int, _ reason: String) -> CommandError {
             CommandError(errno: EINVAL, "\(mapFile), line \(line): \(reason)")
         }
         var images: [(ImageSpec, DeviceOptions)] = []
@@ -142,7 +142,7 @@ struct MapCommand: AsyncParsableCommand {
                 }
             }
         } catch {
-            throw wrong(error.line, error.description)
+            throw lineError(error.line, error.description)
         }
         let devices = HostDevices()
         var failures: [CommandError] = []
@@ -169,7 +169,7 @@ struct UnmapCommand: AsyncParsableCommand, NamesTargets {
             """)
     @Argument(help: ArgumentHelp("The image, its snapshot, or the device.", valueName: "image-or-device"))
     var target: String?
-    @OptionGroup var place: PoolAndImageOptions
+    @OptionGroup var location: PoolAndImageOptions
     @Option(help: "The snapshot's name.") var snap: Name?
     @Option(
         name: [.customShort("o"), .long],
@@ -182,7 +182,7 @@ struct UnmapCommand: AsyncParsableCommand, NamesTargets {
     private var spec: ImageSpec {
         get throws(CommandError) {
             try ImageSpec(
-                spec: target, pool: place.pool, namespace: place.namespace, image: place.image, snapshot: snap)
+                spec: target, pool: location.pool, namespace: location.namespace, image: location.image, snapshot: snap)
         }
     }
     var targets: [String] { get throws { [try spec.description] } }

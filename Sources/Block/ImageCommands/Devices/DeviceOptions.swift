@@ -14,8 +14,8 @@ struct DeviceOptions: Sendable {
         _ texts: [String], device: String? = nil, isReadOnly: Bool = false, cookie: String? = nil
     ) throws(CommandError) {
         for text in texts {
-            for word in text.split(separator: ",") {
-                let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+            for argument in text.split(separator: ",") {
+                let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
                 try set(parts[0], parts.count == 2 ? parts[1] : nil)
             }
         }

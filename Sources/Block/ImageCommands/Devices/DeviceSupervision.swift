@@ -53,9 +53,9 @@ enum DeviceSupervision {
         for descriptor in 0...2 as ClosedRange<Int32> {
             posix_spawn_file_actions_addopen(&files, descriptor, "/dev/null", O_RDWR, 0)
         }
-        let words: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
-        defer { for word in words { free(word) } }
-        return posix_spawn(&child, path, &files, &attributes, words, environ)
+        let positionals: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
+        defer { for argument in positionals { free(argument) } }
+        return posix_spawn(&child, path, &files, &attributes, positionals, environ)
     }
 
     private static func spawn(_ path: String, _ arguments: [String]) -> Int32 {

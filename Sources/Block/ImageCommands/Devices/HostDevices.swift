@@ -34,8 +34,8 @@ struct HostDevices {
 
     /// Resizes a device to its image's size immediately, and then the disk of a virtual machine that uses the device.
     /// `machine` is the path of that machine's QMP socket.
-    func resize(_ word: String, tells machine: String? = nil) throws(CommandError) {
-        let device = try find(word)
+    func resize(_ argument: String, tells machine: String? = nil) throws(CommandError) {
+        let device = try find(argument)
         let size: UInt64
         do throws(MappingError) { size = try DeviceMapper.resizeToImage(device) } catch { throw CommandError(error) }
         guard let machine else { return }
@@ -58,8 +58,8 @@ struct HostDevices {
     }
 
     /// The current name of the image that a device is mapped to. Throws when that is a snapshot.
-    func image(of word: String) throws(CommandError) -> ImageSpec {
-        let device = try find(word)
+    func image(of argument: String) throws(CommandError) -> ImageSpec {
+        let device = try find(argument)
         let name: String
         do throws(MappingError) { name = try DeviceMapper.name(of: device) } catch { throw CommandError(error) }
         let spec = try ImageSpec(spec: name)
@@ -81,15 +81,15 @@ struct HostDevices {
     }
 
     /// Finds a mapped device by a command-line argument or by its image.
-    func find(_ word: String?, _ spec: ImageSpec? = nil) throws(CommandError) -> MappedDevice {
-        if let word, word.hasPrefix("/") {
-            guard let number = DeviceTable.number(ofPath: word), let device = table.device(number) else {
-                throw CommandError(errno: EINVAL, "\(word) is not mapped to a Nacre image: see `rbd device list`")
+    func find(_ argument: String?, _ spec: ImageSpec? = nil) throws(CommandError) -> MappedDevice {
+        if let argument, argument.hasPrefix("/") {
+            guard let number = DeviceTable.number(ofPath: argument), let device = table.device(number) else {
+                throw CommandError(errno: EINVAL, "\(argument) is not mapped to a Nacre image: see `rbd device list`")
             }
             return device
         }
         let name: ImageSpec
-        if let spec { name = spec } else { name = try ImageSpec(spec: word) }
+        if let spec { name = spec } else { name = try ImageSpec(spec: argument) }
         var devices = table.devices().filter { $0.backend.export == name.description }
         if devices.isEmpty { devices = self.devices(called: name) }
         guard let device = devices.first else {

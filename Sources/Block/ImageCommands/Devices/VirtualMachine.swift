@@ -50,7 +50,7 @@ final class VirtualMachine {
         var arguments: Arguments?
     }
 
-    private struct Answer<Result: Decodable>: Decodable {
+    private struct Reply<Result: Decodable>: Decodable {
         struct Failure: Decodable { var desc: String }
         var `return`: Result?
         var error: Failure?
@@ -190,13 +190,13 @@ final class VirtualMachine {
         guard send(socket, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count else { throw protocolError }
         while true {
             // Asynchronous events may arrive in between. They contain neither an error nor a result.
-            guard let answer = try? JSONDecoder().decode(Answer<Result>.self, from: Data(try line())) else {
+            guard let reply = try? JSONDecoder().decode(Reply<Result>.self, from: Data(try line())) else {
                 throw protocolError
             }
-            if let error = answer.error {
+            if let error = reply.error {
                 throw CommandError(errno: EIO, "the virtual machine at \(path): \(error.desc)")
             }
-            if let result = answer.return { return result }
+            if let result = reply.return { return result }
         }
     }
 

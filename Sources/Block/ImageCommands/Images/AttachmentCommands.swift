@@ -42,9 +42,9 @@ struct AttachmentCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let (spec, words) = try target.split(["holder"])
+            let (spec, arguments) = try target.split(["holder"])
             try await clientOptions.images(in: spec.place) { images in
-                let added = try await images.addAttachment(for: Name(words[0]), isReadOnly: readOnly, to: spec.image)
+                let added = try await images.addAttachment(for: Name(arguments[0]), isReadOnly: readOnly, to: spec.image)
                 clientOptions.output.show(AttachmentRow(added), as: XMLNames("attachment")) { "\($0.number)" }
             }
         }
@@ -58,27 +58,27 @@ struct AttachmentCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let (spec, words) = try target.split(["attachment's number or holder"])
+            let (spec, arguments) = try target.split(["attachment's number or holder"])
             try await clientOptions.images(in: spec.place) { images in
                 let all = try await images.attachments(of: spec.image).all
-                try await images.removeAttachment(try Self.number(words[0], among: all, of: spec), of: spec.image)
+                try await images.removeAttachment(try Self.number(arguments[0], among: all, of: spec), of: spec.image)
             }
         }
 
         private static func number(
-            _ word: String, among all: [ImageAttachment], of spec: ImageSpec
+            _ argument: String, among all: [ImageAttachment], of spec: ImageSpec
         ) throws(CommandError) -> UInt64 {
-            let held = all.first { $0.holder == Name(word) }?.number
-            let isListed = all.contains { $0.number == UInt64(word) }
-            if let held, isListed, held != UInt64(word) {
+            let held = all.first { $0.holder == Name(argument) }?.number
+            let isListed = all.contains { $0.number == UInt64(argument) }
+            if let held, isListed, held != UInt64(argument) {
                 throw CommandError(
                     errno: EINVAL,
-                    "'\(word)' is a number, and also the holder of attachment \(held): name the other holder, or give \(held)"
+                    "'\(argument)' is a number, and also the holder of attachment \(held): name the other holder, or give \(held)"
                 )
             }
-            guard let number = held ?? UInt64(word) else {
+            guard let number = held ?? UInt64(argument) else {
                 throw CommandError(
-                    errno: ENOENT, "'\(ImageSpec.shown(word))' has no attachment of '\(spec)': see `rbd attachment ls`")
+                    errno: ENOENT, "'\(ImageSpec.shown(argument))' has no attachment of '\(spec)': see `rbd attachment ls`")
             }
             return number
         }

@@ -68,9 +68,9 @@ struct ChosenImageOptions: ParsableArguments, NamesTargets {
     var image: ChosenImage {
         get throws(CommandError) {
             guard let imageId else { return .named(try target.imageSpec) }
-            let place = target.place
-            guard target.spec == nil, place.image == nil else { throw .namedAndIdentified }
-            return .identified(try TrashedImage(spec: nil, pool: place.pool, namespace: place.namespace, id: imageId))
+            let location = target.location
+            guard target.spec == nil, location.image == nil else { throw .namedAndIdentified }
+            return .identified(try TrashedImage(spec: nil, pool: location.pool, namespace: location.namespace, id: imageId))
         }
     }
     var targets: [String] { get throws { [try image.description] } }
@@ -83,20 +83,20 @@ struct ChosenSnapshotOptions: ParsableArguments, NamesTargets {
 
     /// Protects or unprotects the snapshot.
     func protect(_ isProtected: Bool, _ clientOptions: ClientOptions) async throws {
-        let (image, snapshot) = try choice()
+        let (image, snapshot) = try selectors()
         try await clientOptions.rbd { cluster in
             let (images, info) = try await cluster.find(image)
             try await images.protectSnapshot(try snapshot.find(in: images, info), of: info, isProtected)
         }
     }
 
-    func choice(number: UInt64? = nil) throws(CommandError) -> (ChosenImage, ChosenSnapshot) {
+    func selectors(number: UInt64? = nil) throws(CommandError) -> (ChosenImage, ChosenSnapshot) {
         let image: ChosenImage
         var name = target.snap
         if let imageId {
-            let place = target.place
-            guard target.spec == nil, place.image == nil else { throw .namedAndIdentified }
-            image = .identified(try TrashedImage(spec: nil, pool: place.pool, namespace: place.namespace, id: imageId))
+            let location = target.location
+            guard target.spec == nil, location.image == nil else { throw .namedAndIdentified }
+            image = .identified(try TrashedImage(spec: nil, pool: location.pool, namespace: location.namespace, id: imageId))
         } else {
             let spec = try target.imageOrSnapshotSpec
             image = .named(spec)
@@ -111,7 +111,7 @@ struct ChosenSnapshotOptions: ParsableArguments, NamesTargets {
     }
     var targets: [String] {
         get throws {
-            let (image, snapshot) = try choice()
+            let (image, snapshot) = try selectors()
             // If the image is named, its spec contains the snapshot, too.
             guard case .identified = image, case .named(let name) = snapshot else { return [image.description] }
             return ["\(image)@\(name)"]

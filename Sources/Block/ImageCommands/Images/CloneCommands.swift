@@ -16,7 +16,7 @@ extension RBDCommand {
             help: ArgumentHelp(
                 "The snapshot, as [pool/]image@snap, and the new image, as [pool/]image.", valueName: "spec"))
         var specs: [String] = []
-        @OptionGroup var place: PoolAndImageOptions
+        @OptionGroup var location: PoolAndImageOptions
         @Option(help: "The snapshot's name.") var snap: Name?
         @OptionGroup var destination: DestinationOptions
         @Option(help: "The size of its objects, a power of two from 4K to 32M. Default: the parent's.")
@@ -42,15 +42,15 @@ extension RBDCommand {
 
         private var images: (source: (image: ImageSpec, snapshot: Name), child: ImageSpec) {
             get throws(CommandError) {
-                var words = specs[...]
+                var arguments = specs[...]
                 let source = try ImageSpec(
-                    spec: place.image == nil ? words.popFirst() : nil, pool: place.pool, namespace: place.namespace,
-                    image: place.image, snapshot: snap)
+                    spec: location.image == nil ? arguments.popFirst() : nil, pool: location.pool, namespace: location.namespace,
+                    image: location.image, snapshot: snap)
                 guard let snapshot = source.snapshot else {
                     throw CommandError(errno: EINVAL, "'\(source)' names no snapshot: give [pool/]image@snap")
                 }
-                words = try ImageArguments.check(words, destination.dest == nil ? ["new image"] : [])[...]
-                return ((source, snapshot), try destination.imageSpec(words.first))
+                arguments = try ImageArguments.check(arguments, destination.dest == nil ? ["new image"] : [])[...]
+                return ((source, snapshot), try destination.imageSpec(arguments.first))
             }
         }
         var targets: [String] { get throws { [try images.source.image.description, try images.child.description] } }
@@ -119,8 +119,8 @@ extension RBDCommand {
                 let rows = found.filter { all || $0.name != nil }.map { Row($0, isLong: all) }
                 clientOptions.output.show(rows, as: XMLNames("children", "child")) { rows in
                     rows.map { row in
-                        let place = row.poolNamespace.isEmpty ? "\(row.pool)" : "\(row.pool)/\(row.poolNamespace)"
-                        return "\(place)/\(row.image)" + (row.trash == true ? " (trash \(row.id ?? ""))" : "") + "\n"
+                        let location = row.poolNamespace.isEmpty ? "\(row.pool)" : "\(row.pool)/\(row.poolNamespace)"
+                        return "\(location)/\(row.image)" + (row.trash == true ? " (trash \(row.id ?? ""))" : "") + "\n"
                     }.joined()
                 }
             }

@@ -150,8 +150,8 @@ struct ConfigCommand: AsyncParsableCommand {
             @OptionGroup var target: ImageArguments
             @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
-                let (spec, words) = try target.split(["key"])
-                try await SettingsOwner.image(spec).show(words[0], clientOptions)
+                let (spec, arguments) = try target.split(["key"])
+                try await SettingsOwner.image(spec).show(arguments[0], clientOptions)
             }
         }
 
@@ -161,8 +161,8 @@ struct ConfigCommand: AsyncParsableCommand {
             @OptionGroup var target: ImageArguments
             @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
-                let (spec, words) = try target.split(["key", "value"])
-                try await SettingsOwner.image(spec).set(words[0], to: words[1], clientOptions)
+                let (spec, arguments) = try target.split(["key", "value"])
+                try await SettingsOwner.image(spec).set(arguments[0], to: arguments[1], clientOptions)
             }
         }
 
@@ -172,8 +172,8 @@ struct ConfigCommand: AsyncParsableCommand {
             @OptionGroup var target: ImageArguments
             @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
-                let (spec, words) = try target.split(["key"])
-                try await SettingsOwner.image(spec).set(words[0], to: nil, clientOptions)
+                let (spec, arguments) = try target.split(["key"])
+                try await SettingsOwner.image(spec).set(arguments[0], to: nil, clientOptions)
             }
         }
     }
@@ -238,8 +238,8 @@ private enum SettingsOwner {
             case .image(let spec): try await cluster.images(in: spec.place).set(key, to: value, of: spec.image)
             case .pool(let pool):
                 try await cluster.images(in: PoolSpec(pool: pool)).setForPool(key, to: value)
-                for place in try await cluster.poolAndNamespaces(in: pool) {
-                    try await cluster.images(in: place).notifyAllSettingsChanged()
+                for location in try await cluster.poolAndNamespaces(in: pool) {
+                    try await cluster.images(in: location).notifyAllSettingsChanged()
                 }
             }
             guard let value else { return }

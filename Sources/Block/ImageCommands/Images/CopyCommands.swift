@@ -15,8 +15,8 @@ struct CopyOptions: ParsableArguments, NamesTargets {
 
     private var specs: (old: ImageSpec, new: ImageSpec) {
         get throws(CommandError) {
-            let (spec, word) = try source.specAndArgument(target)
-            return (spec, try destination.imageSpec(word))
+            let (spec, argument) = try source.specAndArgument(target)
+            return (spec, try destination.imageSpec(argument))
         }
     }
     var targets: [String] { get throws { [try specs.old.description, try specs.new.description] } }
@@ -38,7 +38,7 @@ struct CopyOptions: ParsableArguments, NamesTargets {
                     let options = try request.options(like: history.info.header.layout)
                     let metadata = try await Images(pool: source).metadata(of: spec.image)
                     try await ImageImport.create(target.image, pool, history.info.header.size, options) {
-                        try await ImageImport.importing(
+                        try await ImageImport.withImporter(
                             DiffImporter(target.image, in: pool, isNew: true, grain: grain)
                         ) { [history] importer in try await history.read(report) { try await importer.take($0) } }
                         try await Images(pool: pool).setMetadata(metadata, of: target.image)

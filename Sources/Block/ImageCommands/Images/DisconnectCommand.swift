@@ -14,9 +14,9 @@ struct DisconnectCommand: AsyncParsableCommand {
     @OptionGroup var clientOptions: ClientOptions
 
     func run() async throws {
-        let (spec, words) = try target.split(["client"])
+        let (spec, arguments) = try target.split(["client"])
         try await clientOptions.images(in: spec.place) { images in
-            let dropped = try await images.dropClient(words[0], of: spec.image)
+            let dropped = try await images.dropClient(arguments[0], of: spec.image)
             clientOptions.output.show(dropped, as: XMLNames("clients", "client")) {
                 $0.map { "dropped \(ImageSpec.shown($0))\n" }.joined()
             }

@@ -22,13 +22,13 @@ extension RBDCommand {
         var targets: [String] { get throws { [try target.specAndArgument(file).0.description] } }
 
         func run() async throws {
-            let (spec, word) = try target.specAndArgument(file)
-            let path = try FileArgument.one(word, path) ?? spec.image.text
-            let form = exportFormat
+            let (spec, argument) = try target.specAndArgument(file)
+            let path = try FileArgument.positionalOrOption(argument, path) ?? spec.image.text
+            let format = exportFormat
             try await clientOptions.rbd { cluster in
                 try await progress.runInterruptible("Exporting image") { report in
                     try await cluster.withConsistentView(spec) { spec, pool in
-                        switch form {
+                        switch format {
                         case .raw: try await Self.exportBytes(spec, pool, to: path, report)
                         case .complete: try await Self.exportHistory(spec, pool, to: path, report)
                         }
@@ -102,8 +102,8 @@ extension RBDCommand {
         var targets: [String] { get throws { [try target.specAndArgument(file).0.description] } }
 
         func run() async throws {
-            let (spec, word) = try target.specAndArgument(file)
-            let path = try FileArgument.required(word, path)
+            let (spec, argument) = try target.specAndArgument(file)
+            let path = try FileArgument.required(argument, path)
             let (from, wholeObjects) = (fromSnap, wholeObject)
             // The diff records its end snapshot only if the user specified one.
             let isNamed = spec.snapshot != nil
@@ -129,7 +129,7 @@ extension Cluster {
     /// Passes a consistent view of an image to `body`: the named snapshot, or a temporary one. Uses the image's current
     /// pool and name.
     func withConsistentView(_ spec: ImageSpec, _ body: (ImageSpec, RADOSPool) async throws -> Void) async throws {
-        let (found, pool) = try await opened(spec)
+        let (found, pool) = try await resolveImage(spec)
         guard found.snapshot == nil else { return try await body(found, pool) }
         try await Images.withConsistentView(found.image, in: pool, report: Notice.printMessage) { snapshot in
             var spec = found
@@ -139,7 +139,7 @@ extension Cluster {
     }
 
     /// The spec and pool of the image that this name resolves to. During a migration, that can be another image.
-    func opened(_ spec: ImageSpec) async throws -> (ImageSpec, RADOSPool) {
+    func resolveImage(_ spec: ImageSpec) async throws -> (ImageSpec, RADOSPool) {
         var found = spec
         let (pool, name) = try await AsyncImage.leading(to: spec.image, in: try await pool(spec.place))
         found.image = name

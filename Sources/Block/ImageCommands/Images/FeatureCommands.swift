@@ -12,8 +12,8 @@ extension RBDCommand {
             @OptionGroup var target: ImageArguments
             @OptionGroup var clientOptions: ClientOptions
             func run(isOn: Bool) async throws {
-                let (spec, words) = try target.split(["feature"], orMore: true)
-                let features = try NewImage.features(named: words)
+                let (spec, arguments) = try target.split(["feature"], orMore: true)
+                let features = try NewImage.features(named: arguments)
                 try await clientOptions.images(in: spec.place) {
                     try await $0.setFeatures(features, isOn, of: spec.image)
                 }

@@ -29,11 +29,11 @@ struct ImageGroupCommand: AsyncParsableCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show the groups of a pool.", aliases: ["list"])
-        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var location: PoolSpecOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            let place = try place.spec
-            try await clientOptions.groups(in: place) { groups in
+            let location = try location.spec
+            try await clientOptions.groups(in: location) { groups in
                 clientOptions.output.show(try await groups.list(), as: XMLNames("groups", "name")) {
                     $0.map { "\($0)\n" }.joined()
                 }
@@ -61,9 +61,9 @@ struct ImageGroupCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
         private var specs: (old: ImageGroupSpec, new: ImageGroupSpec) {
             get throws(CommandError) {
-                let (group, words) = try target.split(destGroup == nil ? ["new name"] : [])
+                let (group, arguments) = try target.split(destGroup == nil ? ["new name"] : [])
                 let other = try ImageSpec(
-                    spec: words.first, pool: destPool, namespace: destNamespace, image: destGroup, from: group.place)
+                    spec: arguments.first, pool: destPool, namespace: destNamespace, image: destGroup, from: group.place)
                 return (group, other)
             }
         }
@@ -90,11 +90,11 @@ struct GroupOptions: ParsableArguments, NamesTargets {
     func split(
         _ others: [String], orMore: Bool = false, snapshot: Name? = nil
     ) throws(CommandError) -> (group: ImageGroupSpec, others: [String]) {
-        var words = words[...]
+        var arguments = words[...]
         let spec = try ImageSpec(
-            spec: group == nil ? words.popFirst() : nil, pool: pool, namespace: namespace, image: group,
+            spec: group == nil ? arguments.popFirst() : nil, pool: pool, namespace: namespace, image: group,
             snapshot: snapshot)
-        return (spec, try ImageArguments.check(words, others, orMore: orMore))
+        return (spec, try ImageArguments.check(arguments, others, orMore: orMore))
     }
 
     var targets: [String] { get throws { [try split([], orMore: true).group.description] } }
@@ -169,14 +169,14 @@ struct MemberOptions: ParsableArguments, NamesTargets {
 
     var specs: (group: ImageGroupSpec, image: ImageSpec) {
         get throws(CommandError) {
-            var words = words[...]
+            var arguments = words[...]
             let groupSpec = try ImageSpec(
-                spec: group == nil ? words.popFirst() : nil, pool: groupPool ?? pool, namespace: groupNamespace,
+                spec: group == nil ? arguments.popFirst() : nil, pool: groupPool ?? pool, namespace: groupNamespace,
                 image: group)
             let imageSpec = try ImageSpec(
-                spec: image == nil ? words.popFirst() : nil, pool: imagePool ?? pool, namespace: imageNamespace,
+                spec: image == nil ? arguments.popFirst() : nil, pool: imagePool ?? pool, namespace: imageNamespace,
                 image: image?.text)
-            _ = try ImageArguments.check(words, [])
+            _ = try ImageArguments.check(arguments, [])
             return (groupSpec, imageSpec)
         }
     }
@@ -279,8 +279,8 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
         @Option(help: "Its new name.") var destSnap: Name?
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            let (spec, words) = try target.split(destSnap == nil ? ["new name"] : [])
-            let name = destSnap ?? Name(words.first ?? "")
+            let (spec, arguments) = try target.split(destSnap == nil ? ["new name"] : [])
+            let name = destSnap ?? Name(arguments.first ?? "")
             let (group, snapshot) = try GroupSnapshotOptions.snapshot(spec)
             try await clientOptions.groups(in: group.place) {
                 try await $0.renameSnapshot(snapshot, of: group.image, to: name)
@@ -309,7 +309,7 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
 
 extension ClientOptions {
     /// Runs a command on the groups of a pool or namespace.
-    fileprivate func groups(in place: PoolSpec, _ body: (ImageGroups) async throws -> Void) async throws {
-        try await images(in: place) { try await body(ImageGroups($0, pool: $0.poolID)) }
+    fileprivate func groups(in location: PoolSpec, _ body: (ImageGroups) async throws -> Void) async throws {
+        try await images(in: location) { try await body(ImageGroups($0, pool: $0.poolID)) }
     }
 }

@@ -13,17 +13,17 @@ extension ClientOptions {
     }
 
     /// Runs a command on the images of a pool or namespace.
-    func images(in place: PoolSpec, _ body: (Images) async throws -> Void) async throws {
-        try await rbd { try await body(try await $0.images(in: place)) }
+    func images(in location: PoolSpec, _ body: (Images) async throws -> Void) async throws {
+        try await rbd { try await body(try await $0.images(in: location)) }
     }
 }
 
 extension Cluster {
     /// The pool for a new image. Throws ENOENT if the namespace does not exist, because the image could not be found
     /// there.
-    func existingPool(_ place: PoolSpec) async throws -> RADOSPool {
-        _ = try await images(in: place)
-        return try await pool(place)
+    func existingPool(_ location: PoolSpec) async throws -> RADOSPool {
+        _ = try await images(in: location)
+        return try await pool(location)
     }
 
     /// The pool and its namespaces.
@@ -46,15 +46,15 @@ extension Cluster {
                 return []
             }
         }
-        var places: [PoolSpec] = []
+        var locations: [PoolSpec] = []
         if let named, isAlone || !named.namespace.isEmpty {
-            places = [named]
+            locations = [named]
         } else {
             let pools = if let named { [named.pool] } else { try await pools().map(\.name) }
-            for pool in pools { places += try await allowed { try await self.poolAndNamespaces(in: pool) } }
+            for pool in pools { locations += try await allowed { try await self.poolAndNamespaces(in: pool) } }
         }
         var found: [(place: PoolSpec, found: [Found])] = []
-        for place in places {
+        for place in locations {
             found.append((place, try await allowed { try await body(try await images(in: place)) }))
         }
         return found

@@ -17,7 +17,7 @@ extension RBDCommand {
                 "The new image, as [pool/]image. Default: the file's name.", valueName: "dest-image-spec"))
         var spec: String?
         @Option(help: "The file or device.") var path: String?
-        @OptionGroup var place: PoolAndImageOptions
+        @OptionGroup var location: PoolAndImageOptions
         @OptionGroup var destination: DestinationOptions
         @OptionGroup var layout: LayoutOptions
         @OptionGroup var sparse: SparseOptions
@@ -27,31 +27,31 @@ extension RBDCommand {
         private var names: (path: String, image: ImageSpec) {
             get throws(CommandError) {
                 // With --path, the only positional argument is the image.
-                let words = path == nil ? [file, spec] : [path, file]
-                guard let path = words[0], path.isEmpty == false, self.path == nil || spec == nil else {
+                let arguments = path == nil ? [file, spec] : [path, file]
+                guard let path = arguments[0], path.isEmpty == false, self.path == nil || spec == nil else {
                     throw CommandError(errno: EINVAL, "no file is named: give one, or - for standard input")
                 }
                 var target = destination
-                target.destPool = target.destPool ?? place.pool
-                target.destNamespace = target.destNamespace ?? place.namespace
-                target.dest = target.dest ?? place.image
-                if words[1] == nil, target.dest == nil {
+                target.destPool = target.destPool ?? location.pool
+                target.destNamespace = target.destNamespace ?? location.namespace
+                target.dest = target.dest ?? location.image
+                if arguments[1] == nil, target.dest == nil {
                     target.dest = path.split(separator: "/").last.map(String.init)
                 }
-                return (path, try target.imageSpec(words[1]))
+                return (path, try target.imageSpec(arguments[1]))
             }
         }
         var targets: [String] { get throws { [try names.image.description] } }
         func run() async throws {
             let (path, spec) = try names
-            let (request, grain, form) = (try layout.layout, try sparse.grain, exportFormat)
+            let (request, grain, format) = (try layout.layout, try sparse.grain, exportFormat)
             let output = clientOptions.output
             try await clientOptions.rbd { cluster in
                 try await progress.runInterruptible("Importing image") { report in
                     let pool = try await cluster.existingPool(spec.place)
                     let options = try request.options(like: CephSettings.current.layout)
                     if NBDSource.isNamed(by: path) {
-                        guard form != .complete else {
+                        guard format != .complete else {
                             throw CommandError(
                                 errno: EINVAL,
                                 "\(path): an NBD server provides only raw data: leave out --export-format")
@@ -61,13 +61,13 @@ extension RBDCommand {
                     }
                     let file = try InputFile(path)
                     let beginning = try file.peek()
-                    switch form ?? ImageImport.form(beginning) {
+                    switch format ?? ImageImport.format(beginning) {
                     case .raw:
                         try await RawImport.run(file, to: spec.image, pool, options, grain, report)
-                        guard let form = DiskFileForm(beginning: beginning) else { return }
+                        guard let format = DiskFileForm(beginning: beginning) else { return }
                         output.printMessage(
-                            "\(path) is in \(form) format, and was imported into '\(spec)' unconverted: a "
-                                + "virtual machine needs raw data, from `qemu-img convert -f \(form) -O raw \(path) "
+                            "\(path) is in \(format) format, and was imported into '\(spec)' unconverted: a "
+                                + "virtual machine needs raw data, from `qemu-img convert -f \(format) -O raw \(path) "
                                 + "NEW`")
                     case .complete:
                         try await ImageImport.readHistory(file, to: spec.image, pool, request, grain, report)
@@ -85,14 +85,14 @@ extension RBDCommand {
         var file: String?
         @Argument(help: ArgumentHelp("The image, as [pool/]image.", valueName: "image-spec")) var spec: String?
         @Option(help: "The file.") var path: String?
-        @OptionGroup var place: PoolAndImageOptions
+        @OptionGroup var location: PoolAndImageOptions
         @OptionGroup var sparse: SparseOptions
         @OptionGroup var progress: ProgressOptions
         @OptionGroup var clientOptions: ClientOptions
         private var image: ImageSpec {
             get throws(CommandError) {
                 let found = try ImageSpec(
-                    spec: path == nil ? spec : file, pool: place.pool, namespace: place.namespace, image: place.image)
+                    spec: path == nil ? spec : file, pool: location.pool, namespace: location.namespace, image: location.image)
                 guard found.snapshot == nil else {
                     throw CommandError(errno: EINVAL, "'\(found)' names a snapshot: changes are made to an image")
                 }

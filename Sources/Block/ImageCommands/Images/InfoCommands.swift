@@ -11,14 +11,14 @@ extension RBDCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show the images of a pool.", aliases: ["list"])
-        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var location: PoolSpecOptions
         @Flag(name: .shortAndLong, help: "Show a table.") var long = false
         @OptionGroup var clientOptions: ClientOptions
 
         /// Lists the readable images first, and then fails with an error that names the unreadable ones.
         func run() async throws {
-            let place = try place.spec
-            try await clientOptions.images(in: place) { images in
+            let location = try location.spec
+            try await clientOptions.images(in: location) { images in
                 let names = try await images.list()
                 guard long else {
                     return clientOptions.output.show(names, as: XMLNames("images", "name")) {
@@ -90,7 +90,7 @@ extension RBDCommand {
                 guard let imageId else { return .named(try target.imageOrSnapshotSpec) }
                 return .identified(
                     try TrashedImage(
-                        spec: target.spec, pool: target.place.pool, namespace: target.place.namespace, id: imageId))
+                        spec: target.spec, pool: target.location.pool, namespace: target.location.namespace, id: imageId))
             }
         }
         var targets: [String] { get throws { [try image.description] } }
@@ -180,8 +180,8 @@ private struct ImageRow: Report {
 
     init(_ info: ImageInfo, _ snapshot: ImageSnapshot? = nil, parents: [ImageParent: ImageLocation] = [:]) {
         if snapshot == nil { lockType = info.header.owner.map { $0.isShared ? "shared" : "exclusive" } }
-        let shown = snapshot == nil ? info.header.parent : snapshot?.parent
-        parent = shown.flatMap { parents[$0] }.map { ParentReport($0) }
+        let visible = snapshot == nil ? info.header.parent : snapshot?.parent
+        parent = visible.flatMap { parents[$0] }.map { ParentReport($0) }
         image = info.name
         id = info.id
         self.snapshot = snapshot?.name
@@ -376,8 +376,8 @@ private struct BarredReport: Codable {
         guard !barred.isEmpty, let owner = info.header.owner else { return nil }
         clients = barred.map { .init(gateway: $0.gateway, until: $0.isDevice ? nil : $0.until.map(Layout.localTime)) }
         self.owner = owner.name
-        let place = try await images.location(of: info).place
-        liftedBy = "rbd lock rm \(place)/\(info.name) 'auto \(owner.client)' client.\(String(owner.client, radix: 16))"
+        let location = try await images.location(of: info).place
+        liftedBy = "rbd lock rm \(location)/\(info.name) 'auto \(owner.client)' client.\(String(owner.client, radix: 16))"
     }
 
     var text: String {

@@ -63,9 +63,9 @@ struct LockCommand: AsyncParsableCommand {
 
         /// Refused while a client writes to the image, because the holder of a lock expects exclusive access.
         func run() async throws {
-            let (spec, words) = try target.split(["lock's name"])
+            let (spec, arguments) = try target.split(["lock's name"])
             try await clientOptions.images(in: spec.place) {
-                try await $0.addLock(Name(words[0]), sharing: shared, on: spec.image)
+                try await $0.addLock(Name(arguments[0]), sharing: shared, on: spec.image)
             }
         }
     }
@@ -78,15 +78,15 @@ struct LockCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let (spec, words) = try target.split(["lock's name", "locker"])
-            let digits = words[1].hasPrefix("client.") ? words[1].dropFirst(7) : ""
+            let (spec, arguments) = try target.split(["lock's name", "locker"])
+            let digits = arguments[1].hasPrefix("client.") ? arguments[1].dropFirst(7) : ""
             guard let client = UInt64(digits, radix: 16) else {
                 throw CommandError(
                     errno: EINVAL,
-                    "'\(ImageSpec.shown(words[1]))' is not a locker: give one as 'rbd lock ls' names it")
+                    "'\(ImageSpec.shown(arguments[1]))' is not a locker: give one as 'rbd lock ls' names it")
             }
             try await clientOptions.images(in: spec.place) {
-                try await $0.removeLock(Name(words[0]), of: client, on: spec.image)
+                try await $0.removeLock(Name(arguments[0]), of: client, on: spec.image)
             }
         }
     }

@@ -37,11 +37,11 @@ struct MetadataCommand: AsyncParsableCommand {
         @OptionGroup var target: ImageArguments
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            let (spec, words) = try target.split(["key"])
+            let (spec, arguments) = try target.split(["key"])
             try await clientOptions.images(in: spec.place) { images in
-                let found = try await images.metadata(of: spec.image, beginningWith: words[0])
-                guard let entry = found.first(where: { $0.key == words[0] }) else {
-                    throw CommandError(errno: ENOENT, "image '\(spec)' has no metadata '\(words[0])'")
+                let found = try await images.metadata(of: spec.image, beginningWith: arguments[0])
+                guard let entry = found.first(where: { $0.key == arguments[0] }) else {
+                    throw CommandError(errno: ENOENT, "image '\(spec)' has no metadata '\(arguments[0])'")
                 }
                 clientOptions.output.show(Bare(entry.value)) { $0.value + "\n" }
             }
@@ -53,9 +53,9 @@ struct MetadataCommand: AsyncParsableCommand {
         @OptionGroup var target: ImageArguments
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            let (spec, words) = try target.split(["key", "value"])
+            let (spec, arguments) = try target.split(["key", "value"])
             try await clientOptions.images(in: spec.place) { images in
-                try await images.setMetadata(words[0], to: words[1], of: spec.image)
+                try await images.setMetadata(arguments[0], to: arguments[1], of: spec.image)
                 try await images.notifySettingsChanged(spec.image)
             }
         }
@@ -67,9 +67,9 @@ struct MetadataCommand: AsyncParsableCommand {
         @OptionGroup var target: ImageArguments
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            let (spec, words) = try target.split(["key"])
+            let (spec, arguments) = try target.split(["key"])
             try await clientOptions.images(in: spec.place) { images in
-                try await images.removeMetadata(words[0], of: spec.image)
+                try await images.removeMetadata(arguments[0], of: spec.image)
                 try await images.notifySettingsChanged(spec.image)
             }
         }

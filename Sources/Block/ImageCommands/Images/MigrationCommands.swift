@@ -30,16 +30,16 @@ extension RBDCommand {
             private var specs: (old: ImageSpec, new: ImageSpec?) {
                 get throws(CommandError) {
                     // If options name the source image, the first positional argument is the target.
-                    let isNamed = source.place.image != nil && target == nil
-                    let (word, place) = (isNamed ? source.spec : target, source.place)
+                    let isNamed = source.location.image != nil && target == nil
+                    let (argument, location) = (isNamed ? source.spec : target, source.location)
                     let spec = try ImageSpec(
-                        spec: isNamed ? nil : source.spec, pool: place.pool, namespace: place.namespace,
-                        image: place.image)
+                        spec: isNamed ? nil : source.spec, pool: location.pool, namespace: location.namespace,
+                        image: location.image)
                     guard spec.snapshot == nil else {
                         throw CommandError(errno: EINVAL, "'\(spec)' names a snapshot: whole images are moved")
                     }
-                    let hasTarget = word != nil || destination.dest != nil
-                    return (spec, hasTarget ? try destination.imageSpec(word) : nil)
+                    let hasTarget = argument != nil || destination.dest != nil
+                    return (spec, hasTarget ? try destination.imageSpec(argument) : nil)
                 }
             }
             var targets: [String] {
@@ -51,9 +51,9 @@ extension RBDCommand {
                 try await clientOptions.rbd { cluster in
                     let images = try await cluster.images(in: spec.place)
                     let options = try request.options(like: try await images.info(spec.image).header.layout)
-                    let place = target?.place ?? spec.place
-                    try await cluster.mover(spec.place).prepare(
-                        spec.image, to: target == spec ? nil : target?.image, in: try await cluster.images(in: place),
+                    let location = target?.place ?? spec.place
+                    try await cluster.migrator(spec.place).prepare(
+                        spec.image, to: target == spec ? nil : target?.image, in: try await cluster.images(in: location),
                         options: options)
                 }
             }
@@ -70,7 +70,7 @@ extension RBDCommand {
                 let spec = try target.imageSpec
                 try await clientOptions.rbd { cluster in
                     try await progress.runInterruptible("Image migration") {
-                        try await cluster.mover(spec.place).execute(spec.image, progress: $0)
+                        try await cluster.migrator(spec.place).execute(spec.image, progress: $0)
                     }
                 }
             }
@@ -87,7 +87,7 @@ extension RBDCommand {
                 let spec = try target.imageSpec
                 try await clientOptions.rbd { cluster in
                     try await progress.runInterruptible("Commit image migration") {
-                        try await cluster.mover(spec.place).commit(spec.image, progress: $0)
+                        try await cluster.migrator(spec.place).commit(spec.image, progress: $0)
                     }
                 }
             }
@@ -103,7 +103,7 @@ extension RBDCommand {
                 let spec = try target.imageSpec
                 try await clientOptions.rbd { cluster in
                     try await progress.runInterruptible("Abort image migration") {
-                        try await cluster.mover(spec.place).abort(spec.image, progress: $0)
+                        try await cluster.migrator(spec.place).abort(spec.image, progress: $0)
                     }
                 }
             }
@@ -113,7 +113,7 @@ extension RBDCommand {
 
 extension Cluster {
     /// Migrates images out of a pool or namespace.
-    func mover(_ place: PoolSpec) async throws -> ImageMover { ImageMover(in: try await existingPool(place)) }
+    func migrator(_ location: PoolSpec) async throws -> ImageMover { ImageMover(in: try await existingPool(location)) }
 }
 
 /// The migration of an image, in the output of `rbd status`.

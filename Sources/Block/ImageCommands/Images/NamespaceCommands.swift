@@ -13,11 +13,11 @@ struct NamespaceCommand: AsyncParsableCommand {
 
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(commandName: "create", abstract: "Create a namespace.")
-        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var location: PoolSpecOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            let place = try place.spec
-            try await clientOptions.namespaces(of: place) { try await $0.create(place.namespace, inside: $1) }
+            let location = try location.spec
+            try await clientOptions.namespaces(of: location) { try await $0.create(location.namespace, inside: $1) }
         }
     }
 
@@ -45,11 +45,11 @@ struct NamespaceCommand: AsyncParsableCommand {
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a namespace that has no images.", aliases: ["remove"])
-        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var location: PoolSpecOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            let place = try place.spec
-            try await clientOptions.namespaces(of: place) { try await $0.remove(place.namespace, inside: $1) }
+            let location = try location.spec
+            try await clientOptions.namespaces(of: location) { try await $0.remove(location.namespace, inside: $1) }
         }
     }
 }
@@ -57,13 +57,13 @@ struct NamespaceCommand: AsyncParsableCommand {
 extension ClientOptions {
     /// Runs `body` with the namespaces of a pool, and with a pool handle for the named namespace.
     fileprivate func namespaces(
-        of place: PoolSpec, _ body: (Namespaces, RADOSPool) async throws -> Void
+        of location: PoolSpec, _ body: (Namespaces, RADOSPool) async throws -> Void
     ) async throws {
-        guard !place.namespace.isEmpty else {
+        guard !location.namespace.isEmpty else {
             throw CommandError(errno: EINVAL, "no namespace is named: give pool/namespace or --namespace")
         }
         try await rbd { cluster in
-            try await body(Namespaces(pool: try await cluster.pool(named: place.pool)), try await cluster.pool(place))
+            try await body(Namespaces(pool: try await cluster.pool(named: location.pool)), try await cluster.pool(location))
         }
     }
 }

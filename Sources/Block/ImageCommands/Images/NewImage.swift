@@ -60,8 +60,8 @@ package struct NewImage: Sendable {
     ]
 
     /// Parses feature names, which may be separated by commas. Throws for a feature that may not be requested.
-    static func features(named words: [String]) throws(CommandError) -> Set<ImageFeature> {
-        let names = words.flatMap { $0.split(separator: ",") }
+    static func features(named arguments: [String]) throws(CommandError) -> Set<ImageFeature> {
+        let names = arguments.flatMap { $0.split(separator: ",") }
         for name in names where !ignorable.contains(where: { $0.name == name }) {
             guard name != ImageFeature.dataPool.name else {
                 throw invalid("image feature 'data-pool' comes with the option --data-pool POOL: leave it out")

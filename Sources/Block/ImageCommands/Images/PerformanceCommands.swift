@@ -22,7 +22,7 @@ struct PerformanceCommand: AsyncParsableCommand {
     }
 
     /// Which images are shown, and in which order.
-    struct Choice: ParsableArguments, NamesTargets {
+    struct Selection: ParsableArguments, NamesTargets {
         @Argument(help: ArgumentHelp("The pool, as pool[/namespace]. Default: all.", valueName: "pool-spec"))
         var word: Name?
         @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
@@ -42,19 +42,19 @@ struct PerformanceCommand: AsyncParsableCommand {
 
         /// Shows the images in use, `iterations` times or forever. `before` is printed before each output.
         func show(iterations: Int?, before: String = "", _ clientOptions: ClientOptions) async throws {
-            let place = try poolSpec
+            let location = try poolSpec
             try await clientOptions.rbd { cluster in
-                var counted = try await ImageCounterSample(in: place, of: cluster)
+                var counted = try await ImageCounterSample(in: location, of: cluster)
                 var done = 0
                 while iterations.map({ done < $0 }) ?? true {
                     try await Task.sleep(for: done == 0 ? Self.firstPeriod : Self.period)
-                    let now = try await ImageCounterSample(in: place, of: cluster)
+                    let now = try await ImageCounterSample(in: location, of: cluster)
                     let rows = ImageRates.between(counted, now).sorted {
                         (sortBy.value($1), $0.spec) < (sortBy.value($0), $1.spec)
                     }
                     if !before.isEmpty { clientOptions.output.show(line: before) }
                     clientOptions.output.show(rows, as: XMLNames("images", "image")) {
-                        ImageRates.text($0, withPools: place == nil) + "\n"
+                        ImageRates.text($0, withPools: location == nil) + "\n"
                     }
                     counted = now
                     done += 1
@@ -66,14 +66,14 @@ struct PerformanceCommand: AsyncParsableCommand {
     struct Statistics: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "iostat", abstract: "Show the I/O of the images in use every five seconds.")
-        @OptionGroup var choice: Choice
+        @OptionGroup var selection: Selection
         @Option(help: "How many times to show it. Default: until Ctrl-C.") var iterations: Int?
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             guard iterations ?? 1 > 0 else {
                 throw CommandError(errno: EINVAL, "--iterations is \(iterations ?? 0): give 1 or more")
             }
-            try await choice.show(iterations: iterations, clientOptions)
+            try await selection.show(iterations: iterations, clientOptions)
         }
     }
 
@@ -81,11 +81,11 @@ struct PerformanceCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "iotop",
             abstract: "Show the I/O of the images in use on a screen that refreshes, until Ctrl-C.")
-        @OptionGroup var choice: Choice
+        @OptionGroup var selection: Selection
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             // Moves the cursor to the upper left corner, and clears everything below.
-            try await choice.show(iterations: nil, before: "\u{1b}[H\u{1b}[J", clientOptions)
+            try await selection.show(iterations: nil, before: "\u{1b}[H\u{1b}[J", clientOptions)
         }
     }
 }
@@ -138,19 +138,19 @@ private struct ImageCounterSample {
     let countedAt = ContinuousClock.now
 
     /// Samples the images of a namespace, of a pool with its namespaces, or of all pools.
-    init(in place: PoolSpec?, of cluster: Cluster) async throws {
+    init(in location: PoolSpec?, of cluster: Cluster) async throws {
         let now = Double(NIODeadline.now().uptimeNanoseconds) / 1e9
-        for (place, found) in try await cluster.find(in: place, { try await $0.statistics() }) {
+        for (location, found) in try await cluster.find(in: location, { try await $0.statistics() }) {
             for image in found {
                 for (opening, statistics) in image.openings {
-                    images[Key(poolSpec: place, counter: .opening(opening))] = ImageSample(
+                    images[Key(poolSpec: location, counter: .opening(opening))] = ImageSample(
                         name: image.name, statistics: statistics, time: now)
                 }
             }
         }
         // Monitors of earlier releases do not report this.
         let uses = (try? await cluster.namedImageUses()) ?? []
-        for found in uses where place.map({ found.spec.place.isIn($0) }) ?? true {
+        for found in uses where location.map({ found.spec.place.isIn($0) }) ?? true {
             let counter = Counter.osd(found.osd, client: found.use.client, found.use.image)
             images[Key(poolSpec: found.spec.place, counter: counter)] = ImageSample(
                 name: found.spec.image, statistics: found.use.statistics, time: Double(found.time) / 1e6)
@@ -189,7 +189,7 @@ private struct ImageRates: Report {
         _ first: ImageCounterSample, _ second: ImageCounterSample
     ) -> [ImageRates] {
         struct Image: Hashable {
-            var place: PoolSpec
+            var location: PoolSpec
             var name: Name
         }
         var rows: [Image: ImageRates] = [:]

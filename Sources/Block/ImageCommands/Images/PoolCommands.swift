@@ -13,12 +13,12 @@ extension RBDCommand {
         struct Stats: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "stats", abstract: "Show how many images and snapshots there are, and how large.")
-            @OptionGroup var place: PoolSpecOptions
+            @OptionGroup var location: PoolSpecOptions
             @OptionGroup var clientOptions: ClientOptions
 
             func run() async throws {
-                let place = try place.spec
-                try await clientOptions.images(in: place) { images in
+                let location = try location.spec
+                try await clientOptions.images(in: location) { images in
                     var stats = PoolStats()
                     for case .success(let info) in await images.infos(try await images.list()) {
                         stats.images.add(info.header)

@@ -36,11 +36,11 @@ struct PoolAndImageOptions: ParsableArguments {
 struct ImageOptionsGroup: ParsableArguments, NamesTargets {
     @Argument(help: ArgumentHelp("The image, as [pool/]image.", valueName: "image-spec"))
     var spec: String?
-    @OptionGroup var place: PoolAndImageOptions
+    @OptionGroup var location: PoolAndImageOptions
 
     var imageSpec: ImageSpec {
         get throws(CommandError) {
-            let spec = try ImageSpec(spec: spec, pool: place.pool, namespace: place.namespace, image: place.image)
+            let spec = try ImageSpec(spec: spec, pool: location.pool, namespace: location.namespace, image: location.image)
             guard spec.snapshot == nil else {
                 throw CommandError(errno: EINVAL, "'\(spec)' names a snapshot: this command needs an image")
             }

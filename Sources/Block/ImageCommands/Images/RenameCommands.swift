@@ -10,7 +10,7 @@ struct RenamingOptions: ParsableArguments {
         help: ArgumentHelp(
             "The present name and the new one, each as [pool/]image or [pool/]image@snap.", valueName: "spec"))
     var words: [String] = []
-    @OptionGroup var place: PoolAndImageOptions
+    @OptionGroup var location: PoolAndImageOptions
     @OptionGroup var destination: DestinationOptions
 
     /// Throws EINVAL if the new name is in another pool or namespace.
@@ -23,12 +23,12 @@ struct RenamingOptions: ParsableArguments {
     }
 
     /// The current spec, and the remaining positional arguments.
-    func old(snapshot: Name? = nil) throws(CommandError) -> (ImageSpec, ArraySlice<String>) {
-        var words = words[...]
+    func currentSpec(snapshot: Name? = nil) throws(CommandError) -> (ImageSpec, ArraySlice<String>) {
+        var arguments = words[...]
         let spec = try ImageSpec(
-            spec: place.image == nil ? words.popFirst() : nil, pool: place.pool, namespace: place.namespace,
-            image: place.image, snapshot: snapshot)
-        return (spec, words)
+            spec: location.image == nil ? arguments.popFirst() : nil, pool: location.pool, namespace: location.namespace,
+            image: location.image, snapshot: snapshot)
+        return (spec, arguments)
     }
 }
 
@@ -41,10 +41,10 @@ extension RBDCommand {
 
         private var specs: (old: ImageSpec, new: ImageSpec) {
             get throws(CommandError) {
-                let (spec, words) = try names.old()
+                let (spec, arguments) = try names.currentSpec()
                 let destination = names.destination
                 let missing = destination.dest == nil ? ["new name"] : []
-                let other = try destination.spec(try ImageArguments.check(words, missing).first, from: spec)
+                let other = try destination.spec(try ImageArguments.check(arguments, missing).first, from: spec)
                 guard spec.snapshot == nil, other.snapshot == nil else {
                     throw CommandError(errno: EINVAL, "a snapshot is named: give images, or see `rbd snap rename`")
                 }
@@ -72,13 +72,13 @@ extension SnapshotCommand {
 
         private var specs: (old: ImageSpec, new: ImageSpec) {
             get throws(CommandError) {
-                let (spec, words) = try names.old(snapshot: snap)
+                let (spec, arguments) = try names.currentSpec(snapshot: snap)
                 let destination = names.destination
                 // Without another spec, this is a new name within the same image.
-                let isSpec = destination.dest == nil && (destSnap == nil || !words.isEmpty)
-                let word = try ImageArguments.check(words, isSpec ? ["new name"] : []).first
-                let same = word == nil && destination.dest == nil ? spec.image.text : nil
-                return (spec, try destination.spec(word ?? same, from: spec, snapshot: destSnap))
+                let isSpec = destination.dest == nil && (destSnap == nil || !arguments.isEmpty)
+                let argument = try ImageArguments.check(arguments, isSpec ? ["new name"] : []).first
+                let same = argument == nil && destination.dest == nil ? spec.image.text : nil
+                return (spec, try destination.spec(argument ?? same, from: spec, snapshot: destSnap))
             }
         }
         var targets: [String] { get throws { [try specs.old.description, try specs.new.description] } }

@@ -84,19 +84,19 @@ struct SlowCommand: AsyncParsableCommand {
         _ rows: inout [SlowOperation], _ info: ImageInfo, _ cluster: Cluster, writes: [String]
     ) async throws {
         let map = try await cluster.map()
-        let place = rows[0].spec.place
-        guard let home = map.pool(named: place.pool), let pool = map.pools[info.header.dataPool ?? home.id] else {
+        let location = rows[0].spec.place
+        guard let headerPool = map.pool(named: location.pool), let pool = map.pools[info.header.dataPool ?? headerPool.id] else {
             return
         }
         for index in rows.indices {
             let object = info.object(at: rows[index].request.offset)
-            guard rows[index].request.isUnderWay, let group = pool.group(of: object, in: place.namespace) else {
+            guard rows[index].request.isUnderWay, let pg = pool.pg(of: object, in: location.namespace) else {
                 continue
             }
-            let osds = map.placement(of: group).acting.filter { $0 != .none }.map(\.description)
+            let osds = map.placement(of: pg).acting.filter { $0 != .none }.map(\.description)
             rows[index].waitingAt =
-                writes.first { $0.hasPrefix("pg \(group) on") }
-                ?? (osds.isEmpty ? "no OSD serves pg \(group)" : "in pg \(group) on \(osds.joined(separator: ", "))")
+                writes.first { $0.hasPrefix("pg \(pg) on") }
+                ?? (osds.isEmpty ? "no OSD serves pg \(pg)" : "in pg \(pg) on \(osds.joined(separator: ", "))")
         }
     }
 
@@ -150,8 +150,8 @@ private struct SlowOperation {
         let parts = request.parts().filter { $0.time * 50 >= request.total && $0.time >= 100 }.sorted {
             $0.time > $1.time
         }
-        let words = parts.map { "\($0.what) \(Self.milliseconds($0.time))" }
-        return (words + [waitingAt].filter { !$0.isEmpty }).joined(separator: "; ")
+        let arguments = parts.map { "\($0.what) \(Self.milliseconds($0.time))" }
+        return (arguments + [waitingAt].filter { !$0.isEmpty }).joined(separator: "; ")
     }
 
     /// Formats microseconds as milliseconds.
@@ -180,7 +180,7 @@ private struct SlowOperation {
 
 extension Pool {
     /// The PG of an object that is in a namespace.
-    fileprivate func group(of object: ObjectName, in namespace: Name) -> PGID? {
+    fileprivate func pg(of object: ObjectName, in namespace: Name) -> PGID? {
         let prefix = namespace.isEmpty ? [] : Array(namespace.utf8) + [ObjectName.namespaceSeparator]
         return ObjectName(prefix + object.bytes).map { group(ofHash: hash(of: $0)) }
     }

@@ -20,7 +20,7 @@ struct SnapshotCommand: AsyncParsableCommand {
 struct SnapshotOptionsGroup: ParsableArguments, NamesTargets {
     @Argument(help: ArgumentHelp("The snapshot, as [pool/]image@snap.", valueName: "snap-spec"))
     var spec: String?
-    @OptionGroup var place: PoolAndImageOptions
+    @OptionGroup var location: PoolAndImageOptions
     @Option(help: "The snapshot's name.")
     var snap: Name?
 
@@ -28,7 +28,7 @@ struct SnapshotOptionsGroup: ParsableArguments, NamesTargets {
     var imageOrSnapshotSpec: ImageSpec {
         get throws(CommandError) {
             try ImageSpec(
-                spec: spec, pool: place.pool, namespace: place.namespace, image: place.image, snapshot: snap)
+                spec: spec, pool: location.pool, namespace: location.namespace, image: location.image, snapshot: snap)
         }
     }
 
@@ -118,7 +118,7 @@ extension SnapshotCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let (image, snapshot) = try target.choice(number: snapId)
+            let (image, snapshot) = try target.selectors(number: snapId)
             try await clientOptions.rbd { cluster in
                 try await progress.run("Removing snap") { report in
                     let (images, info) = try await cluster.find(image)
@@ -256,11 +256,11 @@ private struct SnapshotRow: Report {
             case groupSnap = "group snap"
         }
 
-        init(_ snapshot: ImageSnapshot, _ origin: (group: Name, snapshot: Name)?, in place: PoolSpec) {
+        init(_ snapshot: ImageSnapshot, _ origin: (group: Name, snapshot: Name)?, in location: PoolSpec) {
             type = snapshot.isHidden ? "trash" : snapshot.isOfGroup ? "group" : snapshot.service?.rawValue ?? "user"
             originalName = snapshot.formerName
             guard let origin else { return }
-            (pool, group, groupSnap) = (place.pool, origin.group, origin.snapshot)
+            (pool, group, groupSnap) = (location.pool, origin.group, origin.snapshot)
         }
 
         var text: String {

@@ -12,8 +12,8 @@ enum ExportForm: Int, CaseIterable, ExpressibleByArgument {
     case complete = 2
 
     init?(argument: String) {
-        guard let form = Int(argument).flatMap(ExportForm.init) else { return nil }
-        self = form
+        guard let format = Int(argument).flatMap(ExportForm.init) else { return nil }
+        self = format
     }
 }
 
@@ -59,9 +59,9 @@ extension SnapshotOptionsGroup {
     /// The image or snapshot, and the positional argument after it. If options name the image, that is the first
     /// argument.
     func specAndArgument(_ second: String?) throws(CommandError) -> (ImageSpec, String?) {
-        let isNamed = place.image != nil && second == nil
+        let isNamed = location.image != nil && second == nil
         let found = try ImageSpec(
-            spec: isNamed ? nil : spec, pool: place.pool, namespace: place.namespace, image: place.image, snapshot: snap
+            spec: isNamed ? nil : spec, pool: location.pool, namespace: location.namespace, image: location.image, snapshot: snap
         )
         return (found, isNamed ? spec : second)
     }
@@ -69,15 +69,15 @@ extension SnapshotOptionsGroup {
 
 /// A file that is given as a positional argument or with `--path`.
 enum FileArgument {
-    static func one(_ word: String?, _ option: String?) throws(CommandError) -> String? {
-        guard word == nil || option == nil else {
+    static func positionalOrOption(_ argument: String?, _ option: String?) throws(CommandError) -> String? {
+        guard argument == nil || option == nil else {
             throw CommandError(errno: EINVAL, "the file is named twice: give it once, or as --path")
         }
-        return word ?? option
+        return argument ?? option
     }
 
-    static func required(_ word: String?, _ option: String?) throws(CommandError) -> String {
-        guard let path = try one(word, option), !path.isEmpty else {
+    static func required(_ argument: String?, _ option: String?) throws(CommandError) -> String {
+        guard let path = try positionalOrOption(argument, option), !path.isEmpty else {
             throw CommandError(errno: EINVAL, "no file is named: give one, or -")
         }
         return path

@@ -75,7 +75,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
                     let spec = try target.imageSpec
                     try await clientOptions.rbd { cluster in
                         try await Interruption.cancelingOnSignal {
-                            try await cluster.mover(spec.place).execute(spec.image, progress: nil)
+                            try await cluster.migrator(spec.place).execute(spec.image, progress: nil)
                         }
                         clientOptions.printTask("migrate execute", "Migrating image", of: spec)
                     }
@@ -91,7 +91,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
                     let spec = try target.imageSpec
                     try await clientOptions.rbd { cluster in
                         try await Interruption.cancelingOnSignal {
-                            try await cluster.mover(spec.place).commit(spec.image, progress: nil)
+                            try await cluster.migrator(spec.place).commit(spec.image, progress: nil)
                         }
                         clientOptions.printTask("migrate commit", "Committing image migration for", of: spec)
                     }
@@ -106,7 +106,7 @@ struct ImageTaskCommand: AsyncParsableCommand {
                     let spec = try target.imageSpec
                     try await clientOptions.rbd { cluster in
                         try await Interruption.cancelingOnSignal {
-                            try await cluster.mover(spec.place).abort(spec.image, progress: nil)
+                            try await cluster.migrator(spec.place).abort(spec.image, progress: nil)
                         }
                         clientOptions.printTask("migrate abort", "Aborting image migration for", of: spec)
                     }
@@ -144,9 +144,9 @@ extension ClientOptions {
         showTask(action, "\(message) \(id.poolSpec)/\(id.id)", id.poolSpec, ["image_id": id.id])
     }
 
-    private func showTask(_ action: String, _ message: String, _ place: PoolSpec, _ image: JSONFields) {
+    private func showTask(_ action: String, _ message: String, _ location: PoolSpec, _ image: JSONFields) {
         var (refs, random) = (image, SystemRandomNumberGenerator())
-        (refs["action"], refs["pool_name"], refs["pool_namespace"]) = (action, place.pool, place.namespace)
+        (refs["action"], refs["pool_name"], refs["pool_namespace"]) = (action, location.pool, location.namespace)
         let task: JSONFields = [
             "sequence": 1, "id": UniqueID(using: &random).description, "message": message, "refs": refs,
         ]

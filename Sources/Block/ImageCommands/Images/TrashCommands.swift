@@ -32,7 +32,7 @@ struct TrashCommand: AsyncParsableCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show the images in the trash.", aliases: ["list"])
-        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var location: PoolSpecOptions
         @Flag(name: .shortAndLong, help: "For scripts written for Ceph: all are always shown.") var all = false
         @Flag(name: .shortAndLong, help: "Show a table.") var long = false
         @OptionGroup var clientOptions: ClientOptions
@@ -59,8 +59,8 @@ struct TrashCommand: AsyncParsableCommand {
         }
 
         func run() async throws {
-            let place = try place.spec
-            try await clientOptions.images(in: place) { images in
+            let location = try location.spec
+            try await clientOptions.images(in: location) { images in
                 let now = Images.systemTime()
                 let rows = try await images.trash().map { Row($0.id, $0.entry, now: long ? now : nil) }
                 clientOptions.output.show(rows, as: XMLNames("trash", "image")) { rows in
@@ -105,7 +105,7 @@ struct TrashCommand: AsyncParsableCommand {
     struct Purge: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "purge", abstract: "Remove the images whose time in the trash has expired.")
-        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var location: PoolSpecOptions
         @OptionGroup var progress: ProgressOptions
         @Option(help: "Remove images that expire before this time, in a form that `date -d` accepts. Default: now.")
         var expiredBefore: String?
@@ -119,7 +119,7 @@ struct TrashCommand: AsyncParsableCommand {
 
         /// Continues after a failure, and finally reports the images that could not be removed.
         func run() async throws {
-            let place = try place.spec
+            let location = try location.spec
             if let threshold {
                 guard expiredBefore == nil else {
                     throw CommandError(errno: EINVAL, "--threshold and --expired-before conflict: give only one")
@@ -131,14 +131,14 @@ struct TrashCommand: AsyncParsableCommand {
             let time = try DateExpression.parse(expiredBefore ?? "now", for: "--expired-before")
             try await clientOptions.rbd { cluster in
                 try await progress.run("Removing images") { report in
-                    let images = try await cluster.images(in: place)
-                    let chosen =
+                    let images = try await cluster.images(in: location)
+                    let selected =
                         if let threshold {
-                            try await Self.imagesOverThreshold(images, place.pool, threshold, cluster)
+                            try await Self.imagesOverThreshold(images, location.pool, threshold, cluster)
                         } else {
                             try await images.trash().filter { $0.entry.keptUntil <= time }
                         }
-                    let failures = await images.purge(chosen, progress: report)
+                    let failures = await images.purge(selected, progress: report)
                     guard let first = failures.first else { return }
                     throw CommandError(errno: first.errno, failures.map(\.description).joined(separator: "; "))
                 }
@@ -156,18 +156,18 @@ struct TrashCommand: AsyncParsableCommand {
                 return []
             }
             var left = Double(stats.stored) * (1 - share / stats.percentUsed)
-            var chosen: [(id: String, entry: TrashEntry)] = []
+            var selected: [(id: String, entry: TrashEntry)] = []
             for image in try await images.trash().sorted(by: { $0.entry.keptUntil < $1.entry.keptUntil }) where left > 0
             {
                 let header = try await images.trashedHeader(image.id)
                 // Data in another pool does not free space in this one.
                 guard header?.dataPool == nil else { continue }
-                chosen.append(image)
+                selected.append(image)
                 guard let header else { continue }
                 let info = ImageInfo(name: image.entry.name, id: image.id, header: header)
                 left -= try await images.usage(of: info, at: [nil]).reduce(0) { $0 + Double($1.used) }
             }
-            return chosen
+            return selected
         }
     }
 }

@@ -23,15 +23,15 @@ extension RBDCommand {
         /// The whole pool, if no image is named.
         private var pool: PoolSpec? {
             get throws(CommandError) {
-                guard target.spec == nil, target.place.image == nil else { return nil }
-                return try PoolSpec(option: target.place.pool, namespace: target.place.namespace)
+                guard target.spec == nil, target.location.image == nil else { return nil }
+                return try PoolSpec(option: target.location.pool, namespace: target.location.namespace)
             }
         }
         var targets: [String] { get throws { [try pool?.description ?? target.imageOrSnapshotSpec.description] } }
 
         func run() async throws {
-            if let place = try pool {
-                return try await clientOptions.images(in: place) { show(try await usage(of: $0)) }
+            if let location = try pool {
+                return try await clientOptions.images(in: location) { show(try await usage(of: $0)) }
             }
             let spec = try target.imageOrSnapshotSpec
             try await clientOptions.rbd {
@@ -95,7 +95,7 @@ extension RBDCommand {
         func run() async throws {
             let (spec, from, wholeObjects) = (try target.imageOrSnapshotSpec, fromSnap, wholeObject)
             try await clientOptions.rbd { cluster in
-                let (spec, pool) = try await cluster.opened(spec)
+                let (spec, pool) = try await cluster.resolveImage(spec)
                 let images = Images(pool: pool)
                 let (info, snapshot, first) = try await images.diffEndpoints(spec, since: from)
                 let ranges = try await images.occupied(
@@ -139,10 +139,10 @@ private struct UsageReport: Report {
     init() {}
 
     init(_ info: ImageInfo, _ moments: [ImageUsage], _ merged: Bool) {
-        images = moments.map { moment in
+        images = moments.map { view in
             Row(
-                name: info.name, id: info.id, snapshot: moment.snapshot?.name, snapshotId: moment.snapshot?.id.rawValue,
-                provisionedSize: moment.provisioned, usedSize: moment.used)
+                name: info.name, id: info.id, snapshot: view.snapshot?.name, snapshotId: view.snapshot?.id.rawValue,
+                provisionedSize: view.provisioned, usedSize: view.used)
         }
         if merged, var last = images.last {
             last.usedSize = moments.reduce(0) { $0 + $1.used }
@@ -190,8 +190,8 @@ private struct DiffRow: Report {
                 start = end
             }
         }
-        let question = from.map { ImageQuery.hasChanged(since: $0.id) } ?? .hasData
-        try await ExtentScan(of: image, question, in: ranges, wholeObjects: wholeObjects).forEach { found in
+        let query = from.map { ImageQuery.hasChanged(since: $0.id) } ?? .hasData
+        try await ExtentScan(of: image, query, in: ranges, wholeObjects: wholeObjects).forEach { found in
             guard from != nil else { return found.forEach { add($0, true) } }
             // A changed range has data now, or was discarded.
             var left = found[...]

@@ -35,8 +35,8 @@ struct MirrorCommand: AsyncParsableCommand {
 
 extension Cluster {
     /// Runs `body` with the mirror of a pool or namespace.
-    func withMirror<Result>(in place: PoolSpec, _ body: (PoolMirror) async throws -> Result) async throws -> Result {
-        let pool = try await existingPool(place)
+    func withMirror<Result>(in location: PoolSpec, _ body: (PoolMirror) async throws -> Result) async throws -> Result {
+        let pool = try await existingPool(location)
         let connections = SiteConnections(pool)
         do {
             let result = try await body(PoolMirror(ClusterSites(pool, connections)))
@@ -50,18 +50,18 @@ extension Cluster {
 
     /// The pool and those of its namespaces that are mirrored.
     func mirroredPlaces(in pool: Name) async throws -> [PoolSpec] {
-        var places: [PoolSpec] = []
-        for place in try await poolAndNamespaces(in: pool) {
-            if try await MirrorDirectory(try await images(in: place)).mode() != nil { places.append(place) }
+        var locations: [PoolSpec] = []
+        for location in try await poolAndNamespaces(in: pool) {
+            if try await MirrorDirectory(try await images(in: location)).mode() != nil { locations.append(location) }
         }
-        return places
+        return locations
     }
 }
 
 extension ClientOptions {
     /// Runs a command on the mirror of a pool or namespace.
-    func mirror(in place: PoolSpec, _ body: (PoolMirror) async throws -> Void) async throws {
-        try await rbd { try await $0.withMirror(in: place, body) }
+    func mirror(in location: PoolSpec, _ body: (PoolMirror) async throws -> Void) async throws {
+        try await rbd { try await $0.withMirror(in: location, body) }
     }
 }
 
@@ -93,12 +93,12 @@ struct PoolArguments: ParsableArguments, NamesTargets {
 
     /// Splits the arguments into the pool and the rest. Throws EINVAL, naming a missing or extra argument.
     func split(_ others: [String]) throws(CommandError) -> (place: PoolSpec, others: [String]) {
-        var words = words[...]
+        var arguments = words[...]
         // With one argument too few, it is not known whether the pool or another one is missing.
-        let word = pool == nil || words.count > others.count ? words.popFirst() : nil
+        let argument = pool == nil || arguments.count > others.count ? arguments.popFirst() : nil
         return (
-            try PoolSpec(word: word.map { Name($0) }, option: pool, namespace: namespace),
-            try ImageArguments.check(words, others)
+            try PoolSpec(word: argument.map { Name($0) }, option: pool, namespace: namespace),
+            try ImageArguments.check(arguments, others)
         )
     }
 

@@ -164,12 +164,12 @@ struct MirrorImageCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let (place, paths) = try arguments.split(["file"])
+            let (location, paths) = try arguments.split(["file"])
             try await clientOptions.rbd { cluster in
                 try await progress.runInterruptible("Importing seed") { report in
                     let file = try InputFile(paths[0])
                     var done: UInt64 = 0
-                    _ = try await cluster.withMirror(in: place) { mirror in
+                    _ = try await cluster.withMirror(in: location) { mirror in
                         try await mirror.importSeed { () throws(RBDError) in
                             let piece: Bytes?
                             do throws(CommandError) { piece = try file.next() } catch {

@@ -24,14 +24,14 @@ struct MirrorPeerCommand: AsyncParsableCommand {
             commandName: "create", abstract: "Print a token with which another site can mirror this pool.",
             discussion:
                 "The token has a key that may read the whole pool, so keep it secret. That key cannot change images.")
-        @OptionGroup var place: PoolGroup
+        @OptionGroup var location: PoolGroup
         @Option(help: "The name of this site. Default: its present name, or the cluster's id.") var siteName: String?
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let place = PoolSpec(pool: try place.name)
+            let location = PoolSpec(pool: try location.name)
             try await clientOptions.rbd { cluster in
-                let token = try await cluster.withMirror(in: place) {
+                let token = try await cluster.withMirror(in: location) {
                     try await cluster.token(of: $0, named: siteName, clientOptions)
                 }
                 Terminal.show(token.text + "\n")
@@ -51,7 +51,7 @@ struct MirrorPeerCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let (place, paths) = try arguments.splitPool(tokenPath == nil ? ["file with the token"] : [])
+            let (location, paths) = try arguments.splitPool(tokenPath == nil ? ["file with the token"] : [])
             guard direction == "rx-tx" else {
                 throw CommandError(
                     errno: EOPNOTSUPP,
@@ -59,7 +59,7 @@ struct MirrorPeerCommand: AsyncParsableCommand {
             }
             let peer = try SiteToken(file: tokenPath ?? paths[0])
             try await clientOptions.rbd { cluster in
-                try await cluster.withMirror(in: place) { mirror in
+                try await cluster.withMirror(in: location) { mirror in
                     try await mirror.check(peer, forSite: siteName)
                     try await mirror.pair(
                         with: peer, as: try await cluster.token(of: mirror, named: siteName, clientOptions))
@@ -81,10 +81,10 @@ struct MirrorPeerCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let (place, words) = try arguments.splitPool(["peer"])
+            let (location, positionals) = try arguments.splitPool(["peer"])
             try await clientOptions.rbd { cluster in
-                try await cluster.withMirror(in: place) { mirror in
-                    try await mirror.removePeer(words[0], siteIsOff: siteIsOff) {
+                try await cluster.withMirror(in: location) { mirror in
+                    try await mirror.removePeer(positionals[0], siteIsOff: siteIsOff) {
                         try await cluster.withdrawKeys(of: mirror.images.poolID)
                     }
                 }

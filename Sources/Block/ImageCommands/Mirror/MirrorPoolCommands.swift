@@ -27,16 +27,16 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let (place, words) = try arguments.split(["mode, 'image' or 'pool',"])
-            guard let mode = MirrorMode(rawValue: words[0]) else {
+            let (location, positionals) = try arguments.split(["mode, 'image' or 'pool',"])
+            guard let mode = MirrorMode(rawValue: positionals[0]) else {
                 throw CommandError(
-                    errno: EINVAL, "there is no mode '\(ImageSpec.shown(words[0]))': give 'image' or 'pool'")
+                    errno: EINVAL, "there is no mode '\(ImageSpec.shown(positionals[0]))': give 'image' or 'pool'")
             }
             try await clientOptions.rbd { cluster in
-                if !place.namespace.isEmpty {
-                    _ = try await cluster.withMirror(in: PoolSpec(pool: place.pool)) { try await $0.requireMode() }
+                if !location.namespace.isEmpty {
+                    _ = try await cluster.withMirror(in: PoolSpec(pool: location.pool)) { try await $0.requireMode() }
                 }
-                try await cluster.withMirror(in: place) { try await $0.enable(mode, siteName: siteName) }
+                try await cluster.withMirror(in: location) { try await $0.enable(mode, siteName: siteName) }
             }
         }
     }
@@ -44,20 +44,20 @@ struct MirrorPoolCommand: AsyncParsableCommand {
     struct Disable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "disable", abstract: "End mirroring in a pool or namespace.")
-        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var location: PoolSpecOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let place = try place.spec
+            let location = try location.spec
             try await clientOptions.rbd { cluster in
-                if place.namespace.isEmpty,
-                    let inner = try await cluster.mirroredPlaces(in: place.pool).first(where: { $0 != place })
+                if location.namespace.isEmpty,
+                    let inner = try await cluster.mirroredPlaces(in: location.pool).first(where: { $0 != location })
                 {
                     throw CommandError(errno: EBUSY, "'\(inner)' is still mirrored: disable that first")
                 }
-                try await cluster.withMirror(in: place) { mirror in
+                try await cluster.withMirror(in: location) { mirror in
                     try await mirror.disable()
-                    if place.namespace.isEmpty, try await mirror.network.link() != nil {
+                    if location.namespace.isEmpty, try await mirror.network.link() != nil {
                         try await cluster.withdrawKeys(of: mirror.images.poolID)
                         _ = try await mirror.network.send(.removeLink, to: nil)
                     }
@@ -69,13 +69,13 @@ struct MirrorPoolCommand: AsyncParsableCommand {
     struct Info: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "info", abstract: "Show a pool's mode, its peer and its witness.")
-        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var location: PoolSpecOptions
         @Flag(name: .shortAndLong, help: "Also show the addresses of their monitors.") var all = false
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let place = try place.spec
-            try await clientOptions.mirror(in: place) { mirror in
+            let location = try location.spec
+            try await clientOptions.mirror(in: location) { mirror in
                 let mode = try await mirror.directory.mode()
                 let link = mode == nil ? nil : try await mirror.network.link(.voters)
                 clientOptions.output.show(
@@ -87,25 +87,25 @@ struct MirrorPoolCommand: AsyncParsableCommand {
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "status", abstract: "Show how far the copies of a pool's images are.")
-        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var location: PoolSpecOptions
         @Flag(help: "Also show each service and each image.") var verbose = false
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let place = try place.spec
+            let location = try location.spec
             try await clientOptions.rbd { cluster in
-                var status = try await report(place, cluster)
-                for inner in place.namespace.isEmpty ? try await cluster.mirroredPlaces(in: place.pool) : []
-                where inner != place {
+                var status = try await report(location, cluster)
+                for inner in location.namespace.isEmpty ? try await cluster.mirroredPlaces(in: location.pool) : []
+                where inner != location {
                     status.add(try await report(inner, cluster), of: inner)
                 }
                 clientOptions.output.show(status, as: XMLNames("status"), plain: \.text)
-                try await noteUnmirroredNamespaces(of: place, cluster)
+                try await noteUnmirroredNamespaces(of: location, cluster)
             }
         }
 
-        private func report(_ place: PoolSpec, _ cluster: Cluster) async throws -> MirrorPoolReport {
-            try await cluster.withMirror(in: place) { mirror in
+        private func report(_ location: PoolSpec, _ cluster: Cluster) async throws -> MirrorPoolReport {
+            try await cluster.withMirror(in: location) { mirror in
                 try await mirror.requireMode()
                 return MirrorPoolReport(
                     try await mirror.statuses(of: try await mirror.mirroredImages()),
@@ -129,20 +129,20 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let (place, words) = try arguments.splitPool(remove ? [] : ["witness"])
-            let token = remove ? nil : try await SiteToken(witness: words[0])
+            let (location, positionals) = try arguments.splitPool(remove ? [] : ["witness"])
+            let token = remove ? nil : try await SiteToken(witness: positionals[0])
             try await clientOptions.rbd { cluster in
-                let places = try await cluster.mirroredPlaces(in: place.pool)
-                for place in places where !remove {
-                    try await cluster.withMirror(in: place) { try await $0.refuseCephClients() }
+                let locations = try await cluster.mirroredPlaces(in: location.pool)
+                for location in locations where !remove {
+                    try await cluster.withMirror(in: location) { try await $0.refuseCephClients() }
                 }
-                try await cluster.withMirror(in: place) { try await $0.setWitness(token) }
-                for place in places { try await cluster.withMirror(in: place) { try await $0.followWitness() } }
+                try await cluster.withMirror(in: location) { try await $0.setWitness(token) }
+                for location in locations { try await cluster.withMirror(in: location) { try await $0.followWitness() } }
             }
             clientOptions.output.show(
                 line: remove
-                    ? "\(place) has no witness now"
-                    : "\(place) has a witness now. A site that reaches neither it nor the other site stops writing.")
+                    ? "\(location) has no witness now"
+                    : "\(location) has a witness now. A site that reaches neither it nor the other site stops writing.")
         }
     }
 
@@ -152,13 +152,13 @@ struct MirrorPoolCommand: AsyncParsableCommand {
             abstract: "Let this site write although neither the other site nor the witness answers.",
             discussion:
                 "This holds until the other site answers again. If that site is not off, both may accept writes.")
-        @OptionGroup var place: PoolGroup
+        @OptionGroup var location: PoolGroup
         @Option(help: ArgumentHelp("Your word that the site of this name does not write.", valueName: "site"))
         var siteIsOff: String
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let pool = try place.name
+            let pool = try location.name
             try await clientOptions.mirror(in: PoolSpec(pool: pool)) { try await $0.resume(siteIsOff: siteIsOff) }
             clientOptions.output.show(line: "\(pool) takes writes without a vote until \(siteIsOff) answers again")
         }
@@ -168,11 +168,11 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "demote",
             abstract: "Demote all primary images of a pool with its namespaces, or of one namespace.")
-        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var location: PoolSpecOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await change("Demoted", in: try place.spec, clientOptions, where: { $0 == .primary }) {
+            try await change("Demoted", in: try location.spec, clientOptions, where: { $0 == .primary }) {
                 try await $0.enableNewImages()
             } then: { images, mirror in
                 await concurrently(images) { image async -> RBDError? in
@@ -188,12 +188,12 @@ struct MirrorPoolCommand: AsyncParsableCommand {
             commandName: "promote",
             abstract:
                 "Make this site the primary of all mirrored images of a pool with its namespaces, or of one namespace.")
-        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var location: PoolSpecOptions
         @OptionGroup var promotion: PromotionOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await change("Promoted", in: try place.spec, clientOptions, where: { $0 != .primary }) { [promotion] in
+            try await change("Promoted", in: try location.spec, clientOptions, where: { $0 != .primary }) { [promotion] in
                 promotion.force ? [] : try await $0.awaitNewCopies()
             } then: { [promotion] images, mirror in
                 try await promotion.promote(images, of: mirror)
@@ -207,11 +207,11 @@ struct MirrorPoolCommand: AsyncParsableCommand {
             abstract: "Resync all images of a pool or namespace that the other site has taken over by force.",
             discussion:
                 "What only this site has written is kept as snapshots. Images that are gone there go to the trash.")
-        @OptionGroup var place: PoolSpecOptions
+        @OptionGroup var location: PoolSpecOptions
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await change("Resynced", in: try place.spec, clientOptions, where: { $0 == .split }) {
+            try await change("Resynced", in: try location.spec, clientOptions, where: { $0 == .split }) {
                 try await $0.findSplits()
                 return []
             } then: { images, mirror in
@@ -230,18 +230,18 @@ struct MirrorPoolCommand: AsyncParsableCommand {
     /// Changes the images with a role. The namespaces of a pool run together, so that their waits overlap. Prints how many
     /// images have changed, and each failure. Throws the last one. `prepare` returns the failures of images that are left out.
     private static func change(
-        _ verb: String, in place: PoolSpec, _ clientOptions: ClientOptions,
+        _ verb: String, in location: PoolSpec, _ clientOptions: ClientOptions,
         where isChosen: @escaping @Sendable (ImageMirror.Role) -> Bool,
         prepare: @escaping @Sendable (PoolMirror) async throws -> [RBDError],
         then body: @escaping @Sendable ([MirroredImage], PoolMirror) async throws -> [RBDError]
     ) async throws {
         try await clientOptions.rbd { cluster in
-            _ = try await cluster.withMirror(in: place) { try await $0.requireMode() }
-            let places = place.namespace.isEmpty ? try await cluster.mirroredPlaces(in: place.pool) : [place]
-            try await noteUnmirroredNamespaces(of: place, cluster)
-            let tasks = places.map { place in
+            _ = try await cluster.withMirror(in: location) { try await $0.requireMode() }
+            let locations = location.namespace.isEmpty ? try await cluster.mirroredPlaces(in: location.pool) : [location]
+            try await noteUnmirroredNamespaces(of: location, cluster)
+            let tasks = locations.map { location in
                 Task {
-                    try await cluster.withMirror(in: place) { mirror in
+                    try await cluster.withMirror(in: location) { mirror in
                         let missing = try await prepare(mirror)
                         let images = try await mirror.mirroredImages().filter { isChosen($0.mirror.role) }
                         return (missing.count + images.count, missing + (try await body(images, mirror)))
@@ -266,11 +266,11 @@ struct MirrorPoolCommand: AsyncParsableCommand {
     private static func noteUnmirroredNamespaces(of pool: PoolSpec, _ cluster: Cluster) async throws {
         guard pool.namespace.isEmpty, try await MirrorDirectory(try await cluster.images(in: pool)).mode() == .pool
         else { return }
-        for place: PoolSpec in try await cluster.poolAndNamespaces(in: pool.pool) {
-            let images = try await cluster.images(in: place)
+        for location: PoolSpec in try await cluster.poolAndNamespaces(in: pool.pool) {
+            let images = try await cluster.images(in: location)
             guard try await MirrorDirectory(images).mode() == nil, try await !images.list().isEmpty else { continue }
             Notice.printMessage(
-                "the images of '\(place)' are not mirrored: run 'rbd mirror pool enable \(place) pool' at both sites")
+                "the images of '\(location)' are not mirrored: run 'rbd mirror pool enable \(location) pool' at both sites")
         }
     }
 }

@@ -70,10 +70,10 @@ extension Cluster {
 
     /// The key of an entity, which gets these capabilities. The pool may have been renamed since it was created.
     private func key(_ entity: String, _ capabilities: [String: String]) async throws -> Keyring.Entry {
-        let answer: KeyAnswer = try await administration.report("auth get-or-create-key", ["entity": entity])
+        let reply: KeyAnswer = try await administration.report("auth get-or-create-key", ["entity": entity])
         let arguments = Dictionary(uniqueKeysWithValues: capabilities.map { ("caps \($0.key)", $0.value) })
         _ = try await administration.sendChange("auth caps", arguments.merging(["entity": entity]) { $1 })
-        guard let name = EntityName(entity), let secret = Secret(text: answer.key) else {
+        guard let name = EntityName(entity), let secret = Secret(text: reply.key) else {
             throw CommandError(errno: EPROTO, "the monitors' key for \(entity) cannot be read")
         }
         return Keyring.Entry(name: name, secret: secret)
@@ -92,17 +92,17 @@ extension SiteToken {
     }
 
     /// The token of a witness, from a file or from the witness at an address.
-    init(witness word: String) async throws {
-        guard word != "-", !word.contains("/"), access(word, F_OK) != 0 else {
-            self = try SiteToken(file: word)
+    init(witness argument: String) async throws {
+        guard argument != "-", !argument.contains("/"), access(argument, F_OK) != 0 else {
+            self = try SiteToken(file: argument)
             return
         }
-        let monitors = [try Endpoint(reading: word, defaultPort: MonitorAddresses.port)]
+        let monitors = [try Endpoint(reading: argument, defaultPort: MonitorAddresses.port)]
         let connection: ClusterConnection
         do { connection = try await ClusterConnection.open(monitors: monitors, timeoutSeconds: 10) } catch {
             let reason =
                 error.errno == EACCES
-                ? "the witness at \(monitors[0]) requires a key" : "'\(word)' is no file, and no witness answers there"
+                ? "the witness at \(monitors[0]) requires a key" : "'\(argument)' is no file, and no witness answers there"
             throw CommandError(errno: error.errno, "\(reason): give the file from 'nacre rbd mirror witness token'")
         }
         do {

@@ -24,34 +24,34 @@ struct ImageArguments: ParsableArguments, NamesTargets {
     @Argument(
         help: ArgumentHelp("The image, as [pool/]image, unless --image names it; then the other arguments."))
     var words: [String] = []
-    @OptionGroup var place: PoolAndImageOptions
+    @OptionGroup var location: PoolAndImageOptions
 
     /// Splits the arguments into the image and the rest. Throws EINVAL, naming a missing or extra argument.
     func split(_ others: [String], orMore: Bool = false) throws(CommandError) -> (spec: ImageSpec, others: [String]) {
-        var words = words[...]
+        var arguments = words[...]
         let spec = try ImageSpec(
-            spec: place.image == nil ? words.popFirst() : nil, pool: place.pool, namespace: place.namespace,
-            image: place.image)
+            spec: location.image == nil ? arguments.popFirst() : nil, pool: location.pool, namespace: location.namespace,
+            image: location.image)
         guard spec.snapshot == nil else {
             throw CommandError(errno: EINVAL, "'\(spec)' names a snapshot: this command needs an image")
         }
-        return (spec, try Self.check(words, others, orMore: orMore))
+        return (spec, try Self.check(arguments, others, orMore: orMore))
     }
 
     var targets: [String] { get throws { [try split([], orMore: true).spec.description] } }
 
     /// Checks the number of arguments: one for each name, or more if `orMore`.
     static func check(
-        _ words: ArraySlice<String>, _ names: [String], orMore: Bool = false
+        _ arguments: ArraySlice<String>, _ names: [String], orMore: Bool = false
     ) throws(CommandError) -> [String] {
-        guard words.count >= names.count else {
-            throw CommandError(errno: EINVAL, "the \(names[words.count]) is missing")
+        guard arguments.count >= names.count else {
+            throw CommandError(errno: EINVAL, "the \(names[arguments.count]) is missing")
         }
-        guard orMore || words.count == names.count else {
+        guard orMore || arguments.count == names.count else {
             throw CommandError(
-                errno: EINVAL, "'\(words.dropFirst(names.count).first ?? "")' is an unexpected argument", isUsage: true)
+                errno: EINVAL, "'\(arguments.dropFirst(names.count).first ?? "")' is an unexpected argument", isUsage: true)
         }
-        return Array(words)
+        return Array(arguments)
     }
 }
 
@@ -62,14 +62,14 @@ struct DestinationOptions: ParsableArguments {
     @Option(help: "The new image's name.") var dest: String?
 
     /// The second spec of a command. Parts that it does not name are taken from `old`.
-    func spec(_ word: String?, from old: ImageSpec? = nil, snapshot: Name? = nil) throws(CommandError) -> ImageSpec {
+    func spec(_ argument: String?, from old: ImageSpec? = nil, snapshot: Name? = nil) throws(CommandError) -> ImageSpec {
         try ImageSpec(
-            spec: word, pool: destPool, namespace: destNamespace, image: dest, snapshot: snapshot, from: old?.place)
+            spec: argument, pool: destPool, namespace: destNamespace, image: dest, snapshot: snapshot, from: old?.place)
     }
 
-    /// A new image, named by `word` or by the options.
-    func imageSpec(_ word: String?) throws(CommandError) -> ImageSpec {
-        let spec = try spec(word)
+    /// A new image, named by `argument` or by the options.
+    func imageSpec(_ argument: String?) throws(CommandError) -> ImageSpec {
+        let spec = try spec(argument)
         guard spec.snapshot == nil else {
             throw CommandError(errno: EINVAL, "'\(spec)' names a snapshot: give the name of a new image")
         }

@@ -17,8 +17,8 @@ enum DiskFileForm: String, CaseIterable {
 
     /// Detects the format from a file's first bytes; nil for a raw file.
     init?(beginning: Bytes) {
-        let found = Self.allCases.first { form in
-            let magic = form.magic
+        let found = Self.allCases.first { format in
+            let magic = format.magic
             return beginning.count >= magic.count && beginning[0..<magic.count] == magic
         }
         guard let found else { return nil }

@@ -8,7 +8,7 @@ import Wire
 /// Imports exports and diffs into images.
 enum ImageImport {
     /// The format of a file, according to its beginning.
-    static func form(_ first: Bytes) -> ExportForm {
+    static func format(_ first: Bytes) -> ExportForm {
         let banner = ExportRecord.banner
         return first.count >= banner.count && first[0..<banner.count] == banner ? .complete : .raw
     }
@@ -44,7 +44,7 @@ enum ImageImport {
         // The first diff contains the size.
         try await create(name, pool, ImageLimits.size.lowerBound, options) { [metadata] in
             try await Images(pool: pool).setMetadata(metadata, of: name)
-            try await importing(DiffImporter(name, in: pool, isNew: true, grain: grain)) { importer in
+            try await withImporter(DiffImporter(name, in: pool, isNew: true, grain: grain)) { importer in
                 while true {
                     let record = try next(&input, file) { (input: inout StreamInput) throws(WireError) in
                         try decoder.next(from: &input)
@@ -74,7 +74,7 @@ enum ImageImport {
         var input = StreamInput()
         var decoder = DiffDecoder()
         let importer = DiffImporter(name, in: pool, isNew: false, grain: grain, report: Notice.printMessage)
-        try await importing(importer) { importer in
+        try await withImporter(importer) { importer in
             while !decoder.isEnded {
                 let record = try next(&input, file) { (input: inout StreamInput) throws(WireError) in
                     try decoder.next(from: &input)
@@ -113,7 +113,7 @@ enum ImageImport {
     }
 
     /// Runs `body` with the importer, and always closes the image afterwards.
-    static func importing(
+    static func withImporter(
         _ importer: DiffImporter, _ body: (DiffImporter) async throws -> Void
     ) async throws {
         do {

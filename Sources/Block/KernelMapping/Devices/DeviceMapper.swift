@@ -79,7 +79,7 @@ package struct DeviceMapper {
             }
             number = given
         } catch {
-            throw Self.explained(error, options.device)
+            throw Self.withAdvice(error, options.device)
         }
         if options.requestSeconds == nil { table.shortenResendInterval(number) }
         table.announce(number)
@@ -132,7 +132,7 @@ package struct DeviceMapper {
                 .replaceConnection(
                     device: device.number, identifier: device.backend.text, socket: connection.socket))
         } catch {
-            throw Self.explained(error, device.number)
+            throw Self.withAdvice(error, device.number)
         }
         return facts.size
     }
@@ -152,7 +152,7 @@ package struct DeviceMapper {
             throw error.errno == ETIMEDOUT
                 ? MappingError(
                     ETIMEDOUT, "\(device.path) gets its new size when its gateway has completed the requests in flight")
-                : explained(error, device.number)
+                : withAdvice(error, device.number)
         }
         return size
     }
@@ -164,7 +164,7 @@ package struct DeviceMapper {
             throw MappingError(EBUSY, "\(device.path) is in use: it is \(user). End that first, or add -o force")
         }
         do throws(MappingError) { try KernelDriver.sendFromChildProcess(.disconnect(device: device.number)) } catch {
-            throw explained(error, device.number)
+            throw withAdvice(error, device.number)
         }
         // A process that is just probing the device keeps it, and its names, for a moment longer.
         let table = DeviceTable()
@@ -172,7 +172,7 @@ package struct DeviceMapper {
         table.announce(device.number)
     }
 
-    private static func explained(_ error: MappingError, _ device: UInt32?) -> MappingError {
+    private static func withAdvice(_ error: MappingError, _ device: UInt32?) -> MappingError {
         let name = device.map { "/dev/nbd\($0)" } ?? "a device"
         return switch error.errno {
         case EPERM, EACCES: MappingError(EPERM, "\(name) needs root: use sudo")

@@ -9,23 +9,23 @@ package enum DeviceUsers {
         let disk = "\(system)/nbd\(number)"
         let parts = SystemFile.names(in: disk).filter { $0.hasPrefix("nbd\(number)p") }.sorted()
         var numbers: Set<String> = []
-        for (name, place) in [("nbd\(number)", disk)] + parts.map({ ($0, "\(disk)/\($0)") }) {
-            if let holder = SystemFile.names(in: "\(place)/holders").min() { return "a part of \(holder)" }
-            if let device = SystemFile.line("\(place)/dev") { numbers.insert(device) }
+        for (name, path) in [("nbd\(number)", disk)] + parts.map({ ($0, "\(disk)/\($0)") }) {
+            if let holder = SystemFile.names(in: "\(path)/holders").min() { return "a part of \(holder)" }
+            if let device = SystemFile.line("\(path)/dev") { numbers.insert(device) }
             if (SystemFile.read("\(processes)/swaps") ?? "").contains("/dev/\(name) ") { return "swap space" }
         }
         let files = Set((["nbd\(number)"] + parts).map { "/dev/\($0)" })
         var seen: Set<String> = []
         for process in SystemFile.names(in: processes) where UInt32(process) != nil {
-            let place = "\(processes)/\(process)"
-            if let space = SystemFile.link("\(place)/ns/mnt"), seen.insert(space).inserted,
-                let point = mountPoint(of: numbers, in: SystemFile.read("\(place)/mountinfo") ?? "")
+            let path = "\(processes)/\(process)"
+            if let space = SystemFile.link("\(path)/ns/mnt"), seen.insert(space).inserted,
+                let point = mountPoint(of: numbers, in: SystemFile.read("\(path)/mountinfo") ?? "")
             {
                 return "mounted at \(point)"
             }
-            for file in SystemFile.names(in: "\(place)/fd") {
-                guard let target = SystemFile.link("\(place)/fd/\(file)"), files.contains(target) else { continue }
-                return "open in process \(process) (\(SystemFile.line("\(place)/comm") ?? "?"))"
+            for file in SystemFile.names(in: "\(path)/fd") {
+                guard let target = SystemFile.link("\(path)/fd/\(file)"), files.contains(target) else { continue }
+                return "open in process \(process) (\(SystemFile.line("\(path)/comm") ?? "?"))"
             }
         }
         return nil
@@ -35,8 +35,8 @@ package enum DeviceUsers {
     /// `/proc/PID/mountinfo`.
     package static func mountPoint(of devices: Set<String>, in mounts: String) -> String? {
         for line in mounts.split(separator: "\n") {
-            let words = line.split(separator: " ")
-            if words.count > 4, devices.contains(String(words[2])) { return String(words[4]) }
+            let fields = line.split(separator: " ")
+            if fields.count > 4, devices.contains(String(fields[2])) { return String(fields[4]) }
         }
         return nil
     }

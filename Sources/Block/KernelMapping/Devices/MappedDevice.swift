@@ -55,15 +55,15 @@ package struct DeviceTable: Sendable {
 
     /// The device with this number; nil when no image is mapped to it.
     package func device(_ number: UInt32) -> MappedDevice? {
-        let place = sysfsPath(number)
+        let path = sysfsPath(number)
         // The kernel keeps the identifier of a device until the device is reused; only a connected device has a `pid`.
-        guard let process = SystemFile.line("\(place)/pid").flatMap({ Int($0) }),
-            let backend = SystemFile.line("\(place)/backend").flatMap({ BackendIdentifier($0) })
+        guard let process = SystemFile.line("\(path)/pid").flatMap({ Int($0) }),
+            let backend = SystemFile.line("\(path)/backend").flatMap({ BackendIdentifier($0) })
         else { return nil }
         return MappedDevice(
             number: number, backend: backend, process: process,
-            size: (SystemFile.line("\(place)/size").flatMap { UInt64($0) } ?? 0) * 512,
-            isReadOnly: SystemFile.line("\(place)/ro") == "1")
+            size: (SystemFile.line("\(path)/size").flatMap { UInt64($0) } ?? 0) * 512,
+            isReadOnly: SystemFile.line("\(path)/ro") == "1")
     }
 
     /// Whether any program has connected the device.

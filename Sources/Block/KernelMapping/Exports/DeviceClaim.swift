@@ -31,10 +31,10 @@ package struct DeviceClaim: Hashable, Sendable {
     /// Separates the stored form from the name before it.
     static func split(_ text: String) -> (name: String, claim: DeviceClaim?) {
         guard let range = text.ranges(of: separator + "device=").last else { return (text, nil) }
-        let words = text[range.upperBound...].split(separator: ",")
-        guard let device = words.first.flatMap({ UInt64($0, radix: 16) }) else { return (text, nil) }
-        let attachment = words.first { $0.hasPrefix("attachment=") }.flatMap { UInt64($0.drop { !$0.isNumber }) }
-        let claim = Self(device: device, attachment: attachment, waitsForSpace: words.contains("wait-for-space"))
+        let fields = text[range.upperBound...].split(separator: ",")
+        guard let device = fields.first.flatMap({ UInt64($0, radix: 16) }) else { return (text, nil) }
+        let attachment = fields.first { $0.hasPrefix("attachment=") }.flatMap { UInt64($0.drop { !$0.isNumber }) }
+        let claim = Self(device: device, attachment: attachment, waitsForSpace: fields.contains("wait-for-space"))
         return claim.stored == text[range.lowerBound...] ? (String(text[..<range.lowerBound]), claim) : (text, nil)
     }
 }

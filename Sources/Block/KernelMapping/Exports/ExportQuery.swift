@@ -79,7 +79,7 @@ package struct ExportQuery {
     /// How many bytes to read next; 0 once the reply is complete.
     package private(set) var needed: Int
     /// The export's properties, once the reply is complete.
-    package private(set) var answer: ExportProperties?
+    package private(set) var reply: ExportProperties?
 
     /// A request on a new connection, where the server speaks first.
     package init(_ purpose: Purpose, _ name: String) {
@@ -90,22 +90,22 @@ package struct ExportQuery {
     }
 
     /// A further request on the same connection, with the bytes to send first.
-    package static func following(_ purpose: Purpose, _ name: String) -> (ExportQuery, Bytes) {
-        var question = ExportQuery(purpose, name)
-        question.state = .header
-        question.needed = 20
+    package static func nextRequest(_ purpose: Purpose, _ name: String) -> (ExportQuery, Bytes) {
+        var query = ExportQuery(purpose, name)
+        query.state = .header
+        query.needed = 20
         var writer = ByteWriter()
-        question.write(to: &writer)
-        return (question, writer.finish())
+        query.write(to: &writer)
+        return (query, writer.finish())
     }
 
     /// Takes the `needed` bytes and returns the bytes to send. Throws when the export is not available.
     package mutating func receive(_ bytes: Bytes) throws(ExportRefusal) -> Bytes {
-        var words = Bytes.empty
+        var message = Bytes.empty
         do throws(WireError) {
             var reader = ByteReader(bytes)
             switch state {
-            case .greeting: words = try greet(&reader)
+            case .greeting: message = try readGreeting(&reader)
             case .header:
                 guard try reader.readU64().byteSwapped == Magic.reply,
                     try reader.readU32().byteSwapped == purpose.rawValue
@@ -124,10 +124,10 @@ package struct ExportQuery {
             throw .nonsense("the server violates the NBD protocol: \(error)")
         }
         if let refusal { throw refusal }
-        return words
+        return message
     }
 
-    private mutating func greet(_ reader: inout ByteReader) throws(WireError) -> Bytes {
+    private mutating func readGreeting(_ reader: inout ByteReader) throws(WireError) -> Bytes {
         guard try reader.readU64().byteSwapped == Magic.server, try reader.readU64().byteSwapped == Magic.option else {
             throw WireError("another greeting")
         }
@@ -161,7 +161,7 @@ package struct ExportQuery {
             guard isDescribed else { throw WireError("an export without a size") }
             state = .done
             needed = 0
-            answer = properties
+            reply = properties
         case 3:
             let kind = try reader.readU16().byteSwapped
             if kind == 0 {
@@ -171,18 +171,18 @@ package struct ExportQuery {
             } else if kind == 1 {
                 properties.name = String(try reader.readRaw(reader.remaining))
             } else if kind == 2 {
-                let words = String(try reader.readRaw(reader.remaining))
-                properties.identity = words.ranges(of: ExportProperties.identityMark).last.map {
-                    String(words[$0.upperBound...])
+                let bytes = String(try reader.readRaw(reader.remaining))
+                properties.identity = bytes.ranges(of: ExportProperties.identityMark).last.map {
+                    String(bytes[$0.upperBound...])
                 }
                 let end = "; takes options\(ExportProperties.identityMark)\(properties.identity ?? "")"
-                properties.takesOptions = words.hasSuffix(end)
-                properties.isDetached = words.hasSuffix("; attachment removed" + end)
+                properties.takesOptions = bytes.hasSuffix(end)
+                properties.isDetached = bytes.hasSuffix("; attachment removed" + end)
             }
         default:
-            let words = String(try reader.readRaw(reader.remaining))
+            let bytes = String(try reader.readRaw(reader.remaining))
             // NBD_REP_ERR_UNKNOWN
-            refusal = type == 1 << 31 | 6 ? .unknown(words) : .refused(words.isEmpty ? "refused (\(type))" : words)
+            refusal = type == 1 << 31 | 6 ? .unknown(bytes) : .refused(bytes.isEmpty ? "refused (\(type))" : bytes)
         }
     }
 }

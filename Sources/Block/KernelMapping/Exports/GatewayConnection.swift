@@ -70,17 +70,17 @@ package final class GatewayConnection {
     ) throws(MappingError) -> ExportProperties {
         var refusals: [ExportRefusal] = []
         for name in claimed {
-            switch try answer(purpose, name) {
+            switch try reply(purpose, name) {
             case .success(let facts): return facts
             case .failure(let refusal): refusals.append(refusal)
             }
         }
         for name in plain {
-            if let refusal = refusals.last, case .success(let facts) = try answer(.describe, name), facts.takesOptions {
+            if let refusal = refusals.last, case .success(let facts) = try reply(.describe, name), facts.takesOptions {
                 throw Self.failure(refusal)
             }
             if name == plain.last { return try request(purpose, name) }
-            if case .success(let facts) = try answer(purpose, name) { return facts }
+            if case .success(let facts) = try reply(purpose, name) { return facts }
         }
         throw MappingError(EINVAL, "no export was named")
     }
@@ -91,38 +91,38 @@ package final class GatewayConnection {
 
     /// Requests an export by its name. After `open`, the connection serves it.
     package func request(_ purpose: ExportQuery.Purpose, _ name: String) throws(MappingError) -> ExportProperties {
-        switch try answer(purpose, name) {
+        switch try reply(purpose, name) {
         case .success(let facts): return facts
         case .failure(let refusal): throw Self.failure(refusal)
         }
     }
 
     /// After a refusal, further requests are possible.
-    private func answer(
+    private func reply(
         _ purpose: ExportQuery.Purpose, _ name: String
     ) throws(MappingError) -> Result<ExportProperties, ExportRefusal> {
-        var question = ExportQuery(purpose, name)
+        var query = ExportQuery(purpose, name)
         if isGreeted {
-            let (next, words) = ExportQuery.following(purpose, name)
-            question = next
-            try send(words)
+            let (next, message) = ExportQuery.nextRequest(purpose, name)
+            query = next
+            try send(message)
         }
         isGreeted = true
-        while question.needed > 0 {
-            let bytes = try receive(question.needed)
-            let words: Bytes
-            do throws(ExportRefusal) { words = try question.receive(bytes) } catch {
+        while query.needed > 0 {
+            let bytes = try receive(query.needed)
+            let message: Bytes
+            do throws(ExportRefusal) { message = try query.receive(bytes) } catch {
                 if case .nonsense(let text) = error { throw MappingError(EPROTO, text) }
                 return .failure(error)
             }
-            try send(words)
+            try send(message)
         }
-        guard let answer = question.answer else {
+        guard let reply = query.reply else {
             throw MappingError(EPROTO, "\(address) sent no information about '\(name)'")
         }
         // The kernel must wait for replies without a timeout.
         if purpose == .open { Self.limit(socket, SO_RCVTIMEO, 0) }
-        return .success(answer)
+        return .success(reply)
     }
 
     private static func connect<Name>(_ family: Int32, _ name: inout Name, _ milliseconds: Int, _ failure: inout Int32)

@@ -12,9 +12,9 @@ package struct GatewayList: Hashable, Sendable, CustomStringConvertible {
 
     /// Reads the form of `description`: addresses separated by commas. Nil when one is invalid, or there are too many.
     package init?(_ text: String) {
-        let words = text.split(separator: ",", omittingEmptySubsequences: false)
-        let addresses = words.compactMap { GatewayAddress(String($0)) }
-        guard addresses.count == words.count, addresses.count <= MappingLimits.maxGateways else { return nil }
+        let fields = text.split(separator: ",", omittingEmptySubsequences: false)
+        let addresses = fields.compactMap { GatewayAddress(String($0)) }
+        guard addresses.count == fields.count, addresses.count <= MappingLimits.maxGateways else { return nil }
         self.addresses = addresses
     }
 

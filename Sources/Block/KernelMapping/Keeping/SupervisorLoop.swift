@@ -13,7 +13,7 @@ package final class SupervisorLoop: Sendable {
     /// Only one thread waits at a time.
     private final class Wakeup: Sendable {
         private let semaphore = DispatchSemaphore(value: 0)
-        func ring() { semaphore.signal() }
+        func signal() { semaphore.signal() }
         /// False on timeout.
         func wait(milliseconds: Int) -> Bool {
             semaphore.wait(timeout: .now() + .milliseconds(milliseconds)) == .success
@@ -32,7 +32,7 @@ package final class SupervisorLoop: Sendable {
             // This also returns periodically without a device, so that newly mapped devices are found.
             let ended = events.devicesWithoutConnection()
             wakeups.withLock { bells in
-                for (number, bell) in bells where ended?.contains(number) ?? true { bell.ring() }
+                for (number, bell) in bells where ended?.contains(number) ?? true { bell.signal() }
             }
         }
     }
@@ -65,17 +65,17 @@ package final class SupervisorLoop: Sendable {
 
     /// Executes the steps of `DeviceSupervisor` while the device belongs to this image.
     private func serve(_ device: MappedDevice, _ bell: Wakeup) {
-        var keeper = DeviceSupervisor(size: device.size)
+        var supervisor = DeviceSupervisor(size: device.size)
         var line: GatewayConnection?
         var lastFailure = ""
         while table.device(device.number)?.backend == device.backend {
             do throws(MappingError) {
-                switch keeper.next {
+                switch supervisor.next {
                 case .wait(let milliseconds):
-                    keeper.handle(bell.wait(milliseconds: milliseconds) ? .connectionEnded : .waited)
+                    supervisor.handle(bell.wait(milliseconds: milliseconds) ? .connectionEnded : .waited)
                     continue
                 case .connect:
-                    keeper.handle(.connected(size: try DeviceMapper().attach(device)))
+                    supervisor.handle(.connected(size: try DeviceMapper().attach(device)))
                     if !lastFailure.isEmpty { log("\(device.path) is served again") }
                     lastFailure = ""
                 case .measure:
@@ -87,15 +87,15 @@ package final class SupervisorLoop: Sendable {
                             (gateway, try gateway.request(.describe, for: device))
                         }
                     }
-                    keeper.handle(.measured(size: facts.size))
+                    supervisor.handle(.measured(size: facts.size))
                 case .resize:
                     let size = try DeviceMapper.resizeToImage(device)
-                    keeper.handle(.resized)
+                    supervisor.handle(.resized)
                     log("\(device.path) was resized to \(size) bytes, the size of its image")
                 }
             } catch {
                 line = nil
-                keeper.handle(.failed)
+                supervisor.handle(.failed)
                 if lastFailure != error.description { log("\(device.path) waits: \(error)") }
                 lastFailure = error.description
             }

@@ -14,9 +14,9 @@ package final class KernelDriver {
         do throws(MappingError) {
             // The kernel's family lookup blocks while any netlink driver hangs.
             let helper = NetlinkHelper(socket, Self.familyRequest)
-            let answer = try messages(try helper.run(capacity: Self.replyBufferBytes))
-            guard case .message(let message)? = answer.first else {
-                if case .result(let code)? = answer.first { throw .system(code, "the kernel refuses") }
+            let reply = try messages(try helper.run(capacity: Self.replyBufferBytes))
+            guard case .message(let message)? = reply.first else {
+                if case .result(let code)? = reply.first { throw .system(code, "the kernel refuses") }
                 throw MappingError(EPROTO, "the kernel did not identify its nbd driver")
             }
             do throws(WireError) { family = try NetlinkFamily(message) } catch {
@@ -24,7 +24,7 @@ package final class KernelDriver {
             }
         } catch {
             close(socket)
-            throw Self.explained(error)
+            throw Self.withAdvice(error)
         }
     }
 
@@ -62,7 +62,7 @@ package final class KernelDriver {
                 throw .system(code, "the kernel refuses")
             }
         } catch {
-            throw explained(error)
+            throw withAdvice(error)
         }
     }
 
@@ -77,8 +77,8 @@ package final class KernelDriver {
     /// may have been lost.
     package func devicesWithoutConnection() -> [UInt32]? {
         do throws(MappingError) {
-            let answers = try messages(try Self.receive(socket))
-            return answers.compactMap {
+            let replies = try messages(try Self.receive(socket))
+            return replies.compactMap {
                 guard case .message(let message) = $0 else { return nil }
                 return DeviceRequest.deviceWithoutConnection(message)
             }
@@ -101,8 +101,8 @@ package final class KernelDriver {
         guard count == message.count else { throw .system(errno, "cannot send a message to the kernel") }
         var reply: NetlinkMessage?
         while true {
-            for answer in try messages(try receive(socket)) {
-                switch answer {
+            for response in try messages(try receive(socket)) {
+                switch response {
                 case .message(let message): reply = message
                 case .result(0): return reply
                 case .result(let code): throw .system(code, "the kernel refuses")
@@ -121,13 +121,13 @@ package final class KernelDriver {
         return socket
     }
 
-    private static func explained(_ error: MappingError) -> MappingError {
+    private static func withAdvice(_ error: MappingError) -> MappingError {
         error.errno == ENOENT
             ? MappingError(ENODEV, "the kernel's nbd driver is not loaded: run `modprobe nbd`") : error
     }
 }
 
-private func messages(_ bytes: Bytes) throws(MappingError) -> [NetlinkMessage.Answer] {
+private func messages(_ bytes: Bytes) throws(MappingError) -> [NetlinkMessage.Reply] {
     do throws(WireError) { return try NetlinkMessage.answers(in: bytes) } catch {
         throw MappingError(EPROTO, "the kernel's answer: \(error)")
     }

@@ -23,20 +23,20 @@ package struct NetlinkHelper {
         capacity: Int = 0, milliseconds: Int32 = MappingLimits.kernelTimeoutMilliseconds
     ) throws(MappingError) -> Bytes {
         var message = message
-        var answer = [UInt8](repeating: 0, count: capacity)
+        var reply = [UInt8](repeating: 0, count: capacity)
         let count = message.withUnsafeMutableBytes { message in
-            familyRequest.withUnsafeBytes { question in
+            familyRequest.withUnsafeBytes { query in
                 var request = nacre_netlink_helper()
                 request.file = file
                 request.message = message.baseAddress
                 request.length = message.count
-                request.question = question.isEmpty ? nil : question.baseAddress
-                request.question_length = question.count
+                request.question = query.isEmpty ? nil : query.baseAddress
+                request.question_length = query.count
                 request.before = fileToRewrite
-                return nacre_ask_by_child(&request, &answer, capacity, milliseconds)
+                return nacre_ask_by_child(&request, &reply, capacity, milliseconds)
             }
         }
         guard count >= 0 else { throw .system(errno, "the kernel") }
-        return Bytes(Array(answer[..<count]))
+        return Bytes(Array(reply[..<count]))
     }
 }

@@ -125,7 +125,7 @@ package struct NetlinkMessage: Hashable, Sendable {
     }
 
     /// A message from the kernel.
-    package enum Answer: Hashable, Sendable {
+    package enum Reply: Hashable, Sendable {
         /// Success, or the errno of a failure.
         case result(errno: Int32)
         /// Any other message.
@@ -133,9 +133,9 @@ package struct NetlinkMessage: Hashable, Sendable {
     }
 
     /// The messages in the bytes of one receive. Throws when the bytes are invalid.
-    package static func answers(in bytes: Bytes) throws(WireError) -> [Answer] {
+    package static func answers(in bytes: Bytes) throws(WireError) -> [Reply] {
         var reader = ByteReader(bytes)
-        var answers: [Answer] = []
+        var replies: [Reply] = []
         while reader.remaining >= 16 {
             let length = Int(try reader.readU32())
             let type = try reader.readU16()
@@ -144,14 +144,14 @@ package struct NetlinkMessage: Hashable, Sendable {
             var body = ByteReader(try reader.readRaw(length - 16))
             _ = try reader.readRaw(min((4 - length % 4) % 4, reader.remaining))
             if type == errorType {
-                answers.append(.result(errno: -(try body.readI32())))
+                replies.append(.result(errno: -(try body.readI32())))
             } else if type > errorType + 1 {
                 let command = try body.readU8()
                 _ = try body.readRaw(3)
-                answers.append(
+                replies.append(
                     .message(NetlinkMessage(family: type, command: command, try NetlinkAttribute.all(in: &body))))
             }
         }
-        return answers
+        return replies
     }
 }

@@ -37,7 +37,7 @@ public struct ExportAccess: Hashable, Sendable {
     }
 
     /// The export names that `user` may see.
-    func listed(_ names: [String], to user: Name?) -> [String] {
+    func visibleNames(_ names: [String], to user: Name?) -> [String] {
         names.filter { refusal(of: $0, to: user, isEncrypted: true) == nil }
     }
 }

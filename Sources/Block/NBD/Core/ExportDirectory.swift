@@ -109,9 +109,9 @@ public struct ExportContext: Hashable, Sendable {
 extension TransmissionFlags {
     /// The transmission flags for an export. Flushes, FUA and CACHE (a hint that this server may ignore) are always
     /// offered.
-    package init(for export: ExportDescription, _ form: NegotiatedOptions.Form = .simple) {
+    package init(for export: ExportDescription, _ format: NegotiatedOptions.ReplyFormat = .simple) {
         self = [.hasFlags, .sendFlush, .sendFUA, .sendCache]
-        if form != .simple { insert(.sendDF) }
+        if format != .simple { insert(.sendDF) }
         if export.features.contains(.multipleConnections) { insert(.multipleConnections) }
         if export.isReadOnly {
             insert(.readOnly)

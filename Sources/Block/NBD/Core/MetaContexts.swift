@@ -38,7 +38,7 @@ struct MetaContextRequest {
 
     /// The contexts of an export that match the client's queries: all of them without a query. A query that ends with a
     /// colon matches all contexts that begin with it.
-    func listed(of contexts: [ExportContext]) -> [ExportContext] {
+    func matching(of contexts: [ExportContext]) -> [ExportContext] {
         guard !queries.isEmpty else { return contexts }
         return contexts.filter { context in
             queries.contains {
@@ -49,7 +49,7 @@ struct MetaContextRequest {
     }
 
     /// The contexts of an export that the client selects by their exact names.
-    func chosen(of contexts: [ExportContext]) -> [ExportContext] {
+    func selected(of contexts: [ExportContext]) -> [ExportContext] {
         contexts.filter { context in queries.contains { $0.isSame(as: context.name) } }
     }
 }

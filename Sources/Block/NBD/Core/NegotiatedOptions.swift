@@ -1,7 +1,7 @@
 /// The result of a negotiation, besides the export.
 package struct NegotiatedOptions: Hashable, Sendable {
     /// The form of messages in the transmission phase.
-    package enum Form: Hashable, Sendable {
+    package enum ReplyFormat: Hashable, Sendable {
         /// Compact requests and simple replies: all that the Linux kernel understands.
         case simple
         /// Compact requests, and replies in chunks, which describe their content and may leave out zeros.
@@ -10,17 +10,17 @@ package struct NegotiatedOptions: Hashable, Sendable {
         case extended
     }
 
-    package var form = Form.simple
+    package var format = ReplyFormat.simple
     /// The contexts that the client has selected. Their index is their number on the wire.
     package var contexts: [ExportContext] = []
 
-    package init(form: Form = .simple, contexts: [ExportContext] = []) {
-        self.form = form
+    package init(format: ReplyFormat = .simple, contexts: [ExportContext] = []) {
+        self.format = format
         self.contexts = contexts
     }
 }
 
-extension NegotiatedOptions.Form {
+extension NegotiatedOptions.ReplyFormat {
     /// The disk size that is reported to the client.
     ///
     /// A client with simple replies may address only sectors of 512 bytes. The kernel would ignore a partial last

@@ -63,9 +63,9 @@ package struct Negotiation {
 
     private var state = State.clientFlags
     private var noZeroes = false
-    private var form = NegotiatedOptions.Form.simple
+    private var format = NegotiatedOptions.ReplyFormat.simple
     /// The contexts that the last SET_META_CONTEXT selected, and the export that they belong to.
-    private var chosen: (export: String, contexts: [ExportContext])?
+    private var selected: (export: String, contexts: [ExportContext])?
     private let encryption: EncryptionPolicy
     private var isEncrypted = false
     /// The number of options since the last one that asked for an export or a list of exports.
@@ -130,28 +130,28 @@ package struct Negotiation {
 
     /// The requested export is open, and serves the rest of the connection.
     package mutating func opened(_ export: ExportDescription, _ output: inout ByteBuffer) -> Action {
-        guard case .awaitingDirectory(let question) = state else { preconditionFailure("opened while \(state)") }
-        var negotiated = NegotiatedOptions(form: form)
-        if let chosen, chosen.export.isSame(as: question.name), form != .simple {
-            negotiated.contexts = chosen.contexts
+        guard case .awaitingDirectory(let query) = state else { preconditionFailure("opened while \(state)") }
+        var negotiated = NegotiatedOptions(format: format)
+        if let selected, selected.export.isSame(as: query.name), format != .simple {
+            negotiated.contexts = selected.contexts
         }
-        if question.option == OptionCode.exportName {
-            output.writeOldStyleExport(export, form, zeroes: !noZeroes)
+        if query.option == OptionCode.exportName {
+            output.writeOldStyleExport(export, format, zeroes: !noZeroes)
         } else {
-            output.writeInformation(export, form, to: question.option, asked: question.types)
+            output.writeInformation(export, format, to: query.option, asked: query.types)
         }
         state = .ended
         return .beginTransmission(negotiated)
     }
 
     /// Replies to a query about an export with its description.
-    package mutating func described(_ export: ExportDescription, _ output: inout ByteBuffer) -> Action {
-        guard case .awaitingDirectory(let question) = state else { preconditionFailure("described while \(state)") }
+    package mutating func replyWithInfo(_ export: ExportDescription, _ output: inout ByteBuffer) -> Action {
+        guard case .awaitingDirectory(let query) = state else { preconditionFailure("described while \(state)") }
         state = .option
-        if let request = question.contexts {
-            answerContexts(request, of: export, to: question.option, &output)
+        if let request = query.contexts {
+            answerContexts(request, of: export, to: query.option, &output)
         } else {
-            output.writeInformation(export, form, to: question.option, asked: question.types)
+            output.writeInformation(export, format, to: query.option, asked: query.types)
         }
         return .wait
     }
@@ -160,19 +160,19 @@ package struct Negotiation {
         _ request: MetaContextRequest, of export: ExportDescription, to option: UInt32, _ output: inout ByteBuffer
     ) {
         guard option == OptionCode.setMetaContext else {
-            return output.writeContexts(request.listed(of: export.contexts), to: option)
+            return output.writeContexts(request.matching(of: export.contexts), to: option)
         }
-        let contexts = request.chosen(of: export.contexts)
+        let contexts = request.selected(of: export.contexts)
         guard contexts.count <= Limits.metaContexts else {
             return output.writeOptionError(
                 .tooBig, to: option, "\(contexts.count) contexts, the limit is \(Limits.metaContexts)")
         }
-        chosen = (request.name, contexts)
+        selected = (request.name, contexts)
         output.writeContexts(contexts, to: option)
     }
 
     /// Replies with the list of export names.
-    package mutating func listed(_ names: [String], _ output: inout ByteBuffer) -> Action {
+    package mutating func replyWithList(_ names: [String], _ output: inout ByteBuffer) -> Action {
         guard case .listing = state else { preconditionFailure("listed while \(state)") }
         state = .option
         if names.count > Limits.listedNames {
@@ -187,8 +187,8 @@ package struct Negotiation {
     /// The requested export or names are not available.
     package mutating func refused(_ failure: OpenFailure, _ output: inout ByteBuffer) -> Action {
         switch state {
-        case .awaitingDirectory(let question):
-            return refuse(failure, question.option, &output)
+        case .awaitingDirectory(let query):
+            return refuse(failure, query.option, &output)
         case .listing:
             return refuse(failure, OptionCode.list, &output)
         case .clientFlags, .option, .payload, .skipping, .ended:
@@ -234,7 +234,7 @@ package struct Negotiation {
             if header.code == OptionCode.exportName { return end(.refused(text)) }
             state = .skipping(header.length, option: header.code, .encryptionRequired, text)
         case OptionCode.exportName:
-            guard form != .extended else { return end(.violation("EXPORT_NAME after extended headers")) }
+            guard format != .extended else { return end(.violation("EXPORT_NAME after extended headers")) }
             guard header.length <= Limits.stringBytes else {
                 return end(.violation("export name of \(header.length) bytes, the limit is \(Limits.stringBytes)"))
             }
@@ -243,7 +243,7 @@ package struct Negotiation {
             OptionCode.extendedHeaders, OptionCode.listMetaContext, OptionCode.setMetaContext,
             OptionCode.startTLS where encryption != .off:
             // Whatever the result, the earlier selection is no longer valid.
-            if header.code == OptionCode.setMetaContext { chosen = nil }
+            if header.code == OptionCode.setMetaContext { selected = nil }
             guard header.length <= Limits.optionPayloadBytes else {
                 let text = "option of \(header.length) bytes, the limit is \(Limits.optionPayloadBytes)"
                 state = .skipping(header.length, option: header.code, .tooBig, text)
@@ -277,7 +277,7 @@ package struct Negotiation {
             }
             if header.code == OptionCode.structuredReply || header.code == OptionCode.extendedHeaders {
                 guard payload.readableBytes == 0 else { throw OpenFailure(.invalid, "the option has no payload") }
-                agree(to: header.code, &output)
+                acceptOption(to: header.code, &output)
                 return nil
             }
             let action = try handleExportOption(header, payload)
@@ -293,18 +293,18 @@ package struct Negotiation {
     private mutating func beginEncryption(_ payload: ByteBuffer) throws(OpenFailure) {
         guard !isEncrypted else { throw OpenFailure(.invalid, "the connection is encrypted already") }
         guard payload.readableBytes == 0 else { throw OpenFailure(.invalid, "the option has no payload") }
-        (isEncrypted, form, chosen) = (true, .simple, nil)
+        (isEncrypted, format, selected) = (true, .simple, nil)
     }
 
-    private mutating func agree(to option: UInt32, _ output: inout ByteBuffer) {
+    private mutating func acceptOption(to option: UInt32, _ output: inout ByteBuffer) {
         if option == OptionCode.extendedHeaders {
-            form = .extended
-        } else if form == .extended {
+            format = .extended
+        } else if format == .extended {
             return output.writeOptionError(
                 .extendedHeadersRequired, to: option,
                 "extended headers were negotiated, and supersede structured replies")
         } else {
-            form = .structured
+            format = .structured
         }
         output.writeOptionReply(.ack, to: option)
     }
@@ -322,7 +322,7 @@ package struct Negotiation {
             state = .listing
             return .list
         case OptionCode.listMetaContext, OptionCode.setMetaContext:
-            guard form != .simple || header.code == OptionCode.listMetaContext else {
+            guard format != .simple || header.code == OptionCode.listMetaContext else {
                 throw OpenFailure(.invalid, "contexts need structured replies or extended headers: ask for these first")
             }
             let request = try MetaContextRequest(payload)

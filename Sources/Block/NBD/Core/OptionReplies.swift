@@ -15,29 +15,29 @@ extension ByteBuffer {
 
     /// An error with a text for the user, cut to a length that clients can handle.
     mutating func writeOptionError(_ type: OptionReply, to option: UInt32, _ text: String) {
-        writeOptionReply(type, to: option) { $0.writeString(text.cut(toBytes: Limits.errorTextBytes)) }
+        writeOptionReply(type, to: option) { $0.writeString(text.truncated(toBytes: Limits.errorTextBytes)) }
     }
 
     /// The information replies to INFO and GO, and their acknowledgement. Size and block sizes are always sent, name
     /// and description only if requested; unknown types are ignored.
     mutating func writeInformation(
-        _ export: ExportDescription, _ form: NegotiatedOptions.Form, to option: UInt32, asked: Set<UInt16>
+        _ export: ExportDescription, _ format: NegotiatedOptions.ReplyFormat, to option: UInt32, asked: Set<UInt16>
     ) {
         writeOptionReply(.info, to: option) {
             $0.writeMultipleIntegers(
-                InfoType.export, form.size(of: export.size),
-                TransmissionFlags(for: export, form).rawValue)
+                InfoType.export, format.size(of: export.size),
+                TransmissionFlags(for: export, format).rawValue)
         }
         if asked.contains(InfoType.name) {
             writeOptionReply(.info, to: option) {
                 $0.writeInteger(InfoType.name)
-                $0.writeString(export.name.cut(toBytes: Limits.stringBytes))
+                $0.writeString(export.name.truncated(toBytes: Limits.stringBytes))
             }
         }
         if asked.contains(InfoType.description) {
             writeOptionReply(.info, to: option) {
                 $0.writeInteger(InfoType.description)
-                $0.writeString(export.summary.cut(toBytes: Limits.stringBytes))
+                $0.writeString(export.summary.truncated(toBytes: Limits.stringBytes))
             }
         }
         writeOptionReply(.info, to: option) {
@@ -48,8 +48,8 @@ extension ByteBuffer {
     }
 
     /// The reply to NBD_OPT_EXPORT_NAME, the only one without a header.
-    mutating func writeOldStyleExport(_ export: ExportDescription, _ form: NegotiatedOptions.Form, zeroes: Bool) {
-        writeMultipleIntegers(form.size(of: export.size), TransmissionFlags(for: export, form).rawValue)
+    mutating func writeOldStyleExport(_ export: ExportDescription, _ format: NegotiatedOptions.ReplyFormat, zeroes: Bool) {
+        writeMultipleIntegers(format.size(of: export.size), TransmissionFlags(for: export, format).rawValue)
         if zeroes { writeRepeatingByte(0, count: 124) }
     }
 
@@ -92,7 +92,7 @@ extension OptionReply {
 
 extension String {
     /// As many whole characters as fit into `limit` bytes of UTF-8.
-    func cut(toBytes limit: Int) -> String {
+    func truncated(toBytes limit: Int) -> String {
         guard utf8.count > limit else { return self }
         var end = utf8.index(utf8.startIndex, offsetBy: limit)
         while end > startIndex, end.samePosition(in: unicodeScalars) == nil { end = utf8.index(before: end) }

@@ -14,20 +14,20 @@ package struct ReplyQueue: ~Copyable {
     private var current = ByteWriter(ofPayload: 0)
     /// The memory that the next payload will need. The estimate falls slowly, since a buffer that grows is copied.
     private var expectedBytes = 0
-    private let form: NegotiatedOptions.Form
+    private let format: NegotiatedOptions.ReplyFormat
     /// The bytes that `next` has yet to return.
     package private(set) var byteCount = 0
     /// The bytes that `next` has returned so far.
     private(set) var dequeuedBytes = 0
 
-    package init(_ form: NegotiatedOptions.Form) { self.form = form }
+    package init(_ format: NegotiatedOptions.ReplyFormat) { self.format = format }
 
     package var isEmpty: Bool { byteCount == 0 }
 
     /// Queues the end of a request without data; a nil `failure` means success.
     mutating func append(_ failure: IOFailure?, to address: ReplyAddress, isRead: Bool = false) {
         // A chunked reply to a read always has data or an error. Other successes use the shortest form.
-        if form == .simple || (form == .structured && failure == nil && !isRead) {
+        if format == .simple || (format == .structured && failure == nil && !isRead) {
             beginSimple(error: failure?.rawValue ?? 0, address, dataBytes: 0)
         } else if let failure {
             appendFailure(failure, to: address, isLast: true)
@@ -38,7 +38,7 @@ package struct ReplyQueue: ~Copyable {
 
     /// Queues the data that was read.
     mutating func append(_ data: Bytes, to address: ReplyAddress) {
-        if form == .simple {
+        if format == .simple {
             beginSimple(error: 0, address, dataBytes: data.count)
         } else {
             beginData(at: address.offset, count: data.count, to: address, isLast: true)
@@ -50,9 +50,9 @@ package struct ReplyQueue: ~Copyable {
     /// Queues a read reply, and returns the number of data bytes sent. Zeros are sent as holes if the client supports
     /// that; `isWhole` (NBD_CMD_FLAG_DF) forces a single chunk.
     mutating func append(_ parts: [ReadPart], to address: ReplyAddress, isWhole: Bool) -> Int {
-        guard form == .simple || (isWhole && parts.count > 1) else { return appendChunks(parts, to: address) }
+        guard format == .simple || (isWhole && parts.count > 1) else { return appendChunks(parts, to: address) }
         let count = parts.reduce(0) { $0 + $1.count }
-        if form == .simple {
+        if format == .simple {
             beginSimple(error: 0, address, dataBytes: count)
         } else {
             beginData(at: address.offset, count: count, to: address, isLast: true)
@@ -90,7 +90,7 @@ package struct ReplyQueue: ~Copyable {
 
     /// Queues the status that one context reports for a range.
     mutating func append(_ extents: [StatusExtent], of context: UInt32, to address: ReplyAddress, isLast: Bool) {
-        if form == .extended {
+        if format == .extended {
             beginChunk(
                 ChunkType.blockStatusExtended, to: address, isLast: isLast, bytes: 8 + 16 * extents.count)
             current.writeU32(context.byteSwapped)
@@ -148,7 +148,7 @@ package struct ReplyQueue: ~Copyable {
     /// request's offset, then the length of the payload in 32 or 64 bits; big-endian.
     private mutating func beginChunk(_ type: UInt16, to address: ReplyAddress, isLast: Bool, bytes: Int) {
         reserveBuffer()
-        let isExtended = form == .extended
+        let isExtended = format == .extended
         current.writeU32((isExtended ? Magic.extendedReply : Magic.structuredReply).byteSwapped)
         current.writeU16((isLast ? 1 as UInt16 : 0).byteSwapped)
         current.writeU16(type.byteSwapped)

@@ -57,7 +57,7 @@ package struct RequestHeader: Hashable, Sendable {
     /// Why the request must not reach an export of `size` bytes with this offer; nil when it may. Errors follow "Error
     /// values": a request past the end gets ENOSPC if it needs space, and EINVAL otherwise.
     @inline(__always)
-    func refusal(size: UInt64, under offer: Offer) -> IOFailure? {
+    func refusal(size: UInt64, under offer: ExportConstraints) -> IOFailure? {
         var known: CommandFlags = .fua  // accepted on every command
         var pastEnd = IOFailure.invalid
         switch type {
@@ -95,14 +95,14 @@ package struct RequestHeader: Hashable, Sendable {
 }
 
 /// What requests are checked against, besides the export's size.
-struct Offer {
+struct ExportConstraints {
     let flags: TransmissionFlags
     let alignment: UInt64
     /// Whether the client has selected contexts for block status requests.
     let hasContexts: Bool
 
     init(_ export: ExportDescription, _ negotiated: NegotiatedOptions) {
-        flags = TransmissionFlags(for: export, negotiated.form)
+        flags = TransmissionFlags(for: export, negotiated.format)
         alignment = UInt64(export.blockSizes.minimum)
         hasContexts = !negotiated.contexts.isEmpty
     }

@@ -21,7 +21,7 @@ extension Transmission {
                     return
                 }
                 incoming = .header
-                answer(header, failure)
+                respond(header, failure)
             }
         }
     }
@@ -39,7 +39,7 @@ extension Transmission {
             if header.payloadBytes > 0 {
                 incoming = .skipping(Int(header.payloadBytes), header, refusal)
             } else {
-                answer(header, refusal)
+                respond(header, refusal)
             }
             return
         }
@@ -63,7 +63,7 @@ extension Transmission {
     @inline(__always)
     private func refusal(of header: inout RequestHeader, size: UInt64) -> IOFailure? {
         guard let refusal = header.refusal(size: size, under: offer) else { return nil }
-        let whole = negotiated.form.size(of: size)
+        let whole = negotiated.format.size(of: size)
         guard whole > size, header.refusal(size: whole, under: offer) == nil else { return refusal }
         header.bytesPastEnd = min(header.length, header.offset + header.length - size)
         return nil
@@ -86,7 +86,7 @@ extension Transmission {
         var header = header
         header.bytesPastEnd = 0
         if let refusal = refusal(of: &header, size: export.size) {
-            answer(header, refusal)
+            respond(header, refusal)
         } else {
             submit(header, data, to: export)
         }
@@ -96,7 +96,7 @@ extension Transmission {
     private func submit(_ header: RequestHeader, _ data: Bytes, to export: some Export) {
         if header.type == Command.flush { return export.flush(reply: admit(header)) }
         if header.bytesPastEnd > 0 { return submitLastSector(header, data, to: export) }
-        if header.length == 0 || header.type == Command.cache { return answer(header, nil) }
+        if header.length == 0 || header.type == Command.cache { return respond(header, nil) }
         if header.type == Command.blockStatus { return submitStatus(header, to: export) }
         let reply = admit(header)
         let isDurable = header.flags.contains(.fua)
@@ -135,7 +135,7 @@ extension Transmission {
             countUnsentBytes(replies.append([.zeroes(Int(header.length))], to: header.address, isWhole: true))
         case Command.write:
             let length = Int(inside.length)
-            guard data[length..<data.count].isAllZero else { return answer(header, .noSpace) }
+            guard data[length..<data.count].isAllZero else { return respond(header, .noSpace) }
             submit(inside, data[0..<length], to: export)
         default:
             submit(inside, data, to: export)
@@ -143,7 +143,7 @@ extension Transmission {
     }
 
     /// Answers a request without the export.
-    private func answer(_ header: RequestHeader, _ failure: IOFailure?) {
+    private func respond(_ header: RequestHeader, _ failure: IOFailure?) {
         replies.append(failure, to: header.address, isRead: header.type == Command.read)
     }
 

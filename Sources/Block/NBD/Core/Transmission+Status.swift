@@ -21,19 +21,19 @@ extension Transmission {
         }
     }
 
-    func complete(_ reply: StatusReply, _ answer: Result<[StatusExtent], IOFailure>) {
+    func complete(_ reply: StatusReply, _ response: Result<[StatusExtent], IOFailure>) {
         guard var request = statuses.removeValue(forKey: reply.reply.slot) else {
             preconditionFailure("\(connection): an answer about the status of blocks that nobody has asked for")
         }
         request.left -= 1
         let isLast = request.left == 0
         let address = slots[Int(reply.reply.slot)].address
-        switch answer {
+        switch response {
         case _ where isDisconnected: break
         case _ where request.hasFailed:
             if isLast { replies.appendEnd(to: address) }
         case .success(let extents):
-            replies.append(Self.fitting(extents, request), of: reply.context, to: address, isLast: isLast)
+            replies.append(Self.normalized(extents, request), of: reply.context, to: address, isLast: isLast)
         case .failure(let failure):
             request.hasFailed = true
             replies.appendFailure(failure, to: address, isLast: isLast)
@@ -44,7 +44,7 @@ extension Transmission {
 
     /// The extents in the form that clients may get: adjacent ones differ, none extends beyond the requested range, and
     /// there are not too many.
-    private static func fitting(_ extents: [StatusExtent], _ request: StatusRequest) -> [StatusExtent] {
+    private static func normalized(_ extents: [StatusExtent], _ request: StatusRequest) -> [StatusExtent] {
         var result: [StatusExtent] = []
         var left = request.length
         for extent in extents where left > 0 {

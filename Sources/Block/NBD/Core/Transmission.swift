@@ -59,7 +59,7 @@ package final class Transmission {
     package internal(set) var outstanding = 0
 
     let negotiated: NegotiatedOptions
-    let offer: Offer
+    let offer: ExportConstraints
     let isExtended: Bool
     let budget: ByteBudget
     private let requestTurn: () -> Void
@@ -98,9 +98,9 @@ package final class Transmission {
         self.budget = budget
         self.requestTurn = requestTurn
         self.negotiated = negotiated
-        replies = ReplyQueue(negotiated.form)
-        offer = Offer(export.description, negotiated)
-        isExtended = negotiated.form == .extended
+        replies = ReplyQueue(negotiated.format)
+        offer = ExportConstraints(export.description, negotiated)
+        isExtended = negotiated.format == .extended
     }
 
     /// Whether the shell should read from the socket.
@@ -211,7 +211,7 @@ package final class Transmission {
         isDisconnected = true
         let isClean = end == .disconnected || (end == .stopped && outstanding == 0)
         if end == nil { finish(.lost) }
-        replies = ReplyQueue(negotiated.form)
+        replies = ReplyQueue(negotiated.format)
         forgetReplies()
         if !isClean { export.connectionLost(connection, hasAsked: !slots.isEmpty) }
         endWriting(to: export)

@@ -5,7 +5,7 @@ import NIOCore
 /// duplicate of the socket.
 ///
 /// `@unchecked Sendable`, because the sender does not use `encryption` any more.
-struct Arrival<Disk: Export>: @unchecked Sendable {
+struct MigratingConnection<Disk: Export>: @unchecked Sendable {
     let connection: ConnectionID
     let socket: CInt
     let peer: String

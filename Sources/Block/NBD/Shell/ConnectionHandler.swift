@@ -59,7 +59,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     }
 
     /// Continues a connection that was negotiated on another event loop.
-    init(_ arrival: Arrival<Directory.Disk>, server: ServerState<Directory>) {
+    init(_ arrival: MigratingConnection<Directory.Disk>, server: ServerState<Directory>) {
         (connection, peer, disk) = (arrival.connection, arrival.peer, arrival.disk)
         (input, encryption) = (arrival.input, arrival.encryption)
         self.server = server
@@ -253,7 +253,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         let task = DirectTask { handler.value.requestedTurn() }
         let transmission = Transmission(
             connection: connection, export: disk, negotiated: negotiated, budget: server.parts.budget
-        ) { if !task.follow() { loop.execute(turn) } }
+        ) { if !task.schedule() { loop.execute(turn) } }
         phase = .transmitting(transmission, disk)
         let rest = input
         input = ByteBuffer()
@@ -268,7 +268,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: sent)
         sent.futureResult.assumeIsolated().whenSuccess { [self] in
             guard let context = self.context else { return }
-            let copy = Arrival<Directory.Disk>.duplicate(of: context.channel)
+            let copy = MigratingConnection<Directory.Disk>.duplicate(of: context.channel)
             if copy == nil {
                 server.report(.ended(connection, reason: "the process is out of file descriptors for connections"))
             }
@@ -279,7 +279,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
 
     private func handOverSocket(_ negotiated: NegotiatedOptions, _ socket: CInt) {
         guard let disk, let loop = disk.loop else { preconditionFailure("no other event loop") }
-        let arrival = Arrival(
+        let arrival = MigratingConnection(
             connection: connection, socket: socket, peer: peer, disk: disk, negotiated: negotiated, input: input,
             encryption: encryption)
         encryption = nil
@@ -354,7 +354,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
                 throw OpenFailure(.shutdown, "the server is stopping")
             }
             return (disk, description)
-        } answer: { handler, opened in
+        } reply: { handler, opened in
             handler.disk = opened.0
             return handler.negotiation.opened(opened.1, &handler.output)
         }
@@ -366,8 +366,8 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         queryDirectory { () async throws(OpenFailure) in
             if let refusal { throw refusal }
             return try await directory.describe(name)
-        } answer: { handler, description in
-            handler.negotiation.described(description, &handler.output)
+        } reply: { handler, description in
+            handler.negotiation.replyWithInfo(description, &handler.output)
         }
     }
 
@@ -376,9 +376,9 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         let (access, user) = (server.parts.options.access, encryption?.user)
         queryDirectory { () async throws(OpenFailure) in
             let names = try await directory.list()
-            return access?.listed(names, to: user) ?? names
-        } answer: { handler, names in
-            handler.negotiation.listed(names, &handler.output)
+            return access?.visibleNames(names, to: user) ?? names
+        } reply: { handler, names in
+            handler.negotiation.replyWithList(names, &handler.output)
         }
     }
 
@@ -388,17 +388,17 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
 
     /// Asks the directory, which may take time, and passes its answer to the negotiation on the event loop.
     private func queryDirectory<Answer: Sendable>(
-        _ question: @escaping @Sendable () async throws(OpenFailure) -> Answer,
-        answer: @escaping (ConnectionHandler, Answer) -> Negotiation.Action
+        _ query: @escaping @Sendable () async throws(OpenFailure) -> Answer,
+        reply: @escaping (ConnectionHandler, Answer) -> Negotiation.Action
     ) {
         guard let loop = context?.eventLoop else { return }
         let asked = loop.makeFutureWithTask { () async -> Result<Answer, OpenFailure> in
-            do throws(OpenFailure) { return .success(try await question()) } catch { return .failure(error) }
+            do throws(OpenFailure) { return .success(try await query()) } catch { return .failure(error) }
         }
         asked.assumeIsolated().whenSuccess { [self] result in
             var action: Negotiation.Action
             switch result {
-            case .success(let value): action = answer(self, value)
+            case .success(let value): action = reply(self, value)
             case .failure(let failure): action = negotiation.refused(failure, &output)
             }
             guard context != nil else { return finish() }
@@ -461,9 +461,9 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
 
     private func send() {
         guard output.readableBytes > 0, let context, let socket else { return }
-        let answers = output.withUnsafeReadableBytes { Bytes(copying: $0) }
+        let replies = output.withUnsafeReadableBytes { Bytes(copying: $0) }
         output.clear()
-        send(Payload(answers), by: socket, on: context)
+        send(Payload(replies), by: socket, on: context)
     }
 
     // MARK: TLS

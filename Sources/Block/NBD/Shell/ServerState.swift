@@ -58,7 +58,7 @@ final class ServerState<Directory: ExportDirectory> {
 
     /// Adopts a connection from another event loop, because its export belongs to this one. False if the server is
     /// stopping.
-    func adopt(_ arrival: Arrival<Directory.Disk>) -> Bool {
+    func adopt(_ arrival: MigratingConnection<Directory.Disk>) -> Bool {
         guard !isStopping else { return arrival.refuse() }
         let handler = ConnectionHandler(arrival, server: self)
         connections[handler.connection] = handler
@@ -115,7 +115,7 @@ final class ServerState<Directory: ExportDirectory> {
 
     /// Hands a connection over to the event loop of its export. The result is false when the server is stopping: then the
     /// connection is closed, and the export is still to be closed.
-    func move(_ arrival: Arrival<Directory.Disk>, to loop: any EventLoop) -> EventLoopFuture<Bool>.Isolated {
+    func move(_ arrival: MigratingConnection<Directory.Disk>, to loop: any EventLoop) -> EventLoopFuture<Bool>.Isolated {
         let parts = parts
         return loop.submit { parts.part(on: loop)?.state.value.adopt(arrival) ?? arrival.refuse() }
             .hop(to: self.loop).assumeIsolated()

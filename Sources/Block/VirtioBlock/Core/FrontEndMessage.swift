@@ -58,7 +58,7 @@ package struct FrontEndMessage: Sendable {
         return payload.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self) }
     }
 
-    func half(_ offset: Int) -> UInt32 {
+    func u32(_ offset: Int) -> UInt32 {
         guard offset + 4 <= payload.count else { return 0 }
         return payload.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: UInt32.self) }
     }

@@ -50,7 +50,7 @@ final class FrontEnd {
         }
 
         /// Notifies the driver of completions.
-        func ring() {
+        func notifyDriver() {
             var one: UInt64 = 1
             if file >= 0 { _ = write(file, &one, 8) }
         }
@@ -83,7 +83,7 @@ final class FrontEnd {
                 requestTurn: { queue in loop.assumeIsolated().execute { disk.turn(queue) } },
                 requestLater: { queue in
                     loop.assumeIsolated().scheduleTask(in: .microseconds(Limits.pauseMicroseconds)) { disk.turn(queue) }
-                }, call: { notifier.ring() })
+                }, call: { notifier.notifyDriver() })
             return QueueState(queue: queue, notifier: notifier)
         }
         watchSize()
@@ -93,18 +93,18 @@ final class FrontEnd {
 
     /// Executes a message, and passes on its reply, if any, immediately or later. The message's files are closed or
     /// kept; the caller must close the reply's files.
-    func receive(_ message: FrontEndMessage, answer: @escaping (FrontEndMessage?) -> Void) {
+    func receive(_ message: FrontEndMessage, response: @escaping (FrontEndMessage?) -> Void) {
         var files = message.files
         defer { for file in files { close(file) } }
-        func reply(_ payload: [UInt8]) { answer(FrontEndMessage(to: message, payload)) }
-        let index = Int(message.half(0) & 0xff)
+        func reply(_ payload: [UInt8]) { response(FrontEndMessage(to: message, payload)) }
+        let index = Int(message.u32(0) & 0xff)
         var isDone = true
         switch FrontEndMessage.Request(rawValue: message.request) {
         case .getFeatures: return reply(FrontEndMessage.bytes([disk.properties.features]))
         case .getProtocolFeatures: return reply(FrontEndMessage.bytes([Self.protocolFeatures]))
         case .getQueueCount: return reply(FrontEndMessage.bytes([UInt64(Limits.maxQueues)]))
         case .getConfiguration: return reply(configuration(message))
-        case .getInflight: return answer(makeInflight(message))
+        case .getInflight: return response(makeInflight(message))
         case .setInflight:
             let (queues, entries) = Self.inflightSize(message)
             inflight = files.first.flatMap { InflightMemory($0, queues: queues, entries: entries) }
@@ -113,9 +113,9 @@ final class FrontEnd {
         case .setMemory: isDone = share(message)
         case .setBackEndChannel: channel.file = files.popLast() ?? -1
         case .setRingSize where index < queueStates.count:
-            queueStates[index].addresses.count = UInt16(truncatingIfNeeded: message.half(4))
+            queueStates[index].addresses.count = UInt16(truncatingIfNeeded: message.u32(4))
         case .setRingBase where index < queueStates.count:
-            queueStates[index].addresses.taken = UInt16(truncatingIfNeeded: message.half(4))
+            queueStates[index].addresses.taken = UInt16(truncatingIfNeeded: message.u32(4))
         case .setRingAddresses where index < queueStates.count:
             queueStates[index].addresses.descriptors = message.word(8)
             queueStates[index].addresses.used = message.word(16)
@@ -123,14 +123,14 @@ final class FrontEnd {
         case .setCall where index < queueStates.count:
             queueStates[index].notifier.replace(files.popLast())
             // The notifications of earlier completions may have been lost.
-            queueStates[index].notifier.ring()
+            queueStates[index].notifier.notifyDriver()
         case .setKick where index < queueStates.count:
             if let file = files.last, Self.isEventFile(file) { listen(to: files.removeLast(), index) }
             // A front end that does not negotiate the enabling of queues expects them to be enabled.
             if features & 1 << 30 == 0 { queueStates[index].isEnabled = true }
             start(index)
         case .enableRing where index < queueStates.count:
-            queueStates[index].isEnabled = message.half(4) != 0
+            queueStates[index].isEnabled = message.u32(4) != 0
             start(index)
         case .getRingBase where index < queueStates.count:
             queueStates[index].kick?.close(promise: nil)
@@ -143,19 +143,19 @@ final class FrontEnd {
             }
         default: break
         }
-        guard message.flags & FrontEndMessage.needsReply != 0 else { return answer(nil) }
+        guard message.flags & FrontEndMessage.needsReply != 0 else { return response(nil) }
         reply(FrontEndMessage.bytes([isDone ? 0 : 1]))
     }
 
     private func configuration(_ message: FrontEndMessage) -> [UInt8] {
         let bytes = disk.properties.configuration(size: disk.size())
-        let (offset, count) = (Int(message.half(0)), Int(message.half(4)))
+        let (offset, count) = (Int(message.u32(0)), Int(message.u32(4)))
         guard offset + count <= bytes.count else { return [] }
         return Array(message.payload.prefix(12)) + Array(bytes[offset..<offset + count])
     }
 
     private func share(_ message: FrontEndMessage) -> Bool {
-        let count = min(Int(message.half(0)), message.files.count)
+        let count = min(Int(message.u32(0)), message.files.count)
         let regions = (0..<count).map { number in
             let start = 8 + 32 * number
             return (
@@ -175,7 +175,7 @@ final class FrontEnd {
     }
 
     private static func inflightSize(_ message: FrontEndMessage) -> (queues: Int, entries: UInt16) {
-        let sizes = message.half(16)
+        let sizes = message.u32(16)
         return (min(Int(sizes & 0xffff), Limits.maxQueues), UInt16(min(sizes >> 16, UInt32(Limits.maxQueueSize))))
     }
 

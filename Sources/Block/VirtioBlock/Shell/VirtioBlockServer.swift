@@ -95,9 +95,9 @@ public final class VirtioBlockServer: Sendable {
         while !use.withLock({ $0.isStopping }), let message = socket.receive() {
             let answered = loop.makePromise(of: FrontEndMessage?.self)
             loop.execute { frontEnd.value.receive(message) { answered.succeed($0) } }
-            guard let answer = try answered.futureResult.wait() else { continue }
-            socket.send(answer)
-            for file in answer.files { close(file) }
+            guard let reply = try answered.futureResult.wait() else { continue }
+            socket.send(reply)
+            for file in reply.files { close(file) }
         }
         use.withLock { ($0.frontEnd, $0.socket) = (nil, -1) }
         // Another machine may connect before all requests of this one have completed.

@@ -25,7 +25,7 @@ struct CephAuthorizer {
     }
 
     /// The reply to the client.
-    enum Answer {
+    enum Reply {
         case challenge(Bytes)
         case done(Bytes)
     }
@@ -43,7 +43,7 @@ struct CephAuthorizer {
     }
 
     /// Nil if the ticket is invalid, or belongs to a client with another global ID.
-    mutating func answer(to claim: Bytes, connectionSecret: Bytes) throws(WireError) -> Answer? {
+    mutating func reply(to claim: Bytes, connectionSecret: Bytes) throws(WireError) -> Reply? {
         var reader = ByteReader(claim)
         let claim = try Claim(from: &reader)
         guard let admission = gatekeeper.admission(for: claim.ticket), admission.permits(claim.number) else {

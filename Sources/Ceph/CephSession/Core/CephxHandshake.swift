@@ -7,7 +7,7 @@ import Wire
 /// allowed. A state machine without I/O: it takes the client's messages and returns the replies.
 struct CephxHandshake {
     /// The reply to the client.
-    enum Answer {
+    enum Reply {
         /// A challenge that the client must answer.
         case challenge(Bytes)
         case admitted(Admitted)
@@ -29,7 +29,7 @@ struct CephxHandshake {
     struct Admitted {
         var number: UInt64
         /// The payload of the final reply.
-        var answer: Bytes
+        var reply: Bytes
         /// The key with which both ends sign the handshake; nil without authentication.
         var key: Secret?
         /// The secret for secure mode; empty if frames are not encrypted.
@@ -69,14 +69,14 @@ struct CephxHandshake {
         daemon.service == .monitor ? (gatekeeper as? any CephMonitorGatekeeper) : nil
     }
 
-    private func refusal(_ reason: Refusal) -> Answer {
+    private func refusal(_ reason: Refusal) -> Reply {
         .refused(
             reason, allowsUnauthenticated ? [.tickets, .none] : [.tickets],
             daemon.seals && !isLocal ? [.sealed] : [.sealed, .plain])
     }
 
     /// Handles a client's request to authenticate with `method`. `modes` are the connection modes that it supports.
-    mutating func request(_ method: UInt32, _ modes: [UInt32], _ claim: Bytes) throws(WireError) -> Answer {
+    mutating func request(_ method: UInt32, _ modes: [UInt32], _ claim: Bytes) throws(WireError) -> Reply {
         self.modes = modes.compactMap(CephConnectionMode.init)
         (login, authorizer) = (nil, nil)
         switch CephAuthMethod(rawValue: method) {
@@ -85,10 +85,10 @@ struct CephxHandshake {
             guard mode != nil else { return refusal(.mode) }
             guard let monitor else {
                 authorizer = CephAuthorizer(gatekeeper)
-                return try answer(claim)
+                return try respond(claim)
             }
             guard monitor.hasTickets else { return refusal(.method) }
-            let (entity, number) = try Self.claimed(claim)
+            let (entity, number) = try Self.decodeIdentity(claim)
             let login = CephxServer(entity, number: number, gatekeeper: monitor)
             self.login = login
             return .challenge(login.encodedChallenge)
@@ -97,7 +97,7 @@ struct CephxHandshake {
     }
 
     /// Decodes the identity that a client claims. The first byte is the kind of claim.
-    private static func claimed(_ claim: Bytes) throws(WireError) -> (entity: Bytes, number: UInt64) {
+    private static func decodeIdentity(_ claim: Bytes) throws(WireError) -> (entity: Bytes, number: UInt64) {
         var reader = ByteReader(claim)
         _ = try reader.readU8()
         let kind = try reader.readU32(), name = try reader.readBytes(atMost: CephLimits.maxNameBytes)
@@ -106,33 +106,33 @@ struct CephxHandshake {
         return (entity, try reader.readU64())
     }
 
-    private func admit(_ claim: Bytes) throws(WireError) -> Answer {
-        let (entity, claimed) = try Self.claimed(claim)
+    private func admit(_ claim: Bytes) throws(WireError) -> Reply {
+        let (entity, claimed) = try Self.decodeIdentity(claim)
         guard let number = claimed == 0 ? monitor?.newNumber() : claimed else {
             throw WireError("a client without a number")
         }
-        return .admitted(Admitted(number: number, answer: .empty, claimed: String(entity), isNew: claimed == 0))
+        return .admitted(Admitted(number: number, reply: .empty, claimed: String(entity), isNew: claimed == 0))
     }
 
     /// Handles the client's answer to a challenge.
-    mutating func answer(_ payload: Bytes) throws(WireError) -> Answer {
+    mutating func respond(_ payload: Bytes) throws(WireError) -> Reply {
         let secret: Bytes = mode == .sealed ? gatekeeper.unguessable(Msgr2SecureFrames.secretSize) : .empty
         if login != nil {
-            guard let answer = try login?.answer(to: payload, connectionSecret: secret), let login else {
+            guard let reply = try login?.reply(to: payload, connectionSecret: secret), let login else {
                 return refusal(.wrongProof)
             }
             return .admitted(
                 Admitted(
-                    number: login.number, answer: answer, key: login.key, connectionSecret: secret, peer: login.peer,
+                    number: login.number, reply: reply, key: login.key, connectionSecret: secret, peer: login.peer,
                     isNew: login.isNew))
         }
         guard authorizer != nil else { throw WireError("an unexpected authentication reply") }
-        switch try authorizer?.answer(to: payload, connectionSecret: secret) {
-        case .challenge(let question)?: return .challenge(question)
-        case .done(let answer)?:
+        switch try authorizer?.reply(to: payload, connectionSecret: secret) {
+        case .challenge(let challenge)?: return .challenge(challenge)
+        case .done(let reply)?:
             return .admitted(
                 Admitted(
-                    number: authorizer?.number ?? 0, answer: answer, key: authorizer?.key, connectionSecret: secret,
+                    number: authorizer?.number ?? 0, reply: reply, key: authorizer?.key, connectionSecret: secret,
                     peer: authorizer?.peer))
         case nil: return refusal(.wrongProof)
         }
@@ -146,12 +146,12 @@ struct CephxHandshake {
         guard login != nil else { return nil }
         var reader = ByteReader(message.front)
         _ = try reader.readRaw(8 + 2 + 8 + 4)
-        let answer = try login?.renewed(try reader.readBytes(atMost: CephLimits.maxCephxPayloadBytes))
+        let reply = try login?.renewed(try reader.readBytes(atMost: CephLimits.maxCephxPayloadBytes))
         let front = Bytes.encoding { w in
             w.writeU32(CephAuthMethod.tickets.rawValue)
-            w.writeI32(answer == nil ? Refusal.wrongProof.result : 0)
+            w.writeI32(reply == nil ? Refusal.wrongProof.result : 0)
             w.writeU64(login?.number ?? 0)
-            w.writeBytes(answer ?? .empty)
+            w.writeBytes(reply ?? .empty)
             w.writeString("")
         }
         return CephMessage(.authenticationAnswer, tid: message.tid, front: front)

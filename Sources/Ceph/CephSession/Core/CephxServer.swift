@@ -53,7 +53,7 @@ struct CephxServer {
 
     /// The reply to the client's response; nil if its key is wrong. `connectionSecret` is empty if frames are not
     /// encrypted.
-    mutating func answer(to proof: Bytes, connectionSecret: Bytes) throws(WireError) -> Bytes? {
+    mutating func reply(to proof: Bytes, connectionSecret: Bytes) throws(WireError) -> Bytes? {
         var reader = ByteReader(proof)
         guard try reader.readU16() == Self.loginRequest else {
             throw WireError("its first request is not a login")
@@ -63,12 +63,12 @@ struct CephxServer {
 
     private mutating func logIn(_ reader: inout ByteReader, _ connectionSecret: Bytes) throws(WireError) -> Bytes? {
         let version = try reader.readU8()
-        let own = try reader.readRaw(8), shown = try reader.readU64()
+        let own = try reader.readRaw(8), claimed = try reader.readU64()
         _ = try reader.readRaw(1 + 8)
         let former = try reader.readBytes(atMost: CephLimits.maxCephxPayloadBytes)
         let wanted = try version >= 2 && reader.remaining >= 4 ? reader.readU32() : 0
         // As in Ceph, a key without any monitor caps cannot log in.
-        guard let admission = admission(shown, own), admission.peer.capabilities.texts[.monitor] != nil else {
+        guard let admission = admission(claimed, own), admission.peer.capabilities.texts[.monitor] != nil else {
             return nil
         }
         // Assign a new global ID, unless the session is already open or the client proves that it owns the old ID.
@@ -91,10 +91,10 @@ struct CephxServer {
     }
 
     /// During a key rotation, the client may have either key.
-    private func admission(_ shown: UInt64, _ own: Bytes) -> Admission? {
+    private func admission(_ claimed: UInt64, _ own: Bytes) -> Admission? {
         for _ in 0..<2 {
             guard let admission = gatekeeper.admission(ofEntity: entity) else { return nil }
-            if gatekeeper.seal(admission.secret).challengeResponse(challenge, own) == shown { return admission }
+            if gatekeeper.seal(admission.secret).challengeResponse(challenge, own) == claimed { return admission }
         }
         return nil
     }
@@ -107,8 +107,8 @@ struct CephxServer {
         guard kind == Self.ticketRequest, let key else {
             throw WireError("it asks the monitor for 0x\(String(kind, radix: 16))")
         }
-        let shown = try CephAuthorizer.Claim(from: &reader)
-        _ = try gatekeeper.seal(key).open(shown.authenticator, .authorizer)
+        let claimed = try CephAuthorizer.Claim(from: &reader)
+        _ = try gatekeeper.seal(key).open(claimed.authenticator, .authorizer)
         _ = try reader.readU8()
         let wanted = try reader.readU32()
         // Look the client up again: its caps may have changed, or its key may have been removed.

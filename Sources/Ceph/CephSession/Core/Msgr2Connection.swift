@@ -60,7 +60,7 @@ public struct Msgr2Connection: ~Copyable {
         (self.daemon, self.peer, self.gatekeeper) = (daemon, peer, gatekeeper)
         handshake = CephxHandshake(to: daemon, isLocal: peer.host.isLoopback, gatekeeper: gatekeeper)
         write(CephBanner.own)
-        if daemon.service != .monitor { greet() }
+        if daemon.service != .monitor { sendHello() }
     }
 
     /// True when messages may be sent.
@@ -106,7 +106,7 @@ public struct Msgr2Connection: ~Copyable {
         case (.open, .message):
             let message = try CephMessage(frame)
             guard message.kind == CephMessage.Kind.authentication.rawValue else { return .message(message) }
-            if let answer = try handshake.renewal(message) { send(answer) }
+            if let response = try handshake.renewal(message) { send(response) }
         case (.open, .keepAlive): write(.keepAliveAnswer) { $0.writeRaw(frame.first) }
         case (.open, .acknowledgement):
             var reader = ByteReader(frame.first)
@@ -124,13 +124,13 @@ public struct Msgr2Connection: ~Copyable {
                 try r.readU32()
             }
             let claim = try request.readBytes(atMost: CephLimits.maxCephxPayloadBytes)
-            let answer = try handshake.request(method, modes, claim)
-            try reply(answer, method)
-            if case .refused(.mode, _, _) = answer { return .refused(Self.modeAdvice) }
+            let response = try handshake.request(method, modes, claim)
+            try reply(response, method)
+            if case .refused(.mode, _, _) = response { return .refused(Self.modeAdvice) }
         case (.authentication, .authenticationAnswer):
             var payload = ByteReader(frame.first)
             try reply(
-                try handshake.answer(try payload.readBytes(atMost: CephLimits.maxCephxPayloadBytes)),
+                try handshake.respond(try payload.readBytes(atMost: CephLimits.maxCephxPayloadBytes)),
                 CephAuthMethod.tickets.rawValue)
         case (.signature, .signature):
             guard frame.first.isSameSecret(as: expectedSignature) else {
@@ -154,10 +154,10 @@ public struct Msgr2Connection: ~Copyable {
             daemon = CephDaemon(.manager, number: CephManager.number, nonce: CephManager.nonce, seals: daemon.seals)
             handshake.daemon = daemon
         }
-        greet()
+        sendHello()
     }
 
-    private mutating func greet() {
+    private mutating func sendHello() {
         let (service, address) = (daemon.service, peer)
         write(.hello) { w in
             w.writeU8(service.rawValue)
@@ -165,9 +165,9 @@ public struct Msgr2Connection: ~Copyable {
         }
     }
 
-    private mutating func reply(_ answer: CephxHandshake.Answer, _ method: UInt32) throws(WireError) {
-        switch answer {
-        case .challenge(let question): write(.authenticationMore) { $0.writeBytes(question) }
+    private mutating func reply(_ response: CephxHandshake.Reply, _ method: UInt32) throws(WireError) {
+        switch response {
+        case .challenge(let challenge): write(.authenticationMore) { $0.writeBytes(challenge) }
         case .admitted(let admitted): try admit(admitted)
         case .refused(let reason, let methods, let modes):
             refusals += 1
@@ -187,7 +187,7 @@ public struct Msgr2Connection: ~Copyable {
         write(.authenticationDone) { w in
             w.writeU64(admitted.number)
             w.writeU32((secret.isEmpty ? CephConnectionMode.plain : .sealed).rawValue)
-            w.writeBytes(admitted.answer)
+            w.writeBytes(admitted.reply)
         }
         stage = .signature
         if !secret.isEmpty { sealed = Msgr2SecureFrames(secret) }
@@ -299,14 +299,14 @@ public struct Msgr2Connection: ~Copyable {
 /// The msgr2 banner: eight characters, then the protocol features that the sender supports and those that it requires.
 enum CephBanner {
     /// The msgr2.1 frame format, which all clients since release 14.2.11 support.
-    private static let form: UInt64 = 1
+    private static let format: UInt64 = 1
     private static let magic = Array("ceph v2\n".utf8)
     private static let count = 26
 
     static let own = Bytes.encoding { w in
         w.writeRaw(Bytes(magic))
         w.writeU16(16)
-        w.writeU64(form)
+        w.writeU64(format)
         w.writeU64(0)
     }
 
@@ -323,7 +323,7 @@ enum CephBanner {
         guard banner.count == count else { return false }
         var reader = ByteReader(Bytes(banner))
         _ = try reader.readRaw(magic.count)
-        guard try reader.readU16() == 16, try reader.readU64() & form != 0 else {
+        guard try reader.readU16() == 16, try reader.readU64() & format != 0 else {
             throw WireError("it is older than Ceph 14.2.11")
         }
         return true

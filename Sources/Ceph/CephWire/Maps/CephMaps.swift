@@ -33,18 +33,18 @@ public struct CephMaps: Sendable {
         let moves = placements.moves(from: before, to: next, by: isNext ? increment : nil)
         for pool in next.poolsInOrder where moves.pools.contains(pool.id) {
             if !pool.placesGroups(as: before?.pools[pool.id]) { moved.insert(pool.id) }
-            for group in pool.groups { place(group, pool, next, after: before) }
+            for pg in pool.groups { place(pg, pool, next, after: before) }
         }
-        for group in moves.groups {
-            if let pool = next.pools[group.pool] { place(group, pool, next, after: before) }
+        for pg in moves.groups {
+            if let pool = next.pools[pg.pool] { place(pg, pool, next, after: before) }
         }
         if !moved.isEmpty { lastMove = next.epoch }
     }
 
-    private mutating func place(_ group: PGID, _ pool: Pool, _ next: OSDMap, after before: OSDMap?) {
+    private mutating func place(_ pg: PGID, _ pool: Pool, _ next: OSDMap, after before: OSDMap?) {
         var buffer = OSDMap.PlacementBuffer()
-        placements.place(group, in: pool, of: next, into: &buffer)
-        if !moved.contains(pool.id), buffer.placement != before?.placement(of: group) { moved.insert(pool.id) }
+        placements.place(pg, in: pool, of: next, into: &buffer)
+        if !moved.contains(pool.id), buffer.placement != before?.placement(of: pg) { moved.insert(pool.id) }
     }
 
     /// The map message for the newest epoch, encoded once for all clients. Nil before the first map.

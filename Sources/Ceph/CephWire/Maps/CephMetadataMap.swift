@@ -49,18 +49,18 @@ package struct CephMetadataMap {
     }
 
     private func message(_ version: UInt64, _ states: [State], _ cluster: UniqueID) -> CephMessage {
-        let shown = UInt32(truncatingIfNeeded: version)
+        let epoch = UInt32(truncatingIfNeeded: version)
         let front = Bytes.encoding { w in
             w.writeCeph(cluster)
-            w.writeU32(shown)
-            w.writeBytes(.encoding { $0.versioned(5, compatible: 4) { encode(shown, states, into: &$0) } })
+            w.writeU32(epoch)
+            w.writeBytes(.encoding { $0.versioned(5, compatible: 4) { encode(epoch, states, into: &$0) } })
         }
         return CephMessage(.metadataMap, front: front)
     }
 
-    private func encode(_ shown: UInt32, _ states: [State], into w: inout ByteWriter) {
+    private func encode(_ epoch: UInt32, _ states: [State], into w: inout ByteWriter) {
         let live = servers.enumerated().compactMap { rank, server in server.map { (rank: rank, server: $0) } }
-        w.writeU32(shown)
+        w.writeU32(epoch)
         // The flag that allows snapshots; the last failure; the rank of the root.
         w.writeU32(2)
         w.writeZeros(4 + 4)

@@ -119,14 +119,14 @@ public struct CephOSDMap {
         let clients = map.blocklist.sorted { $0.key < $1.key }.flatMap { run, end in
             CephInstance.addresses(of: run).map { ($0, end) }
         }
-        encode(blocked: clients + blockedAddresses.filter { $0.0.form != .range }, into: &w)
+        encode(blocked: clients + blockedAddresses.filter { $0.0.kind != .range }, into: &w)
     }
 
     private var blockedAddresses: [(CephAddress, UInt64)] {
         map.blockedAddresses.sorted { $0.key < $1.key }.map { (CephAddress($0.key), $0.value) }
     }
 
-    private var blockedRanges: [(CephAddress, UInt64)] { blockedAddresses.filter { $0.0.form == .range } }
+    private var blockedRanges: [(CephAddress, UInt64)] { blockedAddresses.filter { $0.0.kind == .range } }
 
     /// Encodes addresses with their expiry times in seconds.
     private func encode(blocked entries: [(CephAddress, UInt64)], into writer: inout ByteWriter) {

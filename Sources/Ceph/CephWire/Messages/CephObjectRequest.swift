@@ -145,14 +145,14 @@ public struct CephObjectAnswer: Sendable {
     public struct Echo: Sendable {
         public var tid: UInt64
         public var attempt: Int32
-        public var group: PGID
+        public var pg: PGID
         public var flags: CephObjectRequest.Flags
         public var name: Bytes
         /// The operations without their inputs, so that those can be freed.
         public var operations: [CephOperation]
 
         public init(_ request: CephObjectRequest) {
-            (tid, attempt, group, flags) = (request.tid, request.attempt, request.group, request.flags)
+            (tid, attempt, pg, flags) = (request.tid, request.attempt, request.group, request.flags)
             name = request.name.compacted()
             operations = request.operations
             for index in operations.indices { operations[index].input = .empty }
@@ -168,7 +168,7 @@ public struct CephObjectAnswer: Sendable {
     public var message: CephMessage {
         let front = Bytes.encoding(capacity: 160 + request.name.count + 46 * request.operations.count) { w in
             w.writeBytes(request.name)
-            w.writeCeph(request.group)
+            w.writeCeph(request.pg)
             w.writeU64(UInt64(request.flags.subtracting(.acknowledged).union(.onDisk).rawValue))
             w.writeI32(result)
             Self.encode(.zero, into: &w)
@@ -220,14 +220,14 @@ public struct CephWatchEvent: Sendable {
     /// The client that sent the notification.
     public var notifier: UInt64
     /// The watchers' notify acks.
-    public var answers: Bytes
+    public var replies: Bytes
 
     public init(
         _ kind: Kind, cookie: UInt64, number: UInt64 = 0, payload: Bytes = .empty, result: Int32 = 0,
         notifier: UInt64 = 0, answers: Bytes = .empty
     ) {
         (self.kind, self.cookie, self.number, self.payload) = (kind, cookie, number, payload)
-        (self.result, self.notifier, self.answers) = (result, notifier, answers)
+        (self.result, self.notifier, self.replies) = (result, notifier, answers)
     }
 
     /// The message to the client.
@@ -242,6 +242,6 @@ public struct CephWatchEvent: Sendable {
             w.writeI32(result)
             w.writeU64(notifier)
         }
-        return CephMessage(.watchEvent, version: 3, front: front, data: Payload(answers))
+        return CephMessage(.watchEvent, version: 3, front: front, data: Payload(replies))
     }
 }

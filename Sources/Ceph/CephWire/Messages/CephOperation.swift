@@ -140,15 +140,15 @@ public struct CephCopySource: Sendable {
     fileprivate init(_ operation: CephOperation) throws(WireError) {
         var reader = ByteReader(operation.input)
         name = try reader.readBytes(atMost: CephLimits.maxNameBytes)
-        let place = try reader.versioned("place", supported: 6) { r, _ throws(WireError) in
+        let locator = try reader.versioned("place", supported: 6) { r, _ throws(WireError) in
             let pool = PoolID(try r.readI64())
             _ = try r.readI32()
             return (
                 pool, try r.readBytes(atMost: CephLimits.maxNameBytes), try r.readBytes(atMost: CephLimits.maxNameBytes)
             )
         }
-        (pool, namespace) = (place.0, place.2)
+        (pool, namespace) = (locator.0, locator.2)
         (snap, version) = (SnapID(operation.values.0), operation.values.1)
-        isPlain = place.1.isEmpty && operation.values.2 & 0xff & ~Self.hintFlags == 0
+        isPlain = locator.1.isEmpty && operation.values.2 & 0xff & ~Self.hintFlags == 0
     }
 }

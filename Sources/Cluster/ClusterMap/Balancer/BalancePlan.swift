@@ -12,14 +12,14 @@ public struct BalanceError: Error, Hashable, Sendable, CustomStringConvertible {
 public struct BalancePlan: Hashable, Sendable {
     /// The move of one copy of a PG.
     public struct Move: Hashable, Sendable, CustomStringConvertible {
-        public var group: PGID
+        public var pg: PGID
         /// The OSD that has the copy.
         public var from: OSDID
         /// The OSD that gets the copy.
         public var to: OSDID
 
         /// The PG, and both OSDs with an arrow between them.
-        public var description: String { "\(group) \(from)->\(to)" }
+        public var description: String { "\(pg) \(from)->\(to)" }
     }
 
     /// How far the OSDs are from their ideal numbers of copies.

@@ -31,7 +31,7 @@ public struct Balancer {
     }
 
     /// The ideal number of copies of each OSD over all pools. An OSD that is down keeps what it has.
-    public static func ideals(of map: OSDMap) -> [OSDID: Double] {
+    public static func idealCopyCounts(of map: OSDMap) -> [OSDID: Double] {
         var ideals: [OSDID: Double] = [:]
         for pool in map.poolsInOrder {
             guard let balance = try? PoolBalance(pool, in: map) else { continue }
@@ -220,7 +220,7 @@ public struct Balancer {
                 unseen.remove(target)
                 hops[target] = Hop(pool: pool, seed: seed, source: source, target: target)
                 if goals.contains(target) {
-                    if follow(hops, to: target) { return true }
+                    if applyPath(hops, to: target) { return true }
                     continue
                 }
                 queue.append(target)
@@ -230,12 +230,12 @@ public struct Balancer {
     }
 
     /// Follows the path that ends at `target`. Hops of the same PG may conflict; then nothing is moved.
-    private mutating func follow(_ hops: [Int: Hop], to target: Int) -> Bool {
+    private mutating func applyPath(_ hops: [Int: Hop], to target: Int) -> Bool {
         var path: [Hop] = []
-        var place = target
-        while let hop = hops[place] {
+        var position = target
+        while let hop = hops[position] {
             path.append(hop)
-            place = hop.source
+            position = hop.source
         }
         let before = (pools, total, steps)
         for hop in path {
@@ -258,14 +258,14 @@ public struct Balancer {
             let pool = balance.pool
             plan.after[pool.id] = BalancePlan.Spread(balance.surplus)
             for seed in 0..<pool.groupCount {
-                let group = PGID(pool: pool.id, seed: seed)
+                let pg = PGID(pool: pool.id, seed: seed)
                 let items = balance.items[Int(seed)]
                 let (before, after) = (balance.start[Int(seed)], balance.current[Int(seed)])
                 let gone = before.filter { !after.contains($0) }
                 let come = after.filter { !before.contains($0) }
-                for (from, to) in zip(gone, come) { plan.moves.append(.init(group: group, from: from, to: to)) }
-                if before != after, (map.exceptions.upmapItems[group] ?? []) != items {
-                    plan.changes.upmapItems[group] = items
+                for (from, to) in zip(gone, come) { plan.moves.append(.init(pg: pg, from: from, to: to)) }
+                if before != after, (map.exceptions.upmapItems[pg] ?? []) != items {
+                    plan.changes.upmapItems[pg] = items
                 }
             }
             if let after = plan.after[pool.id], !after.isWithinOne, !plan.isCut { explain(balance, map) }
@@ -279,8 +279,8 @@ public struct Balancer {
         var named = Set<String>()
         for (osd, surplus) in balance.surplus.enumerated() where abs(surplus) > 1 + BalancePlan.Spread.slack {
             let id = OSDID(Int32(osd))
-            guard let place = balance.shape.position(of: id) else { continue }
-            let bucket = place.domain < 0 ? nil : balance.shape.parts[place.part].domains[place.domain].bucket
+            guard let position = balance.shape.position(of: id) else { continue }
+            let bucket = position.domain < 0 ? nil : balance.shape.parts[position.part].domains[position.domain].bucket
             let name = bucket.flatMap { map.crush.bucket($0)?.name } ?? id.description
             guard named.insert(name).inserted else { continue }
             let amount = surplus > 0 ? "more" : "less"

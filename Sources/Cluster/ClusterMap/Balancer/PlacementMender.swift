@@ -28,9 +28,9 @@ struct PlacementMender {
         // A rule with two steps leaves out a domain that CRUSH has not found, so later positions shift.
         let isShifted = !pool.canShift && raw.count < Int(pool.size)
         var chosen = interleaved(isShifted ? padded(raw) : raw)
-        if isShifted { chosen = realigned(chosen, with: former(seed)) }
+        if isShifted { chosen = realigned(chosen, with: previousPlacement(seed)) }
         let isSound = chosen.count == Int(pool.size) && chosen.indices.allSatisfy { isKept($0, of: chosen, former: []) }
-        let set = isSound ? chosen : setsByInput[input] ?? mended(chosen, input: input, former: former(seed))
+        let set = isSound ? chosen : setsByInput[input] ?? repaired(chosen, input: input, former: previousPlacement(seed))
         if !isSound { setsByInput[input] = set }
         return set == raw || set.allSatisfy { $0 == .none } ? [] : set
     }
@@ -56,7 +56,7 @@ struct PlacementMender {
     }
 
     /// Where the PG was, without the moves of the balancer.
-    private mutating func former(_ seed: UInt32) -> [OSDID] {
+    private mutating func previousPlacement(_ seed: UInt32) -> [OSDID] {
         if let upmap = earlier.exceptions.upmaps[PGID(pool: pool.id, seed: seed)] { return upmap }
         guard let before = earlier.pools[pool.id] else { return [] }
         earlier.place(seed, in: before, into: &buffer)
@@ -70,7 +70,7 @@ struct PlacementMender {
         return index == zip(set, former).map { $0 == osd && $1 == osd }.firstIndex(of: true) ?? set.firstIndex(of: osd)
     }
 
-    private func mended(_ chosen: [OSDID], input: UInt32, former: [OSDID]) -> [OSDID] {
+    private func repaired(_ chosen: [OSDID], input: UInt32, former: [OSDID]) -> [OSDID] {
         var set = chosen.indices.map { isKept($0, of: chosen, former: former) ? chosen[$0] : .none }
         if pool.canShift { set.removeAll { $0 == .none } }
         set = padded(set)
@@ -100,10 +100,10 @@ struct PlacementMender {
     }
 
     private func isFree(_ osd: OSDID, at index: Int, in set: [OSDID]) -> Bool {
-        guard let shape, let place = shape.position(of: osd), place.part == part(at: index, in: set) else {
+        guard let shape, let position = shape.position(of: osd), position.part == part(at: index, in: set) else {
             return false
         }
-        return map.osds[osd]?.isIn == true && !set.contains(osd) && shape.hasRoom(for: place, in: set)
+        return map.osds[osd]?.isIn == true && !set.contains(osd) && shape.hasRoom(for: position, in: set)
     }
 
     /// OSDs that are up come first. Among them, heavier ones are chosen more often.
@@ -124,13 +124,13 @@ extension OSDMap {
         var changes = PGExceptions()
         for pool in pools {
             var mender = PlacementMender(pool, shardsPerDomain: shardsPerDomain(pool), in: self, after: earlier)
-            for group in pool.groups {
-                let upmap = mender.upmap(of: group.seed)
-                if upmap != exceptions.upmaps[group] ?? [] { changes.upmaps[group] = upmap }
+            for pg in pool.groups {
+                let upmap = mender.upmap(of: pg.seed)
+                if upmap != exceptions.upmaps[pg] ?? [] { changes.upmaps[pg] = upmap }
             }
         }
-        for group in exceptions.upmaps.keys where group.seed >= self.pools[group.pool]?.groupCount ?? 0 {
-            changes.upmaps[group] = []
+        for pg in exceptions.upmaps.keys where pg.seed >= self.pools[pg.pool]?.groupCount ?? 0 {
+            changes.upmaps[pg] = []
         }
         guard !exceptions.upmapItems.isEmpty else { return changes }
         var mended = self

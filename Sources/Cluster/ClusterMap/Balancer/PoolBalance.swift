@@ -51,19 +51,19 @@ struct PoolBalance {
         bare.exceptions = PGExceptions()
         var buffer = OSDMap.PlacementBuffer()
         for seed in 0..<pool.groupCount {
-            let group = PGID(pool: pool.id, seed: seed)
+            let pg = PGID(pool: pool.id, seed: seed)
             bare.place(seed, in: pool, into: &buffer)
             var base = buffer.raw
-            if let list = map.exceptions.upmaps[group], !list.contains(where: { $0 != .none && map.osds.isOut($0) }) {
+            if let list = map.exceptions.upmaps[pg], !list.contains(where: { $0 != .none && map.osds.isOut($0) }) {
                 base = list
             }
             // Keeps only the items that take effect. The others are not part of the balance, and the next change
             // removes them.
-            let (kept, set) = map.effective(map.exceptions.upmapItems[group] ?? [], on: base, shape)
+            let (kept, set) = map.effective(map.exceptions.upmapItems[pg] ?? [], on: base, shape)
             raw.append(base)
             items.append(Self.joined(kept))
             current.append(set)
-            start.append(map.placementIfAllUp(base, group))
+            start.append(map.placementIfAllUp(base, pg))
             for osd in set where osd != .none { holders[Int(osd.rawValue)].append(seed) }
         }
     }
@@ -94,10 +94,10 @@ struct PoolBalance {
         var copies = 0.0
         var kept = [Int](repeating: 0, count: part.domains.count)
         for osd in part.osds where isParticipating.indices.contains(Int(osd.rawValue)) {
-            guard let place = shape.position(of: osd) else { continue }
+            guard let position = shape.position(of: osd) else { continue }
             let held = holders[Int(osd.rawValue)].count
             guard isParticipating[Int(osd.rawValue)] else {
-                var domain = place.domain
+                var domain = position.domain
                 while domain >= 0 {
                     kept[domain] += held
                     domain = part.domains[domain].parent
@@ -105,8 +105,8 @@ struct PoolBalance {
                 continue
             }
             copies += Double(held)
-            if place.domain < 0 { top.append(osd) } else { below[place.domain].append(osd) }
-            var domain = place.domain
+            if position.domain < 0 { top.append(osd) } else { below[position.domain].append(osd) }
+            var domain = position.domain
             while domain >= 0 {
                 weights[domain] += weight(osd, map)
                 domain = part.domains[domain].parent
@@ -196,36 +196,36 @@ struct PoolBalance {
 
     /// True when the copy of a PG on `source` can go to `target`.
     func allows(_ seed: UInt32, from source: OSDID, to target: OSDID) -> Bool {
-        let group = Int(seed)
-        guard shape.allows(current[group], replacing: source, by: target) else { return false }
-        guard raw[group].contains(target), !isCRUSHChoice(group, source, target) else { return true }
+        let pg = Int(seed)
+        guard shape.allows(current[pg], replacing: source, by: target) else { return false }
+        guard raw[pg].contains(target), !isCRUSHChoice(pg, source, target) else { return true }
         // The target's own copy was moved away. In an erasure-coded pool positions matter, so an exchange would move
         // both shards.
         return pool.canShift
     }
 
     /// True when CRUSH chose the target for the position that the source has now.
-    private func isCRUSHChoice(_ group: Int, _ source: OSDID, _ target: OSDID) -> Bool {
-        items[group].contains { $0.from == target && $0.to == source }
+    private func isCRUSHChoice(_ pg: Int, _ source: OSDID, _ target: OSDID) -> Bool {
+        items[pg].contains { $0.from == target && $0.to == source }
     }
 
     /// Moves the copy of a PG.
     mutating func move(_ seed: UInt32, from source: OSDID, to target: OSDID) {
-        let group = Int(seed)
-        guard let place = current[group].firstIndex(of: source) else {
+        let pg = Int(seed)
+        guard let position = current[pg].firstIndex(of: source) else {
             preconditionFailure("\(pool.id).\(seed) has no copy on \(source)")
         }
-        current[group][place] = target
-        let index = items[group].firstIndex { $0.to == source }
-        let other = items[group].firstIndex { $0.from == target }
+        current[pg][position] = target
+        let index = items[pg].firstIndex { $0.to == source }
+        let other = items[pg].firstIndex { $0.from == target }
         switch (index, other) {
-        case (let index?, let other?) where index == other: items[group].remove(at: index)
+        case (let index?, let other?) where index == other: items[pg].remove(at: index)
         case (let index?, let other?):
-            items[group][index].to = items[group][other].to
-            items[group].remove(at: other)
-        case (let index?, nil): items[group][index].to = target
-        case (nil, let other?): items[group][other].from = source
-        case (nil, nil): items[group].append(UpmapItem(from: source, to: target))
+            items[pg][index].to = items[pg][other].to
+            items[pg].remove(at: other)
+        case (let index?, nil): items[pg][index].to = target
+        case (nil, let other?): items[pg][other].from = source
+        case (nil, nil): items[pg].append(UpmapItem(from: source, to: target))
         }
         if let index = holders[Int(source.rawValue)].firstIndex(of: seed) {
             holders[Int(source.rawValue)].swapAt(index, holders[Int(source.rawValue)].count - 1)
@@ -239,17 +239,17 @@ struct PoolBalance {
     /// How good it is to move this copy: higher is better. A copy that was moved before still moves only once in total.
     /// One that returns to CRUSH's choice needs no exception any more.
     func preference(_ seed: UInt32, from source: OSDID, to target: OSDID) -> Int {
-        let group = Int(seed)
-        if !start[group].contains(source) { return start[group].contains(target) ? 3 : 2 }
-        return isCRUSHChoice(group, source, target) ? 1 : 0
+        let pg = Int(seed)
+        if !start[pg].contains(source) { return start[pg].contains(target) ? 3 : 2 }
+        return isCRUSHChoice(pg, source, target) ? 1 : 0
     }
 }
 
 extension OSDMap {
     /// Applies the PG's upmap items to a raw set, as if all OSDs were up.
-    func placementIfAllUp(_ raw: [OSDID], _ group: PGID) -> [OSDID] {
+    func placementIfAllUp(_ raw: [OSDID], _ pg: PGID) -> [OSDID] {
         var set = raw
-        applyUpmaps(group, to: &set)
+        applyUpmaps(pg, to: &set)
         return set
     }
 }

@@ -20,11 +20,11 @@ package struct RecoverySpread {
         guard let shape = try? RuleShape(of: pool, in: map.crush) else { return nil }
         limits = shape.parts.map { ($0.copies, $0.levels.last?.capacity ?? 1) }
         members = shape.parts.flatMap(\.osds).compactMap { osd in
-            guard let place = shape.position(of: osd), map.osds[osd]?.isIn == true else { return nil }
-            let weight = Double(place.weight) * Double(map.osds.reweights[Int(osd.rawValue)].rawValue)
+            guard let position = shape.position(of: osd), map.osds[osd]?.isIn == true else { return nil }
+            let weight = Double(position.weight) * Double(map.osds.reweights[Int(osd.rawValue)].rawValue)
             // Without a level above them, the OSDs are the domains.
             return Member(
-                osd: osd, part: place.part, domain: place.domain < 0 ? Int(osd.rawValue) : place.domain, weight: weight)
+                osd: osd, part: position.part, domain: position.domain < 0 ? Int(osd.rawValue) : position.domain, weight: weight)
         }
     }
 
@@ -41,8 +41,8 @@ package struct RecoverySpread {
             }
             let affected = Set(gone.map(\.domain)), oneCopy = sum(all) / Double(copies)
             // The share of the PGs for which another domain has a free place. Their own domain always has one.
-            let places = domains.count { !affected.contains($0.key) } * capacity
-            let elsewhere = Double(max(0, places - (copies - capacity))) / Double(max(1, places))
+            let slots = domains.count { !affected.contains($0.key) } * capacity
+            let elsewhere = Double(max(0, slots - (copies - capacity))) / Double(max(1, slots))
             let weights = domains.map { $0.value.reduce(0) { $0 + $1.weight } }
             let shares = PoolBalance.distribute(
                 sum(gone), zip(domains, weights).map { $1 * (affected.contains($0.key) ? 1 : elsewhere) },

@@ -56,7 +56,7 @@ struct RuleShape {
         for step in rule.steps {
             if case .take(let item) = step {
                 open = (item, [])
-            } else if let choice = Self.choice(step) {
+            } else if let choice = Self.chooseStep(step) {
                 open?.steps.append((choice.count > 0 ? choice.count : choice.count + left, choice.type, choice.leaf))
             } else if case .emit = step {
                 guard let (take, steps) = open, left > 0 else { continue }
@@ -69,7 +69,7 @@ struct RuleShape {
         }
     }
 
-    private static func choice(_ step: Rule.Step) -> (count: Int, type: TypeID, leaf: Bool)? {
+    private static func chooseStep(_ step: Rule.Step) -> (count: Int, type: TypeID, leaf: Bool)? {
         switch step {
         case .chooseFirstN(let count, let type), .chooseIndep(let count, let type): (Int(count), type, false)
         case .chooseLeafFirstN(let count, let type), .chooseLeafIndep(let count, let type): (Int(count), type, true)
@@ -119,8 +119,8 @@ struct RuleShape {
             if let osd = item.id.osd {
                 // CRUSH never reaches an OSD that lacks an ancestor at some level.
                 guard level == types.count else { continue }
-                let place = Position(part: parts.count, domain: parent, weight: item.weight.rawValue)
-                guard note(place, of: osd) else { throw DuplicatePath(item: item.id) }
+                let position = Position(part: parts.count, domain: parent, weight: item.weight.rawValue)
+                guard setPosition(position, of: osd) else { throw DuplicatePath(item: item.id) }
                 part.osds.append(osd)
             } else if let below = crush.bucket(item.id) {
                 guard seen.insert(item.id).inserted else { throw DuplicatePath(item: item.id) }
@@ -135,13 +135,13 @@ struct RuleShape {
     }
 
     /// False if the OSD already has a position.
-    private mutating func note(_ place: Position, of osd: OSDID) -> Bool {
+    private mutating func setPosition(_ position: Position, of osd: OSDID) -> Bool {
         let index = Int(osd.rawValue)
         if index >= positions.count {
             positions.append(contentsOf: repeatElement(Position(), count: index + 1 - positions.count))
         }
         guard positions[index].part < 0 else { return false }
-        positions[index] = place
+        positions[index] = position
         return true
     }
 
@@ -156,11 +156,11 @@ struct RuleShape {
     /// True when `replacement` can replace `replaced` in `set`: the rule can choose it there, it is not in the set yet,
     /// and none of its domains exceeds its capacity.
     func allows(_ set: [OSDID], replacing replaced: OSDID, by replacement: OSDID) -> Bool {
-        guard let place = position(of: replacement), let old = self.position(of: replaced), place.part == old.part
+        guard let index = position(of: replacement), let old = self.position(of: replaced), index.part == old.part
         else {
             return false
         }
-        return !set.contains(replacement) && fits(place, in: set, without: replaced)
+        return !set.contains(replacement) && fits(index, in: set, without: replaced)
     }
 
     /// True when `set` follows the rule as it is.
@@ -168,14 +168,14 @@ struct RuleShape {
         set.allSatisfy { osd in osd == .none || position(of: osd).map { fits($0, in: set, without: osd) } ?? false }
     }
 
-    /// True when an OSD at `place` can fill a hole of `set`. If the rule spreads a PG over several domains, it may then use
+    /// True when an OSD at `position` can fill a hole of `set`. If the rule spreads a PG over several domains, it may then use
     /// more of them, which is no less safe.
-    func hasRoom(for place: Position, in set: [OSDID]) -> Bool { fits(place, in: set, without: .none, maySpread: true) }
+    func hasRoom(for position: Position, in set: [OSDID]) -> Bool { fits(position, in: set, without: .none, maySpread: true) }
 
-    /// True when one more OSD at `place` would exceed the capacity of no domain above it.
-    private func fits(_ place: Position, in set: [OSDID], without replaced: OSDID, maySpread: Bool = false) -> Bool {
-        let part = parts[place.part]
-        var domain = place.domain
+    /// True when one more OSD at `position` would exceed the capacity of no domain above it.
+    private func fits(_ position: Position, in set: [OSDID], without replaced: OSDID, maySpread: Bool = false) -> Bool {
+        let part = parts[position.part]
+        var domain = position.domain
         var level = part.levels.count - 1
         // For each domain of the new OSD, from the lowest up: counts the OSDs in it, and the domains of its level in
         // use.
@@ -184,14 +184,14 @@ struct RuleShape {
             var here = 1
             var isNew = true
             for osd in set where osd != replaced && osd != .none {
-                if self.domain(of: osd, level: level, in: place.part) == domain {
+                if self.domain(of: osd, level: level, in: position.part) == domain {
                     here += 1
                     isNew = false
                 }
             }
             guard here <= part.levels[level].capacity else { return false }
             if isNew, !maySpread || part.levels[level].domains == 1 {
-                let others = siblings(below: parent, level, set, without: replaced, in: place.part)
+                let others = siblings(below: parent, level, set, without: replaced, in: position.part)
                 guard others < part.levels[level].domains else { return false }
             }
             domain = parent
@@ -219,9 +219,9 @@ struct RuleShape {
     /// The domain of a level that an OSD is in; -1 when the part cannot choose it.
     @inline(__always)
     func domain(of osd: OSDID, level: Int, in part: Int) -> Int {
-        guard let place = position(of: osd), place.part == part else { return -1 }
+        guard let index = position(of: osd), index.part == part else { return -1 }
         let part = parts[part]
-        var domain = place.domain
+        var domain = index.domain
         while domain >= 0, part.domains[domain].level > level { domain = part.domains[domain].parent }
         return domain
     }

@@ -4,33 +4,33 @@ import Wire
 extension OSDMap {
     /// Throws unless these upmap items of a PG take effect, one after another, and follow the rule of its pool. The
     /// error names the first problem.
-    public func check(_ items: [UpmapItem], of group: PGID, in pool: Pool) throws(BalanceError) {
-        guard !pool.isToBeMerged(group.seed) else {
+    public func check(_ items: [UpmapItem], of pg: PGID, in pool: Pool) throws(BalanceError) {
+        guard !pool.isToBeMerged(pg.seed) else {
             throw BalanceError(
-                "PG \(group) is to be merged: it must stay on the OSDs of the PGs that it is merged with")
+                "PG \(pg) is to be merged: it must stay on the OSDs of the PGs that it is merged with")
         }
         let shape = try RuleShape(of: pool, in: crush)
-        var set = setBeforeUpmapItems(of: group, in: pool)
+        var set = setBeforeUpmapItems(of: pg, in: pool)
         for item in items {
             func refuse(_ why: String) -> BalanceError {
-                BalanceError("\(item.to) cannot replace \(item.from) in PG \(group): \(why)")
+                BalanceError("\(item.to) cannot replace \(item.from) in PG \(pg): \(why)")
             }
-            let shown = "[" + set.map { $0 == .none ? "NONE" : "\($0.rawValue)" }.joined(separator: ",") + "]"
-            guard let place = set.firstIndex(of: item.from) else { throw refuse("\(item.from) is not in \(shown)") }
-            guard !set.contains(item.to) else { throw refuse("it is in \(shown) already") }
+            let formatted = "[" + set.map { $0 == .none ? "NONE" : "\($0.rawValue)" }.joined(separator: ",") + "]"
+            guard let position = set.firstIndex(of: item.from) else { throw refuse("\(item.from) is not in \(formatted)") }
+            guard !set.contains(item.to) else { throw refuse("it is in \(formatted) already") }
             guard !osds.isOut(item.to) else { throw refuse("it is out") }
             guard shape.position(of: item.to) != nil else {
                 throw refuse("the rule of pool '\(pool.name)' does not choose it")
             }
-            set[place] = item.to
+            set[position] = item.to
         }
         // Check this at the end, since one upmap item may make room for another.
         for item in items where set.contains(item.to) {
             var bare = set
-            if let place = bare.firstIndex(of: item.to) { bare[place] = item.from }
+            if let position = bare.firstIndex(of: item.to) { bare[position] = item.from }
             guard shape.allows(bare, replacing: item.from, by: item.to) || shape.accepts(set) else {
                 throw BalanceError(
-                    "\(item.to) cannot replace \(item.from) in PG \(group): its failure domain has a copy of "
+                    "\(item.to) cannot replace \(item.from) in PG \(pg): its failure domain has a copy of "
                         + "the PG already")
             }
         }
@@ -42,10 +42,10 @@ extension OSDMap {
         func apply(_ allows: ([OSDID], UpmapItem) -> Bool) -> (items: [UpmapItem], set: [OSDID]) {
             var set = base
             let kept = items.filter { item in
-                guard !osds.isOut(item.to), !set.contains(item.to), let place = set.firstIndex(of: item.from),
+                guard !osds.isOut(item.to), !set.contains(item.to), let position = set.firstIndex(of: item.from),
                     allows(set, item)
                 else { return false }
-                set[place] = item.to
+                set[position] = item.to
                 return true
             }
             return (kept, set)
@@ -56,12 +56,12 @@ extension OSDMap {
     }
 
     /// The set that CRUSH, or the PG's upmap, chooses.
-    private func setBeforeUpmapItems(of group: PGID, in pool: Pool) -> [OSDID] {
+    private func setBeforeUpmapItems(of pg: PGID, in pool: Pool) -> [OSDID] {
         var bare = self
         bare.exceptions = PGExceptions()
         var buffer = PlacementBuffer()
-        bare.place(group.seed, in: pool, into: &buffer)
-        if let list = exceptions.upmaps[group], !list.contains(where: { $0 != .none && osds.isOut($0) }) { return list }
+        bare.place(pg.seed, in: pool, into: &buffer)
+        if let list = exceptions.upmaps[pg], !list.contains(where: { $0 != .none && osds.isOut($0) }) { return list }
         return buffer.raw
     }
 
@@ -70,23 +70,23 @@ extension OSDMap {
     public var staleUpmaps: PGExceptions {
         var changes = PGExceptions()
         var shapes: [PoolID: RuleShape] = [:]
-        for group in Set(exceptions.upmaps.keys).union(exceptions.upmapItems.keys) {
-            guard let pool = pools[group.pool], group.seed < pool.groupCount, !pool.isToBeMerged(group.seed) else {
-                if exceptions.upmaps[group] != nil { changes.upmaps[group] = [] }
-                if exceptions.upmapItems[group] != nil { changes.upmapItems[group] = [] }
+        for pg in Set(exceptions.upmaps.keys).union(exceptions.upmapItems.keys) {
+            guard let pool = pools[pg.pool], pg.seed < pool.groupCount, !pool.isToBeMerged(pg.seed) else {
+                if exceptions.upmaps[pg] != nil { changes.upmaps[pg] = [] }
+                if exceptions.upmapItems[pg] != nil { changes.upmapItems[pg] = [] }
                 continue
             }
             if shapes[pool.id] == nil { shapes[pool.id] = try? RuleShape(of: pool, in: crush) }
             // If PGs cannot be checked against a rule, their upmaps are left to the administrator.
             guard let shape = shapes[pool.id] else { continue }
-            if let list = exceptions.upmaps[group],
+            if let list = exceptions.upmaps[pg],
                 list.contains(where: { $0 != .none && (osds.isOut($0) || shape.position(of: $0) == nil) })
             {
-                changes.upmaps[group] = []
+                changes.upmaps[pg] = []
             }
-            guard let items = exceptions.upmapItems[group] else { continue }
-            let kept = effective(items, on: setBeforeUpmapItems(of: group, in: pool), shape).items
-            if kept != items { changes.upmapItems[group] = kept }
+            guard let items = exceptions.upmapItems[pg] else { continue }
+            let kept = effective(items, on: setBeforeUpmapItems(of: pg, in: pool), shape).items
+            if kept != items { changes.upmapItems[pg] = kept }
         }
         return changes
     }

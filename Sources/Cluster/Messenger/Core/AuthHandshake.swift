@@ -58,8 +58,8 @@ package final class AuthHandshake {
     ) throws(TLSError) {
         role = .initiator(credential, service, address: address)
         isEncrypted = encrypted
-        let forms = encrypted ? [FrameForm.encrypted] : [.plain, .encrypted]
-        session = try TLSSession(initiator: .initiator, showing: credential, protocols: forms.map(\.rawValue))
+        let formats = encrypted ? [FrameForm.encrypted] : [.plain, .encrypted]
+        session = try TLSSession(initiator: .initiator, showing: credential, protocols: formats.map(\.rawValue))
     }
 
     /// Waits for an initiator. Without a gatekeeper, no initiator can authenticate.

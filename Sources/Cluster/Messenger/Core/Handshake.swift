@@ -161,8 +161,8 @@ extension Identity {
 
     /// Why this identity and `peer` cannot communicate; nil when they can.
     package func conflict(with peer: Identity) -> String? {
-        guard let mine = cluster, let theirs = peer.cluster, mine != theirs else { return nil }
+        guard let local = cluster, let remote = peer.cluster, local != remote else { return nil }
         return
-            "\(entity) belongs to cluster \(mine), \(peer.entity) to cluster \(theirs): check its address and directory"
+            "\(entity) belongs to cluster \(local), \(peer.entity) to cluster \(remote): check its address and directory"
     }
 }

@@ -70,10 +70,10 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        if case .handshake(let proof) = mode, proof.awaitsFirstByte, let guest = messenger.guest,
-            unwrapInboundIn(data).readableBytesView.first == guest.firstByte
+        if case .handshake(let proof) = mode, proof.awaitsFirstByte, let foreignProtocol = messenger.guest,
+            unwrapInboundIn(data).readableBytesView.first == foreignProtocol.firstByte
         {
-            return handOver(context, to: guest, data)
+            return handOver(context, to: foreignProtocol, data)
         }
         unwrapInboundIn(data).withUnsafeReadableBytes { handleInput($0) }
         guard !isClosing, case .plain = mode, let socket else { return }
@@ -81,14 +81,14 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
     }
 
     /// The peer speaks another protocol: hands the channel over to that protocol's handler.
-    private func handOver(_ context: ChannelHandlerContext, to guest: ForeignProtocol, _ data: NIOAny) {
+    private func handOver(_ context: ChannelHandlerContext, to foreignProtocol: ForeignProtocol, _ data: NIOAny) {
         guard !isClosing else { return }
         isClosing = true
         // This handler and its context retain each other, so break the cycle.
         socket?.stopReading()
         (socket, self.context) = (nil, nil)
         messenger.handedOver(id)
-        do { try guest.accept(context.channel) } catch { return context.close(promise: nil) }
+        do { try foreignProtocol.accept(context.channel) } catch { return context.close(promise: nil) }
         context.fireChannelRead(data)
         context.pipeline.syncOperations.removeHandler(context: context, promise: nil)
     }

@@ -9,7 +9,7 @@ enum LocalSocket {
     static let bufferBytes = 2 << 20
 
     /// The socket for a TCP address; nil for addresses that other hosts can reach.
-    static func counterpart(_ address: SocketAddress?) -> SocketAddress? {
+    static func unixAddress(_ address: SocketAddress?) -> SocketAddress? {
         guard let address, SocketOptions.isLocal(address), let host = address.ipAddress, let port = address.port else {
             return nil
         }

@@ -105,7 +105,7 @@ public final class Messenger<Handler: MessengerHandler> {
                 isInUse: (error as? IOError)?.errnoCode == EADDRINUSE)
         }.flatMap { [self] channel in
             listeners.append(channel)
-            let local = LocalSocket.counterpart(channel.localAddress)
+            let local = LocalSocket.unixAddress(channel.localAddress)
             guard !isShutDown, local != nil || core.requiresAuthentication else {
                 channel.close(promise: nil)
                 return loop.makeFailedFuture(
@@ -271,7 +271,7 @@ extension Messenger: MessengerEnvironment {
         let dialing: EventLoopFuture<any Channel>
         if let address = try? SocketAddress(ipAddress: endpoint.host, port: Int(endpoint.port)) {
             let overTCP = client().channelOption(.tcpOption(.tcp_nodelay), value: 1)
-            if let local = LocalSocket.counterpart(address) {
+            if let local = LocalSocket.unixAddress(address) {
                 // If the local socket does not answer, use TCP: the port may lead elsewhere, for example through a
                 // tunnel.
                 dialing = client().channelOption(.socketOption(.so_sndbuf), value: LocalSocket.bufferBytes)
@@ -344,7 +344,7 @@ extension Messenger: MessengerEnvironment {
     }
 
     public func scheduleTurnEnd() {
-        if directTurnEnd?.follow() != true { loop.execute(turnEnd) }
+        if directTurnEnd?.schedule() != true { loop.execute(turnEnd) }
     }
 
     public func random() -> UInt64 { generator.next() }

@@ -238,7 +238,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         let isAnswer = if case .noQuorum = message { false } else { true }
         if isAnswer, noQuorumReason != nil { (noQuorumReason, isNoQuorumCertain, failures) = (nil, false, 0) }
         switch message {
-        case .maps(let update): follow(update)
+        case .maps(let update): applyUpdate(update)
         case .commandReply(let reply): end(reply.number, .success(reply))
         case .bootRefused(let reason): owner.bootRefused(reason)
         case .convertStore: owner.convertStore()
@@ -441,7 +441,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
 
     // MARK: Maps
 
-    private func follow(_ update: MapUpdate) {
+    private func applyUpdate(_ update: MapUpdate) {
         if let cluster, update.cluster != cluster {
             return abandonMonitor("is of cluster \(update.cluster), not of \(cluster): check the list of monitors")
         }

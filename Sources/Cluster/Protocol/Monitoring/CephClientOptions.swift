@@ -18,7 +18,7 @@ extension DaemonOption {
             }
         }
 
-        func takes(_ value: String) -> Bool {
+        func accepts(_ value: String) -> Bool {
             let digits = value.prefix { $0.isASCII && $0.isNumber }, rest = value.dropFirst(digits.count)
             guard UInt64(digits) != nil else { return false }
             switch self {

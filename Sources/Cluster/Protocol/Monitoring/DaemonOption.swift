@@ -75,7 +75,7 @@ public struct DaemonOption: Hashable, Sendable {
     /// Whether the option accepts this value.
     public func takes(_ value: String) -> Bool {
         if value.utf8.first == UInt8(ascii: "+") { return false }
-        if let syntax, !syntax.takes(value) { return false }
+        if let syntax, !syntax.accepts(value) { return false }
         return switch kind {
         case .number(let range), .seconds(let range): UInt64(value).map { range.contains($0) } ?? false
         case .amount: Self.amount(value) != nil

@@ -22,9 +22,9 @@ public struct DiskFault: Hashable, Sendable {
 
     /// Parses `text`; nil if it is not in that form.
     public init?(text: String) {
-        let words = text.split(separator: ": ", maxSplits: 1, omittingEmptySubsequences: false)
-        guard words.count == 2, let kind = Kind(rawValue: String(words[0])) else { return nil }
-        self.init(kind, String(words[1]))
+        let fields = text.split(separator: ": ", maxSplits: 1, omittingEmptySubsequences: false)
+        guard fields.count == 2, let kind = Kind(rawValue: String(fields[0])) else { return nil }
+        self.init(kind, String(fields[1]))
     }
 
     /// The form that is sent and stored: `failed: CAUSE`.

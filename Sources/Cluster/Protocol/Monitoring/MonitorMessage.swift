@@ -140,22 +140,22 @@ public struct OSDBoot: Hashable, Sendable {
 
 /// The OSDs that a PG's primary wants to serve it; see `MonitorMessage.acting`.
 public struct ActingRequest: Hashable, Sendable {
-    public var group: PGID
+    public var pg: PGID
     /// The acting set, primary first; empty for the up set.
     public var osds: [OSDID]
 
     public init(group: PGID, osds: [OSDID]) {
-        self.group = group
+        self.pg = group
         self.osds = osds
     }
 
     init(from reader: inout ByteReader) throws(WireError) {
-        group = try PGID(from: &reader)
+        pg = try PGID(from: &reader)
         osds = try reader.readArray(atMost: Int(MapLimits.poolSize)) { r throws(WireError) in OSDID(try r.readI32()) }
     }
 
     func encode(into writer: inout ByteWriter) {
-        group.encode(into: &writer)
+        pg.encode(into: &writer)
         writer.writeArray(osds) { $0.writeI32($1.rawValue) }
     }
 }
@@ -369,15 +369,15 @@ public struct OSDStatistics: Sendable {
             writes.encode(into: &w)
             w.writeU64(journalEnd)
             w.writeBytes(images)
-            for group in groups { w.writeU64(group.counts.sharedBytes) }
+            for pg in groups { w.writeU64(pg.counts.sharedBytes) }
             w.writeU64(wallSeconds)
             w.writeU64(repairs)
             w.writeString(diskFault?.text ?? "")
             w.writeOptional(conversion) { $0.writeU8($1.code) }
             w.writeArray(classes) { $1.encode(into: &$0) }
             guard newest >= 20 else { return }
-            for group in groups { w.writeU64(group.counts.replicatedBytes) }
-            for group in groups { w.writeOptional(group.counts.codedBytes) { $0.writeU64($1) } }
+            for pg in groups { w.writeU64(pg.counts.replicatedBytes) }
+            for pg in groups { w.writeOptional(pg.counts.codedBytes) { $0.writeU64($1) } }
             if newest >= 21 { w.writeArray(linkFaults) { $1.encode(into: &$0) } }
         }
     }

@@ -29,12 +29,12 @@ public struct ListingPosition: Hashable, Sendable {
     }
 
     /// The step that asks for the next objects, given the PG that contains the position.
-    public func step(in group: PGID, prefix: Bytes, limit: UInt32) -> ObjectOperation {
+    public func step(in pg: PGID, prefix: Bytes, limit: UInt32) -> ObjectOperation {
         var after = after
         // The PG's seed is also its first hash in storage order.
-        if after == nil, group.seed.bitReversed != reversedHash {
+        if after == nil, pg.seed.bitReversed != reversedHash {
             // This ID sorts before every object with the hash, since no object has this snapshot ID.
-            after = ObjectID(pool: group.pool, hash: reversedHash.bitReversed, name: ObjectName("\0"), snap: .none)
+            after = ObjectID(pool: pg.pool, hash: reversedHash.bitReversed, name: ObjectName("\0"), snap: .none)
         }
         return .listObjects(after: after, prefix: prefix, limit: limit)
     }

@@ -91,10 +91,10 @@ public struct NotifyResult: Hashable, Sendable {
 
     public var encoded: Bytes {
         .encoding { writer in
-            writer.writeArray(answers) { writer, answer in
-                writer.writeU64(answer.client)
-                writer.writeU64(answer.cookie)
-                writer.writeBytes(answer.payload)
+            writer.writeArray(answers) { writer, reply in
+                writer.writeU64(reply.client)
+                writer.writeU64(reply.cookie)
+                writer.writeBytes(reply.payload)
             }
             writer.writeArray(missed) { $1.encode(into: &$0) }
         }

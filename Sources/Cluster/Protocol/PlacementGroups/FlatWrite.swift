@@ -24,15 +24,15 @@ public final class FlatWrite: Sendable {
 
     /// - Parameter stored: `entry` with its key.
     package init(
-        _ entry: LogEntry, stored: KeyValue, in group: PGID, info: Bytes, snapSet: Bytes?, offset: UInt64, data: Bytes
+        _ entry: LogEntry, stored: KeyValue, in pg: PGID, info: Bytes, snapSet: Bytes?, offset: UInt64, data: Bytes
     ) {
         self.entry = entry
         change = Overwrite(
             entry.object, offset: offset, data: data, attribute: Attribute(Self.infoAttribute, info),
-            otherAttribute: snapSet.map { Attribute(Self.snapshotsAttribute, $0) }, group: group, logEntry: stored)
+            otherAttribute: snapSet.map { Attribute(Self.snapshotsAttribute, $0) }, group: pg, logEntry: stored)
     }
 
-    convenience init(from reader: inout ByteReader, in group: PGID) throws(WireError) {
+    convenience init(from reader: inout ByteReader, in pg: PGID) throws(WireError) {
         let stored = try KeyValue(from: &reader)
         var entryReader = ByteReader(stored.value)
         let entry = try LogEntry(from: &entryReader)
@@ -44,7 +44,7 @@ public final class FlatWrite: Sendable {
             throw WireError("a flat write with the log entry \(entry)")
         }
         self.init(
-            entry, stored: stored, in: group, info: info, snapSet: snapSet.isEmpty ? nil : snapSet, offset: offset,
+            entry, stored: stored, in: pg, info: info, snapSet: snapSet.isEmpty ? nil : snapSet, offset: offset,
             data: data)
     }
 

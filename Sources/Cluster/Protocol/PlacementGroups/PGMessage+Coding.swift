@@ -133,7 +133,7 @@ extension PGMessage {
         body = try Self.body(from: &reader, in: group)
     }
 
-    private static func body(from reader: inout ByteReader, in group: PGID) throws(WireError) -> Body {
+    private static func body(from reader: inout ByteReader, in pg: PGID) throws(WireError) -> Body {
         let raw = try reader.readU8()
         guard let tag = Tag(rawValue: raw) else { throw WireError("unknown PG message \(raw)") }
         switch tag {
@@ -150,7 +150,7 @@ extension PGMessage {
             let trimTo = try Version(from: &reader)
             return .replicateTogether(
                 entries: entries, operations: try Transaction(from: &reader), trimTo: trimTo)
-        case .flatWrite: return .flatWrite(try FlatWrite(from: &reader, in: group))
+        case .flatWrite: return .flatWrite(try FlatWrite(from: &reader, in: pg))
         case .replicated: return .replicated(try Version(from: &reader), isFull: try reader.readBool())
         case .writeRefused: return .writeRefused(try Version(from: &reader))
         case .queryCommitted: return .queryCommitted

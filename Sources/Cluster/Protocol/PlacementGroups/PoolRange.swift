@@ -4,7 +4,7 @@ import Wire
 
 extension ObjectRange {
     /// The range of objects in one PG of a pool.
-    public init(of group: PGID, in pool: Pool) {
-        self.init(pool: group.pool, seed: group.seed, bits: pool.bits(ofGroup: group.seed))
+    public init(of pg: PGID, in pool: Pool) {
+        self.init(pool: pg.pool, seed: pg.seed, bits: pool.bits(ofGroup: pg.seed))
     }
 }

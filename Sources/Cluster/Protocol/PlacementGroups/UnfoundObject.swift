@@ -29,7 +29,7 @@ public struct UnfoundObject: Hashable, Sendable {
         need = try Version(from: &reader)
         have = try Version(from: &reader)
         holder = OSDID(try reader.readI32())
-        holders = try OSDID.some(from: &reader)
+        holders = try OSDID.readOSDs(from: &reader)
     }
 
     public func encode(into writer: inout ByteWriter) {
@@ -105,10 +105,10 @@ public enum UnfoundAnswer: Hashable, Sendable {
                 UnfoundCounts(
                     removed: try reader.readU32(), reverted: try reader.readU32(), kept: try reader.readU32(),
                     left: try reader.readU32()))
-        case 2: self = .awaits(try OSDID.some(from: &reader))
+        case 2: self = .awaits(try OSDID.readOSDs(from: &reader))
         case 3:
             let state = PGStatistics.State(rawValue: try reader.readU32())
-            self = .idle(state, waitingFor: try OSDID.some(from: &reader))
+            self = .idle(state, waitingFor: try OSDID.readOSDs(from: &reader))
         case let other: throw WireError("unknown answer about unfound objects \(other)")
         }
         try reader.expectEnd()
@@ -165,7 +165,7 @@ public enum UnfoundLimits {
 }
 
 extension OSDID {
-    fileprivate static func some(from reader: inout ByteReader) throws(WireError) -> [OSDID] {
+    fileprivate static func readOSDs(from reader: inout ByteReader) throws(WireError) -> [OSDID] {
         try reader.readArray(atMost: UnfoundLimits.holders) { r throws(WireError) in OSDID(try r.readI32()) }
     }
 

@@ -7,12 +7,12 @@ extension ObjectSnapshots {
     public func changes(since: SnapID, until: SnapID = .head) -> [Range<UInt64>] {
         let (from, to) = (version(at: since), version(at: until))
         guard from != to else { return [] }
-        guard let from, let to else { return whole(size(of: from ?? to)) }
-        var changed = whole(max(size(of: from), size(of: to)))
+        guard let from, let to else { return wholeRange(size(of: from ?? to)) }
+        var changed = wholeRange(max(size(of: from), size(of: to)))
         // Each clone records its overlap with the next newer version. A range that is in all overlaps has not changed.
         var same = clones[min(from, to)].overlap
         for clone in clones[min(from, to)..<max(from, to)].dropFirst() { same = Self.intersection(same, clone.overlap) }
-        for range in same { changed = Self.cut(range, out: changed) }
+        for range in same { changed = Self.subtract(range, out: changed) }
         return changed
     }
 
@@ -33,7 +33,7 @@ extension ObjectSnapshots {
         return version < clones.count ? clones[version].size : headSize ?? 0
     }
 
-    private func whole(_ size: UInt64) -> [Range<UInt64>] { size > 0 ? [0..<size] : [] }
+    private func wholeRange(_ size: UInt64) -> [Range<UInt64>] { size > 0 ? [0..<size] : [] }
 
     private static func intersection(_ left: [Range<UInt64>], _ right: [Range<UInt64>]) -> [Range<UInt64>] {
         var (result, a, b): ([Range<UInt64>], Int, Int) = ([], 0, 0)
@@ -45,7 +45,7 @@ extension ObjectSnapshots {
         return result
     }
 
-    private static func cut(_ hole: Range<UInt64>, out ranges: [Range<UInt64>]) -> [Range<UInt64>] {
+    private static func subtract(_ hole: Range<UInt64>, out ranges: [Range<UInt64>]) -> [Range<UInt64>] {
         // Holes come in order, so only the last range can overlap this one.
         guard let last = ranges.last, last.overlaps(hole) else { return ranges }
         var result = Array(ranges.dropLast())

@@ -14,7 +14,7 @@ extension Objecter {
     func localReplica(for slot: Int32, insteadOf primary: OSDID) -> OSDID? {
         let index = Int(slot)
         guard !localOSDs.contains(primary), requests[index].scope.snap == .head, requests[index].steps.isSingleRead,
-            let target = pools[requests[index].pool].groups[Int(requests[index].seed)].target, target.copies == nil,
+            let target = pools[requests[index].pool].pgs[Int(requests[index].seed)].target, target.copies == nil,
             let replica = target.acting.first(where: { localOSDs.contains($0.osd) })
         else { return nil }
         var earlier = requests[index].previous
@@ -38,7 +38,7 @@ extension Objecter {
 
     /// Redirects reads of a PG from their replica to the primary. Such reads are all among the PG's first requests.
     func redirectReadsToPrimary(_ pool: Int, _ seed: Int, where shouldRedirect: (Request) -> Bool) {
-        var slot = pools[pool].groups[seed].first
+        var slot = pools[pool].pgs[seed].first
         for _ in 0..<Self.maxSearchedRequests {
             guard slot >= 0 else { return }
             if requests[Int(slot)].isAtReplica, shouldRedirect(requests[Int(slot)]) { sendToPrimary(slot) }

@@ -13,29 +13,29 @@ extension Objecter {
         var target: PGTarget?
         /// The pool's PG count at the last check: after a split or merge, the primary of the new PG does not know the
         /// watch.
-        var groups: UInt32?
+        var pgs: UInt32?
     }
 
     /// From now on, `Environment.watchForgotten` reports when the watch with `cookie` should be renewed at once.
     public func follow(cookie: UInt64, on name: ObjectName, in slot: PoolSlot) {
         let hash = Map.hash(of: name)
-        followed[cookie] = FollowedWatch(
+        trackedWatches[cookie] = FollowedWatch(
             pool: slot.index, hash: hash, target: target(ofHash: hash, in: slot.index),
-            groups: pools[slot.index].pool?.groupCount)
+            pgs: pools[slot.index].pool?.groupCount)
     }
 
     /// Stops tracking a watch that has ended.
-    public func unfollow(cookie: UInt64) { followed[cookie] = nil }
+    public func unfollow(cookie: UInt64) { trackedWatches[cookie] = nil }
 
     /// Handles a newer map. Most maps do not move the watched objects, and cost the watchers nothing.
     func notifyWatchers(sawAll: Bool) {
         var forgotten: [UInt64] = []
-        for (cookie, watch) in followed {
+        for (cookie, watch) in trackedWatches {
             let target = target(ofHash: watch.hash, in: watch.pool)
-            let groups = pools[watch.pool].pool?.groupCount
-            guard target != watch.target || groups != watch.groups || !sawAll else { continue }
-            followed[cookie]?.target = target
-            followed[cookie]?.groups = groups
+            let pgs = pools[watch.pool].pool?.groupCount
+            guard target != watch.target || pgs != watch.pgs || !sawAll else { continue }
+            trackedWatches[cookie]?.target = target
+            trackedWatches[cookie]?.pgs = pgs
             forgotten.append(cookie)
         }
         for cookie in forgotten.sorted() { loop.watchForgotten(cookie: cookie) }
@@ -43,14 +43,14 @@ extension Objecter {
 
     /// The session with an OSD was restarted.
     func notifyWatchers(of osd: OSDID) {
-        let forgotten = followed.filter { $0.value.target?.primary == osd }.keys
+        let forgotten = trackedWatches.filter { $0.value.target?.primary == osd }.keys
         for cookie in forgotten.sorted() { loop.watchForgotten(cookie: cookie) }
     }
 
     private func target(ofHash hash: UInt32, in pool: Int) -> PGTarget? {
-        guard let groups = pools[pool].pool?.groupCount else { return nil }
-        let seed = Int(Pool.stableModulo(hash, groups))
+        guard let pgs = pools[pool].pool?.groupCount else { return nil }
+        let seed = Int(Pool.stableModulo(hash, pgs))
         refreshTarget(pool, seed)
-        return pools[pool].groups[seed].target
+        return pools[pool].pgs[seed].target
     }
 }

@@ -54,7 +54,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     /// True when the client's own instance is blocklisted.
     public var isFenced: Bool { fenced.contains(client) }
     /// The tracked watches, by cookie.
-    var followed: [UInt64: FollowedWatch] = [:]
+    var trackedWatches: [UInt64: FollowedWatch] = [:]
     /// The OSDs on the client's host, if they may answer its reads as replicas.
     package var localOSDs: [OSDID] = []
 
@@ -94,7 +94,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     }
 
     /// The requests of a placement group.
-    struct Group {
+    struct PG {
         /// The epoch from which `target` was computed; any other value when it must be computed again.
         var targetEpoch = Epoch.none
         var target: PGTarget?
@@ -114,7 +114,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         var id: PoolID
         /// Nil when the pool was removed.
         var pool: Pool?
-        var groups: ContiguousArray<Group>
+        var pgs: ContiguousArray<PG>
         var requestsInFlight = 0
         var bytesInFlight = 0
         /// Queued requests, oldest first.
@@ -158,7 +158,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         }
         guard let pool = map.pool(id) else { return nil }
         pools.append(
-            PoolState(id: id, pool: pool, groups: ContiguousArray(repeating: Group(), count: Int(pool.groupCount))))
+            PoolState(id: id, pool: pool, pgs: ContiguousArray(repeating: PG(), count: Int(pool.groupCount))))
         return PoolSlot(index: pools.count - 1)
     }
 
@@ -232,10 +232,10 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     /// The session with `osd` was restarted: messages in both directions are lost.
     public func sessionReset(with osd: OSDID) {
         for pool in pools.indices where pools[pool].pool != nil {
-            for seed in pools[pool].groups.indices where !pools[pool].groups[seed].isEmpty {
-                if pools[pool].groups[seed].target?.primary == osd {
+            for seed in pools[pool].pgs.indices where !pools[pool].pgs[seed].isEmpty {
+                if pools[pool].pgs[seed].target?.primary == osd {
                     sendAll(pool, seed)
-                } else if pools[pool].groups[seed].usesReplica {
+                } else if pools[pool].pgs[seed].usesReplica {
                     redirectReadsToPrimary(pool, seed) { $0.sentTo == osd }
                 }
             }
@@ -246,7 +246,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     /// The time requested by `wantRetry` has passed.
     public func retry() {
         for pool in pools.indices where pools[pool].pool != nil {
-            for seed in pools[pool].groups.indices where pools[pool].groups[seed].holdsBack {
+            for seed in pools[pool].pgs.indices where pools[pool].pgs[seed].holdsBack {
                 sendHeldBack(pool, seed)
             }
         }
@@ -276,7 +276,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
             guard epoch > requests[index].sentEpoch, let map else { return }
             let (pool, seed) = (requests[index].pool, Int(requests[index].seed))
             if epoch > map.epoch {
-                pools[pool].groups[seed].resumesAt = max(pools[pool].groups[seed].resumesAt, epoch)
+                pools[pool].pgs[seed].resumesAt = max(pools[pool].pgs[seed].resumesAt, epoch)
                 markUnsent(pool, seed)
                 loop.wantMap(atLeast: epoch)
             } else {
@@ -295,9 +295,9 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         var known: [UInt64: Bool] = [client: isBlocklisted(client)]
         func isOver(_ instance: UInt64) -> Bool {
             if let known = known[instance] { return known }
-            let answer = isBlocklisted(instance)
-            known[instance] = answer
-            return answer
+            let reply = isBlocklisted(instance)
+            known[instance] = reply
+            return reply
         }
         let sent = slots.values.filter { isOver(requests[Int($0)].client) }
             .sorted { requests[Int($0)].number < requests[Int($1)].number }
@@ -351,15 +351,15 @@ public final class Objecter<Environment: ObjecterEnvironment> {
 
     private func admit(_ submission: Submission) {
         // Access the pool in place, so that a request does not copy it.
-        guard let groups = pools[submission.pool].pool?.groupCount,
-            submission.name != nil || submission.seed < groups
+        guard let pgs = pools[submission.pool].pool?.groupCount,
+            submission.name != nil || submission.seed < pgs
         else { return loop.completed(submission.token, Self.failure(Errno.noEntry)) }
         let id = pools[submission.pool].id
         let object: ObjectID
         let seed: UInt32
         if let name = submission.name {
             object = ObjectID(pool: id, hash: Map.hash(of: name), name: name)
-            seed = Pool.stableModulo(object.hash, groups)
+            seed = Pool.stableModulo(object.hash, pgs)
         } else {
             // A hash equal to the seed maps to that PG, so this placeholder object addresses the PG.
             object = ObjectID(pool: id, hash: submission.seed, name: ObjectName("group"))
@@ -378,12 +378,12 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         let slot = store(request)
         append(slot, toGroup: Int(seed), of: submission.pool)
         refreshTarget(submission.pool, Int(seed))
-        if pools[submission.pool].groups[Int(seed)].usesReplica { redirectReadsToPrimary(before: slot) }
-        if pools[submission.pool].groups[Int(seed)].holdsBack, followsHeldBack(slot) {
+        if pools[submission.pool].pgs[Int(seed)].usesReplica { redirectReadsToPrimary(before: slot) }
+        if pools[submission.pool].pgs[Int(seed)].holdsBack, followsHeldBack(slot) {
             requests[Int(slot)].isHeldBack = true
         } else if let primary = readyPrimary(submission.pool, Int(seed)) {
             guard let replica = localReplica(for: slot, insteadOf: primary) else { return send(slot, to: primary) }
-            pools[submission.pool].groups[Int(seed)].usesReplica = true
+            pools[submission.pool].pgs[Int(seed)].usesReplica = true
             send(slot, to: replica, isReplica: true)
         }
     }
@@ -399,16 +399,16 @@ public final class Objecter<Environment: ObjecterEnvironment> {
 
     /// Computes the PG's target from the current map, if the PG had no requests when the map arrived.
     func refreshTarget(_ pool: Int, _ seed: Int) {
-        guard pools[pool].groups[seed].targetEpoch != epoch else { return }
+        guard pools[pool].pgs[seed].targetEpoch != epoch else { return }
         guard let map else { preconditionFailure("a request before the first map") }
-        pools[pool].groups[seed].targetEpoch = map.epoch
-        pools[pool].groups[seed].target = map.target(of: PGID(pool: pools[pool].id, seed: UInt32(seed)))
+        pools[pool].pgs[seed].targetEpoch = map.epoch
+        pools[pool].pgs[seed].target = map.target(of: PGID(pool: pools[pool].id, seed: UInt32(seed)))
     }
 
     /// The OSD that gets the PG's requests now; nil when they wait for a primary or a map.
     private func readyPrimary(_ pool: Int, _ seed: Int) -> OSDID? {
-        guard pools[pool].groups[seed].resumesAt <= epoch else { return nil }
-        return pools[pool].groups[seed].target?.primary
+        guard pools[pool].pgs[seed].resumesAt <= epoch else { return nil }
+        return pools[pool].pgs[seed].target?.primary
     }
 
     private func updatePool(_ index: Int, to newMap: Map, sawAll: Bool, failed: inout [RequestToken]) {
@@ -418,20 +418,20 @@ public final class Objecter<Environment: ObjecterEnvironment> {
                 failed.append(requests[Int(request)].token)
                 remove(request)
             }
-            pools[index].groups = []
+            pools[index].pgs = []
             return
         }
         let wasSplit = pool.groupCount != pools[index].pool?.groupCount
         pools[index].pool = pool
         if wasSplit { return redistribute(index, pool, failed: &failed) }
-        for seed in pools[index].groups.indices where !pools[index].groups[seed].isEmpty {
+        for seed in pools[index].pgs.indices where !pools[index].pgs[seed].isEmpty {
             let target = newMap.target(of: PGID(pool: pool.id, seed: UInt32(seed)))
-            let waited = pools[index].groups[seed].resumesAt
-            let isChanged = target != pools[index].groups[seed].target
-            pools[index].groups[seed].target = target
-            pools[index].groups[seed].targetEpoch = newMap.epoch
+            let waited = pools[index].pgs[seed].resumesAt
+            let isChanged = target != pools[index].pgs[seed].target
+            pools[index].pgs[seed].target = target
+            pools[index].pgs[seed].targetEpoch = newMap.epoch
             let hasWaited = waited > .none && waited <= newMap.epoch
-            if hasWaited { pools[index].groups[seed].resumesAt = .none }
+            if hasWaited { pools[index].pgs[seed].resumesAt = .none }
             if isChanged || !sawAll || hasWaited { sendAll(index, seed) }
         }
     }
@@ -439,23 +439,23 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     /// Distributes the requests of a pool to its PGs again, after the number of PGs has changed.
     private func redistribute(_ index: Int, _ pool: Pool, failed: inout [RequestToken]) {
         let all = requestsInOrder(of: index)
-        let resumesAt = pools[index].groups.map(\.resumesAt).max() ?? .none
-        pools[index].groups = ContiguousArray(repeating: Group(), count: Int(pool.groupCount))
+        let resumesAt = pools[index].pgs.map(\.resumesAt).max() ?? .none
+        pools[index].pgs = ContiguousArray(repeating: PG(), count: Int(pool.groupCount))
         for slot in all {
             let request = requests[Int(slot)]
             requests[Int(slot)].previous = -1
             requests[Int(slot)].next = -1
             if !request.isGroupOperation { requests[Int(slot)].seed = pool.group(ofHash: request.object.hash).seed }
             let seed = Int(requests[Int(slot)].seed)
-            guard seed < pools[index].groups.count else {
+            guard seed < pools[index].pgs.count else {
                 failed.append(request.token)
                 release(slot)
                 continue
             }
             append(slot, toGroup: seed, of: index)
         }
-        for seed in pools[index].groups.indices where !pools[index].groups[seed].isEmpty {
-            pools[index].groups[seed].resumesAt = resumesAt
+        for seed in pools[index].pgs.indices where !pools[index].pgs[seed].isEmpty {
+            pools[index].pgs[seed].resumesAt = resumesAt
             refreshTarget(index, seed)
             sendAll(index, seed)
         }
@@ -493,9 +493,9 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     /// Sends all requests of a PG, oldest first, or marks them as waiting when there is no OSD to send to. Requests
     /// are no longer held back, because a different OSD may get them now.
     private func sendAll(_ pool: Int, _ seed: Int) {
-        pools[pool].groups[seed].holdsBack = false
+        pools[pool].pgs[seed].holdsBack = false
         guard let primary = readyPrimary(pool, seed) else { return markUnsent(pool, seed) }
-        var slot = pools[pool].groups[seed].first
+        var slot = pools[pool].pgs[seed].first
         var last: UInt64 = 0
         while slot >= 0 {
             precondition(requests[Int(slot)].number > last, "request \(requests[Int(slot)].number) after \(last)")
@@ -507,13 +507,13 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     }
 
     private func markUnsent(_ pool: Int, _ seed: Int) {
-        var slot = pools[pool].groups[seed].first
+        var slot = pools[pool].pgs[seed].first
         while slot >= 0 {
             requests[Int(slot)].sentTo = nil
             requests[Int(slot)].isHeldBack = false
             slot = requests[Int(slot)].next
         }
-        pools[pool].groups[seed].holdsBack = false
+        pools[pool].pgs[seed].holdsBack = false
     }
 
     // MARK: Holding back
@@ -522,7 +522,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     /// PG continue: the refusals may last until the cluster is healthy.
     private func holdBack(_ refused: Int32) {
         let object = requests[Int(refused)].object
-        pools[requests[Int(refused)].pool].groups[Int(requests[Int(refused)].seed)].holdsBack = true
+        pools[requests[Int(refused)].pool].pgs[Int(requests[Int(refused)].seed)].holdsBack = true
         var slot = refused
         while slot >= 0 {
             if requests[Int(slot)].object == object {
@@ -548,8 +548,8 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     private func sendHeldBack(_ pool: Int, _ seed: Int) {
         // Without a primary, all requests are sent once there is one.
         guard let primary = readyPrimary(pool, seed) else { return markUnsent(pool, seed) }
-        pools[pool].groups[seed].holdsBack = false
-        var slot = pools[pool].groups[seed].first
+        pools[pool].pgs[seed].holdsBack = false
+        var slot = pools[pool].pgs[seed].first
         while slot >= 0 {
             if requests[Int(slot)].isHeldBack {
                 requests[Int(slot)].isHeldBack = false
@@ -562,10 +562,10 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     // MARK: Lists
 
     private func append(_ slot: Int32, toGroup seed: Int, of pool: Int) {
-        let last = pools[pool].groups[seed].last
+        let last = pools[pool].pgs[seed].last
         requests[Int(slot)].previous = last
-        if last >= 0 { requests[Int(last)].next = slot } else { pools[pool].groups[seed].first = slot }
-        pools[pool].groups[seed].last = slot
+        if last >= 0 { requests[Int(last)].next = slot } else { pools[pool].pgs[seed].first = slot }
+        pools[pool].pgs[seed].last = slot
     }
 
     private func remove(_ slot: Int32) {
@@ -574,14 +574,14 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         if request.previous >= 0 {
             requests[Int(request.previous)].next = request.next
         } else {
-            pools[request.pool].groups[seed].first = request.next
+            pools[request.pool].pgs[seed].first = request.next
         }
         if request.next >= 0 {
             requests[Int(request.next)].previous = request.previous
         } else {
-            pools[request.pool].groups[seed].last = request.previous
+            pools[request.pool].pgs[seed].last = request.previous
         }
-        if pools[request.pool].groups[seed].isEmpty { pools[request.pool].groups[seed].usesReplica = false }
+        if pools[request.pool].pgs[seed].isEmpty { pools[request.pool].pgs[seed].usesReplica = false }
         release(slot)
     }
 

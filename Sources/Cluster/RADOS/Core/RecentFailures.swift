@@ -13,7 +13,7 @@ package struct RecentFailures {
     }
 
     /// A failure that its errno alone does not show. Only the last one is kept.
-    package mutating func note(other text: String, now: UInt64) { lastOther = (String(text.prefix(300)), now) }
+    package mutating func record(other text: String, now: UInt64) { lastOther = (String(text.prefix(300)), now) }
 
     package func texts(now: UInt64) -> [String] {
         lastTimes.filter { now < $0.value + Self.duration }.map { RADOSError.text($0.key) }.sorted()

@@ -29,8 +29,8 @@ package struct RequestAges {
         if samples.count == Self.sampleLimit { samples.remove(at: 1) }
         if samples.last?.next != next { samples.append((next, now)) }
         guard let oldest else { return nil }
-        let group = PGID(pool: oldest.object.pool, seed: oldest.seed)
-        let primary = objecter.pools[oldest.pool].groups[Int(oldest.seed)].target?.primary
-        return WaitingRequest(milliseconds: now - samples[0].time, group: group, osd: oldest.sentTo ?? primary)
+        let pg = PGID(pool: oldest.object.pool, seed: oldest.seed)
+        let primary = objecter.pools[oldest.pool].pgs[Int(oldest.seed)].target?.primary
+        return WaitingRequest(milliseconds: now - samples[0].time, group: pg, osd: oldest.sentTo ?? primary)
     }
 }

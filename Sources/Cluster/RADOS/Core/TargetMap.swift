@@ -8,7 +8,7 @@ public protocol TargetMap {
     /// The pool, or nil when there is none with this number.
     func pool(_ id: PoolID) -> Pool?
     /// The OSDs that serve the PG. Called once for each epoch and PG in use.
-    func target(of group: PGID) -> PGTarget
+    func target(of pg: PGID) -> PGTarget
     /// Whether OSDs refuse all requests of this client instance.
     func isBlocklisted(_ client: UInt64) -> Bool
     /// The hash that assigns objects to PGs; the same for every map.

@@ -236,7 +236,7 @@ public final class RADOSPool: ObjectPool {
     ) async throws(RADOSError) -> [Bytes] {
         let (state, slot, run) = (state, slot, instance)
         let object = try stored(object)
-        return try await answer(
+        return try await respond(
             loop.flatSubmit {
                 state.value.perform {
                     state.value.objecter.submit(steps, on: object, in: slot, scope: scope, token: $0, as: run)
@@ -303,7 +303,7 @@ public final class RADOSPool: ObjectPool {
     ) async throws(RADOSError) -> [Bytes] {
         let (state, slot, run) = (state, slot, instance)
         let object = try stored(object)
-        return try await answer(
+        return try await respond(
             loop.flatSubmit {
                 state.value.perform(seconds: seconds) {
                     state.value.objecter.submit(steps, on: object, in: slot, token: $0, as: run)
@@ -346,7 +346,7 @@ public final class RADOSPool: ObjectPool {
 
     private func list(_ seed: UInt32, _ step: ObjectOperation, at snap: SnapID) async throws(RADOSError) -> Bytes {
         let (state, slot) = (state, slot)
-        let outputs = try await answer(
+        let outputs = try await respond(
             loop.flatSubmit {
                 state.value.perform {
                     state.value.objecter.submit(
@@ -360,7 +360,7 @@ public final class RADOSPool: ObjectPool {
     /// no primary.
     public func administer(_ command: PGCommand, group seed: UInt32) async throws(RADOSError) -> Bytes {
         let (state, slot) = (state, slot)
-        let outputs = try await answer(
+        let outputs = try await respond(
             loop.flatSubmit {
                 state.value.perform {
                     state.value.objecter.submit(.administer(command), onGroup: seed, in: slot, token: $0)
@@ -369,7 +369,7 @@ public final class RADOSPool: ObjectPool {
         return outputs.first ?? .empty
     }
 
-    private func answer(_ future: EventLoopFuture<OperationReply>) async throws(RADOSError) -> [Bytes] {
+    private func respond(_ future: EventLoopFuture<OperationReply>) async throws(RADOSError) -> [Bytes] {
         let reply: OperationReply
         do {
             reply = try await future.get()

@@ -59,7 +59,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     /// The name of this host, once the settings make reads prefer its OSDs.
     private var localHost: String?
     /// Subscribers that are called after every change of the settings, while their owners exist.
-    private var followers: [SettingsFollower] = []
+    private var subscribers: [SettingsFollower] = []
     private var firstMap: EventLoopPromise<Void>?
     private var isRetryScheduled = false
     private var ages = RequestAges()
@@ -111,7 +111,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         firstMap = nil
         receivers = [nil]
         listeners = [:]
-        followers = []
+        subscribers = []
         return messenger.shutdown()
     }
 
@@ -119,7 +119,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     private static var nowMilliseconds: UInt64 { NIODeadline.now().uptimeNanoseconds / 1_000_000 }
 
-    func noteFailure(_ text: String) { failures.note(other: text, now: Self.nowMilliseconds) }
+    func noteFailure(_ text: String) { failures.record(other: text, now: Self.nowMilliseconds) }
 
     func trouble() -> ClientTrouble {
         var oldest = ages.sample(objecter, now: Self.nowMilliseconds)
@@ -176,10 +176,10 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         return promise.futureResult
     }
 
-    func followSettings(_ follower: SettingsFollower) {
-        followers.removeAll { $0.owner == nil }
-        followers.append(follower)
-        if followers.count == 1, monitors.isReachable { monitors.followSettings() }
+    func followSettings(_ subscriber: SettingsFollower) {
+        subscribers.removeAll { $0.owner == nil }
+        subscribers.append(subscriber)
+        if subscribers.count == 1, monitors.isReachable { monitors.followSettings() }
     }
 
     // MARK: Effects of the objecter
@@ -366,14 +366,14 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     func monitorReachable(_ isReachable: Bool) {
         if isReachable { hasLoggedRefusal = false }
-        if isReachable, !followers.isEmpty { monitors.followSettings() }
+        if isReachable, !subscribers.isEmpty { monitors.followSettings() }
     }
 
     func settingsChanged(_ settings: DaemonSettings) {
         self.settings = settings
         localHost = settings.given(.localReads) == "false" ? nil : HostName.current
         if let map { findLocalOSDs(in: map) }
-        for follower in followers where follower.owner != nil { follower.changed() }
+        for subscriber in subscribers where subscriber.owner != nil { subscriber.changed() }
     }
 
     func commandEnded(_ number: UInt64, _ result: Result<CommandReply, MonitorClientError>) {

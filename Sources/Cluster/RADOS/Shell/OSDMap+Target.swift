@@ -5,19 +5,19 @@ import Wire
 extension OSDMap: TargetMap {
     public func pool(_ id: PoolID) -> Pool? { pools[id] }
 
-    public func target(of group: PGID) -> PGTarget {
-        let placement = placement(of: group)
-        let pool = pools[group.pool]
+    public func target(of pg: PGID) -> PGTarget {
+        let placement = placement(of: pg)
+        let pool = pools[pg.pool]
         // A temporary primary need not be the first of the set.
-        let followers = placement.acting.filter { $0 != placement.primary && $0 != .none }
+        let replicas = placement.acting.filter { $0 != placement.primary && $0 != .none }
         var target = PGTarget(
             up: placement.up,
-            acting: ((placement.primary.map { [$0] } ?? []) + followers).map { osd in
+            acting: ((placement.primary.map { [$0] } ?? []) + replicas).map { osd in
                 let record = osds[osd]
                 return .init(osd: osd, upFrom: record?.upFrom ?? .none, incarnation: record?.incarnation ?? 0)
             },
             size: pool?.size ?? 0, minSize: pool?.minSize ?? 0,
-            isQuiet: pool?.isPausedForMerge(group.seed) ?? false)
+            isQuiet: pool?.isPausedForMerge(pg.seed) ?? false)
         target.copies = placement.copies
         return target
     }

@@ -72,19 +72,19 @@ public final class ObjectWatch: ReplyReceiver, @unchecked Sendable {
         guard !isOver else { return }
         switch event {
         case .notification(let number, let notifier, let payload):
-            let answer: Bytes
+            let reply: Bytes
             if let known = recentNotifyReplies.first(where: { $0.number == number }) {
-                answer = known.payload
+                reply = known.payload
             } else {
                 let given = handler(.notification(number, notifier: notifier, payload: payload))
-                answer = given[0..<min(given.count, OperationLimits.notification)]
-                recentNotifyReplies.append((number, answer))
+                reply = given[0..<min(given.count, OperationLimits.notification)]
+                recentNotifyReplies.append((number, reply))
                 if recentNotifyReplies.count > ClientLimits.rememberedNotifications {
                     recentNotifyReplies.removeFirst()
                 }
             }
             channel.submit(
-                [.acknowledge(notification: number, cookie: cookie, payload: answer)], on: object,
+                [.acknowledge(notification: number, cookie: cookie, payload: reply)], on: object,
                 token: Token.acknowledge.rawValue)
         case .disconnected(Errno.timedOut):
             _ = handler(.missed)

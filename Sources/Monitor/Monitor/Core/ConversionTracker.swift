@@ -39,16 +39,16 @@ extension MonitorCore {
             guard record.isUp, let state = watch.reports[id]?.statistics.conversion, state != .done else { return nil }
             return .init(osd: id, host: record.machine ?? "\(id)", hasStarted: state != .notBegun)
         }
-        let chosen = Set(conversion.choose(among: candidates))
-        guard let first = chosen.first else { return }
+        let selected = Set(conversion.choose(among: candidates))
+        guard let first = selected.first else { return }
         let machine = map.osds[first]?.machine
-        let host = chosen.union(map.osdsInOrder.filter { machine != nil && $0.record.machine == machine }.map(\.id))
+        let host = selected.union(map.osdsInOrder.filter { machine != nil && $0.record.machine == machine }.map(\.id))
         let areClean = view.allStates.allSatisfy { state in
-            host.isDisjoint(with: state.group.wanted + state.group.placement.members)
+            host.isDisjoint(with: state.pg.wanted + state.pg.placement.members)
                 || state.reported?.isSuperset(of: .activeClean) == true
         }
         guard areClean else { return }
-        for id in sessions.subscribers where sessions[id]?.peer.osd.map(chosen.contains) == true {
+        for id in sessions.subscribers where sessions[id]?.peer.osd.map(selected.contains) == true {
             process.send(.convertStore, to: id)
         }
     }

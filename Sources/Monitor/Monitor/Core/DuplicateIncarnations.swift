@@ -10,7 +10,7 @@ struct DuplicateIncarnations {
     /// A duplicate counts as gone after this many milliseconds without a boot message.
     private static let expiryMilliseconds: UInt64 = 10_000
 
-    mutating func note(_ boot: OSDBoot, now: UInt64) {
+    mutating func record(_ boot: OSDBoot, now: UInt64) {
         claims[boot.id] = (boot.endpoint, now + Self.expiryMilliseconds)
     }
 

@@ -23,13 +23,13 @@ struct HealthTracker {
     }
 
     /// A check takes time for every PG, so with more PGs it runs less often.
-    mutating func isDue(now: UInt64, groups: Int) -> Bool {
+    mutating func isDue(now: UInt64, pgs: Int) -> Bool {
         guard let last = lastCheck else {
             // OSDs need time to report first.
             lastCheck = now
             return false
         }
-        guard now - last >= 5000 + UInt64(groups) / 4 else { return false }
+        guard now - last >= 5000 + UInt64(pgs) / 4 else { return false }
         lastCheck = now
         return true
     }
@@ -58,7 +58,7 @@ struct HealthTracker {
 
     /// The mutes to remove: those that have expired, whose check has passed twice in a row, or whose check has got
     /// worse.
-    mutating func over(_ mutes: [HealthMute], _ health: HealthReport, now: UInt64) -> [String] {
+    mutating func expiredMutes(_ mutes: [HealthMute], _ health: HealthReport, now: UInt64) -> [String] {
         var over: [String] = []
         var isQuiet: Set<String> = []
         for mute in mutes {
@@ -113,23 +113,23 @@ extension MonitorCore {
         if health.hasStarted(), !map.monitors.isEmpty {
             health.enqueue(line("mon.\(identity.name) leads the monitors from epoch \(map.epoch) on", .info), now: now)
         }
-        guard health.isDue(now: now, groups: map.pools.values.reduce(0) { $0 + Int($1.groupCount) }) else { return }
+        guard health.isDue(now: now, pgs: map.pools.values.reduce(0) { $0 + Int($1.groupCount) }) else { return }
         let report = view.health
         for (level, text) in health.update(to: report) { health.enqueue(line(text, level), now: now) }
-        for code in health.over(records.mutes, report, now: process.wallSeconds) { want(.unmute(code)) }
+        for code in health.expiredMutes(records.mutes, report, now: process.wallSeconds) { want(.unmute(code)) }
         if health.isLate(now: now) { want(.lines) }
         if usage.observe(view), map.supports(.usageHistory) { want(.usage) }
     }
 
     /// Writes a command to the audit log. Secrets are never logged.
-    func note(_ request: CommandRequest, by id: SessionID, _ reply: CommandReply, _ draft: inout MapDraft) {
-        let words = CommandTable.fullWords(request.words)
+    func audit(_ request: CommandRequest, by id: SessionID, _ reply: CommandReply, _ draft: inout MapDraft) {
+        let command = CommandTable.fullWords(request.words)
         // Changes that programs make automatically are not logged.
-        guard !words.hasPrefix("osd pool selfmanaged-snap "), !Self.isReport(request),
+        guard !command.hasPrefix("osd pool selfmanaged-snap "), !Self.isReport(request),
             let peer = sessions[id]?.peer
         else { return }
-        let hasKey = words.hasPrefix("auth ") || words == "osd new"
-        let hasValue = words.hasPrefix("config-key ")
+        let hasKey = command.hasPrefix("auth ") || command == "osd new"
+        let hasValue = command.hasPrefix("config-key ")
         let arguments = request.arguments.sorted { $0.key < $1.key }
             .filter {
                 !(hasKey && $0.key == "key") && !(hasValue && $0.key == "val") && $0.key != CommandArguments.formName
@@ -139,6 +139,6 @@ extension MonitorCore {
         let entity = peer.authenticatedPeer.map { " entity='\($0.entity)'" } ?? ""
         let output = reply.message.isEmpty ? "finished" : Text.short(reply.message)
         draft.log(
-            line("from='\(Text.short(peer.name))'\(entity) cmd='\(words)\(arguments)': \(output)", .info), in: .audit)
+            line("from='\(Text.short(peer.name))'\(entity) cmd='\(command)\(arguments)': \(output)", .info), in: .audit)
     }
 }

@@ -24,27 +24,27 @@ struct MaintenanceLockTracker {
     mutating func recordReport(now: UInt64) { lastHeard = now }
 
     /// The milliseconds since the holder of this lock last reported.
-    func timeSinceReport(of turn: MaintenanceLock?, now: UInt64) -> UInt64 {
-        guard let turn, isWatching(turn) else { return 0 }
+    func timeSinceReport(of lock: MaintenanceLock?, now: UInt64) -> UInt64 {
+        guard let lock, isWatching(lock) else { return 0 }
         return now - min(lastHeard ?? now, now)
     }
 
-    private func isWatching(_ turn: MaintenanceLock) -> Bool {
-        self.trackedLock?.host == turn.host && self.trackedLock?.since == turn.since
+    private func isWatching(_ lock: MaintenanceLock) -> Bool {
+        self.trackedLock?.host == lock.host && self.trackedLock?.since == lock.since
     }
 
     /// Whether the lock can be released.
-    mutating func isOver(_ turn: MaintenanceLock, _ view: ClusterView, now: UInt64) -> Bool {
-        if !isWatching(turn) {
+    mutating func isOver(_ lock: MaintenanceLock, _ view: ClusterView, now: UInt64) -> Bool {
+        if !isWatching(lock) {
             self = MaintenanceLockTracker()
-            self.trackedLock = (turn.host, turn.since)
+            self.trackedLock = (lock.host, lock.since)
         }
-        if view.missing(of: turn).contains(where: { $0.hasPrefix("mon.") }) { wasDown = true }
+        if view.missing(of: lock).contains(where: { $0.hasPrefix("mon.") }) { wasDown = true }
         let last = lastHeard ?? now
         lastHeard = last
         guard now - last >= Self.silenceTimeout, now - lastCheck >= Self.checkIntervalMilliseconds else { return false }
         lastCheck = now
-        return view.hasReturned(turn, wasDown: wasDown) && view.stopBlockers().isEmpty
+        return view.hasReturned(lock, wasDown: wasDown) && view.stopBlockers().isEmpty
     }
 }
 
@@ -54,8 +54,8 @@ extension MonitorCore {
 
     /// Records a report from the host that holds the lock.
     func recordLockReport(_ request: CommandRequest) {
-        guard request.words == Self.takeLockCommand, let turn = records.maintenanceLock,
-            turn.host == request.arguments["host"]
+        guard request.words == Self.takeLockCommand, let lock = records.maintenanceLock,
+            lock.host == request.arguments["host"]
         else {
             return
         }
@@ -63,13 +63,13 @@ extension MonitorCore {
     }
 
     func watchLock() {
-        guard let turn = records.maintenanceLock else { return }
-        if lockTracker.isOver(turn, view, now: process.nowMilliseconds) { want(.releaseLock(turn)) }
+        guard let lock = records.maintenanceLock else { return }
+        if lockTracker.isOver(lock, view, now: process.nowMilliseconds) { want(.releaseLock(lock)) }
     }
 
-    func prepareLockRelease(_ turn: MaintenanceLock, _ draft: inout MapDraft) {
-        guard draft.records.maintenanceLock == turn else { return }
+    func prepareLockRelease(_ lock: MaintenanceLock, _ draft: inout MapDraft) {
+        guard draft.records.maintenanceLock == lock else { return }
         draft.setRecord(MonitorRecords.hostLock, to: nil)
-        logEvent("host \(turn.host) has recovered, and its turn ends", &draft)
+        logEvent("host \(lock.host) has recovered, and its turn ends", &draft)
     }
 }

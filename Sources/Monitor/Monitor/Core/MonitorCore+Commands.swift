@@ -10,7 +10,7 @@ extension MonitorCore {
         if let known = sessions.key(of: request.number, from: session).flatMap(sessions.reply) {
             reply = known
         } else if let refusal = sessions[session].flatMap({ denial(to: request, by: $0.peer) }) {
-            reply = CommandReply(number: request.number, errno: refusal.errno, message: Text.cut(refusal.message))
+            reply = CommandReply(number: request.number, errno: refusal.errno, message: Text.truncated(refusal.message))
         } else if request.words == ServiceReport.words {
             reply = recordServiceReport(request)
         } else if request.words == DaemonReport.words {

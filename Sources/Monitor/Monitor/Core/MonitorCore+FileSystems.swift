@@ -32,12 +32,12 @@ extension MonitorCore {
         let waiting = MetadataRelay.Request(
             request: request, session: session, deadline: now + MetadataRelay.beaconInterval)
         guard let beacon = try? MetadataBeacon(json: request.input) else {
-            return answer(waiting, errno: EINVAL, "the beacon cannot be read")
+            return respond(waiting, errno: EINVAL, "the beacon cannot be read")
         }
         let instance = beacon.server.instance, isKnown = metadataServers.servers[instance] != nil
-        if let earlier = metadataRelay.beacons.removeValue(forKey: instance) { answer(earlier, errno: EALREADY, "") }
+        if let earlier = metadataRelay.beacons.removeValue(forKey: instance) { respond(earlier, errno: EALREADY, "") }
         guard map.blocklist[instance] == nil else {
-            return answer(waiting, errno: Errno.blocklisted, "another server has taken over")
+            return respond(waiting, errno: Errno.blocklisted, "another server has taken over")
         }
         metadataServers.record(beacon, from: session, now: now)
         for result in beacon.results { finishCommand(result) }
@@ -67,7 +67,7 @@ extension MonitorCore {
         reply.keys = records.serviceKeys?.ofMetadataServers.encoded.array ?? []
         reply.requiresAuth = records.requiresAuth
         metadataRelay.beacons[instance] = nil
-        answer(waiting, errno: 0, "", output: reply.json())
+        respond(waiting, errno: 0, "", output: reply.json())
     }
 
     func followFileSystems() {
@@ -82,7 +82,7 @@ extension MonitorCore {
         }
         for (id, waiting) in metadataRelay.commands where waiting.deadline <= now {
             metadataRelay.commands[id] = nil
-            answer(waiting, errno: ETIMEDOUT, "no metadata server has answered: see `nacre fs status`")
+            respond(waiting, errno: ETIMEDOUT, "no metadata server has answered: see `nacre fs status`")
         }
         guard !fileSystems.isEmpty else { return }
         let hasStandby = !metadataServers.standbys(besides: fileSystems).isEmpty
@@ -149,13 +149,13 @@ extension MonitorCore {
         let waiting = MetadataRelay.Request(
             request: request, session: session, deadline: process.nowMilliseconds + MetadataRelay.commandTimeout)
         guard let fileSystem = metadataRelay.fileSystems.first(where: { $0.name == request.fileSystem }) else {
-            return answer(waiting, errno: ENOENT, FileSystemCommands.missing(request.fileSystem).message)
+            return respond(waiting, errno: ENOENT, FileSystemCommands.missing(request.fileSystem).message)
         }
         guard let rank = request.rank, fileSystem.ranks.indices.contains(rank) else {
-            return answer(waiting, errno: ENXIO, "file system '\(fileSystem.name)' has no such rank")
+            return respond(waiting, errno: ENXIO, "file system '\(fileSystem.name)' has no such rank")
         }
         guard metadataRelay.commands.count < MonitorBounds.waitingChanges else {
-            return answer(
+            return respond(
                 waiting, errno: EAGAIN, "\(MonitorBounds.waitingChanges) commands wait for metadata servers: try again")
         }
         let id = process.unguessable(8).withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) }
@@ -166,17 +166,17 @@ extension MonitorCore {
     private func finishCommand(_ result: MetadataBeacon.CommandResult) {
         guard var waiting = metadataRelay.commands.removeValue(forKey: result.id) else { return }
         guard result.errno == 0, FileSystemCommands.preparedWords.contains(waiting.request.words) else {
-            return answer(waiting, errno: result.errno, result.message, output: result.report?.json() ?? .empty)
+            return respond(waiting, errno: result.errno, result.message, output: result.report?.json() ?? .empty)
         }
         // The server has only looked up the paths and their namespaces.
         waiting.request.input = Bytes(result.report?.json ?? "")
         want(waiting.request, from: waiting.session)
     }
 
-    private func answer(_ waiting: MetadataRelay.Request, errno: Int32, _ message: String, output: Bytes = .empty) {
+    private func respond(_ waiting: MetadataRelay.Request, errno: Int32, _ message: String, output: Bytes = .empty) {
         guard sessions[waiting.session] != nil else { return }
         let reply = CommandReply(
-            number: waiting.request.number, errno: errno, message: Text.cut(message), output: output)
+            number: waiting.request.number, errno: errno, message: Text.truncated(message), output: output)
         process.send(.commandReply(reply), to: waiting.session)
     }
 }

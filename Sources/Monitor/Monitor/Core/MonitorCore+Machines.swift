@@ -8,7 +8,7 @@ extension MonitorCore {
     func prepareMachine(_ incarnation: OSDIncarnation, _ machine: String, _ draft: inout MapDraft) {
         guard draft.map.incarnation(of: incarnation.id) == incarnation, var record = draft.map.osds[incarnation.id]
         else { return }
-        if let place = watch.reports[incarnation.id]?.statistics.storeLocation { draft.note(place, of: incarnation.id) }
+        if let location = watch.reports[incarnation.id]?.statistics.storeLocation { draft.setStoreLocation(location, of: incarnation.id) }
         guard record.machine != machine else { return }
         var crush = draft.map.crush
         var renamed: [OSDID] = []
@@ -49,10 +49,10 @@ extension CRUSHMap {
     /// Moves an OSD to another host, together with those that share its disk. A new host is placed next to the old one,
     /// which is removed when it is empty.
     fileprivate mutating func moveDisk(of osd: OSDID, from old: Bucket, to host: String) throws(CRUSHError) {
-        var place = [old.type: host]
-        if bucket(named: host) == nil, let above = parents(of: old.id).first { place[above.type] = above.name }
+        var location = [old.type: host]
+        if bucket(named: host) == nil, let above = parents(of: old.id).first { location[above.type] = above.name }
         let item = disk(of: osd)
-        try move(name(of: item) ?? "\(osd)", to: place)
+        try move(name(of: item) ?? "\(osd)", to: location)
         if let disk = bucket(item), disk.name.hasPrefix("\(old.name)-") {
             // If the new name is taken, the old one stays.
             try? renameBucket(disk.name, to: host + disk.name.dropFirst(old.name.count))

@@ -59,20 +59,20 @@ extension MonitorCore {
         guard let lowering = pool.lowering, lowering.pending == nil else { return nil }
         let count = pool.groupCount
         let next = max(lowering.target, (count + 1) / 2, count - min(count, MonitorBounds.mergesAtATime))
-        let table = groups.groups[pool.id] ?? []
+        let table = pgs.pgs[pool.id] ?? []
         for seed in 0..<count where Pool.isMerged(seed, from: count, to: next) {
             guard Int(seed) < table.count, isColocatedWithTarget(seed, next, table),
                 let primary = table[Int(seed)].placement.primary, let report = watch.reports[primary],
                 report.statistics.epoch >= table[Int(seed)].since,
                 // Scrub errors do not prevent a merge.
-                report.groups[PGID(pool: pool.id, seed: seed)]?.state.isSuperset(of: .activeClean) == true
+                report.pgs[PGID(pool: pool.id, seed: seed)]?.state.isSuperset(of: .activeClean) == true
             else { return nil }
         }
         return next
     }
 
     /// True if the PG is on the same OSDs as its merge target. The primaries may differ.
-    private func isColocatedWithTarget(_ seed: UInt32, _ count: UInt32, _ table: [PGTable.Group]) -> Bool {
+    private func isColocatedWithTarget(_ seed: UInt32, _ count: UInt32, _ table: [PGTable.PG]) -> Bool {
         let (one, other) = (table[Int(seed)].placement, table[Int(Pool.stableModulo(seed, count))].placement)
         // Shards do not move in a merge, so each position must have the same keeper.
         guard one.copies == nil || one.up == other.up else { return false }
@@ -82,12 +82,12 @@ extension MonitorCore {
     /// The versions of the pool's paused PGs, once all of them have stopped on all their members.
     private func versions(of pool: Pool) -> [UInt32: Version]? {
         guard let pending = pool.lowering?.pending else { return nil }
-        let table = groups.groups[pool.id] ?? []
+        let table = pgs.pgs[pool.id] ?? []
         var versions: [UInt32: Version] = [:]
         for seed in 0..<pool.groupCount where pool.isPausedForMerge(seed) {
             guard Int(seed) < table.count, isColocatedWithTarget(seed, pending, table),
                 let primary = table[Int(seed)].placement.primary,
-                let reported = watch.reports[primary]?.groups[PGID(pool: pool.id, seed: seed)],
+                let reported = watch.reports[primary]?.pgs[PGID(pool: pool.id, seed: seed)],
                 // The report must be from the interval in which the PG was paused, or from a later one in which it
                 // still is.
                 reported.interval >= table[Int(seed)].since,
@@ -126,10 +126,10 @@ extension MonitorCore {
         }
         var exceptions = PGExceptions()
         for seed in next..<pool.groupCount {
-            let group = PGID(pool: id, seed: seed)
-            if draft.map.exceptions.temporary[group] != nil { exceptions.temporary[group] = [] }
-            if draft.map.exceptions.temporaryPrimaries[group] != nil {
-                exceptions.temporaryPrimaries[group] = OSDID.none
+            let pg = PGID(pool: id, seed: seed)
+            if draft.map.exceptions.temporary[pg] != nil { exceptions.temporary[pg] = [] }
+            if draft.map.exceptions.temporaryPrimaries[pg] != nil {
+                exceptions.temporaryPrimaries[pg] = OSDID.none
             }
         }
         if !exceptions.isEmpty { draft.set(exceptions) }

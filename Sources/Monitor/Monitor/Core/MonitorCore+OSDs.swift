@@ -60,11 +60,11 @@ extension MonitorCore {
             let now = process.nowMilliseconds,
                 incarnation = OSDIncarnation(id: boot.id, incarnation: record.incarnation)
             guard hasEnded || failureDetector.isSilent(incarnation, now: now) else {
-                duplicateOSDs.note(boot, now: now)
+                duplicateOSDs.record(boot, now: now)
                 return true
             }
             record.markDown(in: draft.epoch, isDead: hasEnded)
-            draft.settle(boot.id, record)
+            draft.updateOSD(boot.id, record)
             noteJournal(of: boot.id, &draft)
             return false
         }
@@ -98,7 +98,7 @@ extension MonitorCore {
         if let kept = record.keptReweight, !draft.map.flags.contains(.noIn) {
             (record.reweight, record.keptReweight) = (kept, nil)
         }
-        draft.settle(boot.id, record)
+        draft.updateOSD(boot.id, record)
         draft.setDiskFault(of: boot.id, to: nil)
         logEvent("\(boot.id) is up in epoch \(draft.epoch) at \(boot.endpoint)", &draft)
         return true
@@ -114,19 +114,19 @@ extension MonitorCore {
     /// changed.
     func prepareActing(_ request: ActingRequest, by incarnation: OSDIncarnation, _ draft: inout MapDraft) {
         let map = draft.map
-        guard map.incarnation(of: incarnation.id) == incarnation, let pool = map.pools[request.group.pool],
-            request.group.seed < pool.groupCount,
+        guard map.incarnation(of: incarnation.id) == incarnation, let pool = map.pools[request.pg.pool],
+            request.pg.seed < pool.groupCount,
             request.osds.count <= pool.copyCount, Set(request.osds).count == request.osds.count,
-            request.osds.allSatisfy({ map.isUp($0) }), map.exceptions.temporary[request.group] ?? [] != request.osds,
-            map.placement(of: request.group).primary == incarnation.id
+            request.osds.allSatisfy({ map.isUp($0) }), map.exceptions.temporary[request.pg] ?? [] != request.osds,
+            map.placement(of: request.pg).primary == incarnation.id
         else { return }
         var changes = PGExceptions()
-        changes.temporary[request.group] = request.osds
+        changes.temporary[request.pg] = request.osds
         draft.set(changes)
     }
 
     /// Records a failure report, and checks whether the reported OSD must be marked down.
-    func weigh(_ failure: OSDFailure) {
+    func handleFailureReport(_ failure: OSDFailure) {
         let incarnation = OSDIncarnation(id: failure.target, incarnation: failure.incarnation)
         let now = process.nowMilliseconds
         switch failure.evidence {

@@ -30,7 +30,7 @@ extension MonitorCore {
             guard let self else { return }
             guard let denial else { return want(inspected, from: session) }
             let reply = CommandReply(
-                number: request.number, errno: denial.errno, message: Text.cut(denial.message))
+                number: request.number, errno: denial.errno, message: Text.truncated(denial.message))
             process.send(.commandReply(reply), to: session)
         }
     }

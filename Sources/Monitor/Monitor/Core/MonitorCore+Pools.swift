@@ -34,10 +34,10 @@ extension MonitorCore {
     func noteTrimmed(_ id: PoolID) {
         guard let pool = map.pools[id], let trimming = pool.snapshots?.trimming, !trimming.isEmpty else { return }
         var everywhere = trimming
-        for group in pool.groups {
-            guard let placement = groups[group], let primary = placement.placement.primary,
+        for pg in pool.groups {
+            guard let placement = pgs[pg], let primary = placement.placement.primary,
                 let report = watch.reports[primary], report.statistics.epoch >= placement.since,
-                let reported = report.groups[group]
+                let reported = report.pgs[pg]
             else { return }
             everywhere = everywhere.intersection(reported.trimmed)
             if everywhere.isEmpty { return }

@@ -8,8 +8,8 @@ struct RebalanceTracker {
     private var healthySince: UInt64?
 
     /// A check takes time for every PG, so with more PGs it runs less often.
-    mutating func isCheckDue(now: UInt64, groups: Int) -> Bool {
-        guard now - lastCheck >= 1000 + UInt64(groups) / 4 else { return false }
+    mutating func isCheckDue(now: UInt64, pgs: Int) -> Bool {
+        guard now - lastCheck >= 1000 + UInt64(pgs) / 4 else { return false }
         lastCheck = now
         return true
     }
@@ -25,8 +25,8 @@ struct RebalanceTracker {
 
 extension MonitorCore {
     func watchRebalancing() {
-        let now = process.nowMilliseconds, groups = map.pools.values.reduce(0) { $0 + Int($1.groupCount) }
-        guard map.supports(.rebalancing), rebalancing.isCheckDue(now: now, groups: groups) else { return }
+        let now = process.nowMilliseconds, pgs = map.pools.values.reduce(0) { $0 + Int($1.groupCount) }
+        guard map.supports(.rebalancing), rebalancing.isCheckDue(now: now, pgs: pgs) else { return }
         let view = view
         let interval = view.setting(.rebalanceInterval) * 1000
         if rebalancing.isStepDue(isHealthy: view.rebalancingObstacle == nil, now: now, interval: interval) {
@@ -52,7 +52,7 @@ extension MonitorCore {
         let autoscaler = Autoscaler(view)
         for pool in map.poolsInOrder where Autoscaler.mode(of: pool.id, records, map.flags) == .on {
             guard let target = autoscaler.estimate(pool).target, target != pool.groupCount,
-                autoscaler.obstacle(for: pool, reaching: target) == nil
+                autoscaler.blockingReason(for: pool, reaching: target) == nil
             else { continue }
             let changed = autoscaler.step(of: pool, towards: target), next = changed.wantedPlacementGroupCount
             draft.set(changed)

@@ -20,11 +20,11 @@ extension MonitorCore {
         guard let authenticatedPeer = peer.authenticatedPeer, let function = CommandTable.find(request.words) else {
             return nil
         }
-        let words = CommandTable.fullWords(request.words)
+        let command = CommandTable.fullWords(request.words)
         var rights: MonitorRights = .read
         if case .change = function, !Self.isReport(request) { rights.insert(.write) }
         // These commands show keys, which give access to everything, including encrypted disks.
-        if ["auth ", "config-key ", "disk key "].contains(where: words.hasPrefix) || HostKeys.commands.contains(words) {
+        if ["auth ", "config-key ", "disk key "].contains(where: command.hasPrefix) || HostKeys.commands.contains(command) {
             rights.insert(.execute)
         }
         if (FileSystemCommands.preparedWords + [MetadataBeacon.words, MetadataBeacon.callWords]).contains(request.words)
@@ -32,35 +32,35 @@ extension MonitorCore {
             rights.insert(.execute)
         }
         // Even the queries show names and paths, which a key for one path must not reach.
-        let isAboutFiles = if case .metadataServer = function { true } else { words.hasPrefix("fs subvolume ") }
+        let isAboutFiles = if case .metadataServer = function { true } else { command.hasPrefix("fs subvolume ") }
         if isAboutFiles {
             // That option would show any key.
             if mayManageFileSystems(authenticatedPeer), request.arguments["allow_existing_id"] == nil { return nil }
             rights.insert(.write)
         }
-        let mirrorCommand = MirrorRequest.Command(rawValue: words)
+        let mirrorCommand = MirrorRequest.Command(rawValue: command)
         if mirrorCommand?.isPrivileged == true { rights.insert(.execute) }
         // Who can change a backup target or read its secrets can reach all data. A report can raise or hide an alarm.
-        if words.hasPrefix("backup ") && !words.hasSuffix(" ls") || request.words == ServiceReport.words {
+        if command.hasPrefix("backup ") && !command.hasSuffix(" ls") || request.words == ServiceReport.words {
             rights.insert(.execute)
         }
         let capabilities = records.capabilities(of: authenticatedPeer)
         // The other site of a mirror may not write, but its key names this command.
-        let isNamed = capabilities.allowsCommand(words, request.arguments, needing: .all)
+        let isNamed = capabilities.allowsCommand(command, request.arguments, needing: .all)
         if request.words == ScheduleReport.words || mirrorCommand == .voters && !isNamed,
             let pool = try? CommandArguments(request).pool(in: map),
             !capabilities.rights(in: pool.name, for: pool.application).mayWriteAnyObject
         {
             return CommandFailure(EACCES, "\(authenticatedPeer.entity) may not write to pool '\(pool.name)'")
         }
-        if capabilities.allowsCommand(words, request.arguments, needing: rights) { return nil }
-        if words.hasPrefix("osd pool selfmanaged-snap ") {
+        if capabilities.allowsCommand(command, request.arguments, needing: rights) { return nil }
+        if command.hasPrefix("osd pool selfmanaged-snap ") {
             return denial(toSnapshotsWith: request, by: authenticatedPeer, capabilities)
         }
         let needed = "\(rights.contains(.write) ? "rw" : "r")\(rights.contains(.execute) ? "x" : "")"
         return CommandFailure(
             EACCES,
-            "access denied: \(authenticatedPeer.entity) may not ask for '\(Text.short(words))', which needs mon 'allow \(needed)'"
+            "access denied: \(authenticatedPeer.entity) may not ask for '\(Text.short(command))', which needs mon 'allow \(needed)'"
         )
     }
 
@@ -92,10 +92,10 @@ extension MonitorCore {
         let rights = capabilities.rights(in: pool.name, for: pool.application)
         let mayWrite = namespace.map { rights.mayWrite(somewhereIn: $0) } ?? rights.mayWriteAnyObject
         if mayWrite, capabilities.allowsMonitor(.read) { return nil }
-        let place = namespace.map { $0.isEmpty ? "" : " namespace=\($0)" } ?? ""
+        let location = namespace.map { $0.isEmpty ? "" : " namespace=\($0)" } ?? ""
         return CommandFailure(
             EACCES,
             "\(peer.entity) may not take or remove this snapshot in pool '\(pool.name)': it needs osd "
-                + "'allow rw pool=\(pool.name)\(place)'")
+                + "'allow rw pool=\(pool.name)\(location)'")
     }
 }

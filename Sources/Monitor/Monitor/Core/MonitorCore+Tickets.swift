@@ -69,7 +69,7 @@ extension MonitorCore {
     }
 
     /// Reacts to changed records.
-    func follow(_ before: MonitorRecords) {
+    func handleRecordChanges(_ before: MonitorRecords) {
         let haveRotated = before[MonitorRecords.serviceKeys] != records[MonitorRecords.serviceKeys]
         if haveRotated { renewal.lastRotation = process.nowMilliseconds }
         // New keys are announced immediately, too. So no client is left with a ticket that others cannot open, however

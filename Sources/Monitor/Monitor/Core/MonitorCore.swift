@@ -32,7 +32,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     var sessions = SessionTable()
     var watch: OSDTracker
     var failureDetector: FailureDetector
-    var groups: PGTable
+    var pgs: PGTable
     var merges = MergeTracker()
     var health = HealthTracker()
     var level = LevelTracker()
@@ -119,10 +119,10 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         var records: MonitorRecords
         var increment: OSDMap.Increment
         var entry: MapLogEntry
-        var answers: [Answer]
+        var replies: [Reply]
     }
 
-    private struct Answer {
+    private struct Reply {
         var reply: CommandReply
         var session: SessionID
         /// The reply's cache key. It outlives the session, which may be gone when the reply is ready: the client then
@@ -145,7 +145,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         self.records = records
         self.times = times
         self.process = environment
-        groups = PGTable(map)
+        pgs = PGTable(map)
         leaderSince = environment.wallSeconds
         lastTick = environment.nowMilliseconds
         watch = OSDTracker(map, now: lastTick)
@@ -218,7 +218,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
                 proposed?.map.isUp(failure.reporter) != false,
                 session.osdIncarnation.map({ $0 == reporter.incarnation }) ?? true
             else { return }
-            weigh(failure)
+            handleFailureReport(failure)
         case .failureWithdrawn(let failure):
             guard session.peer.osd == failure.reporter else {
                 return refuse(session, "a report of \(failure.reporter)")
@@ -312,7 +312,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         let changed = proposal.increment.changedOSDs
         watch.handleMapChange(changed, from: before, to: map)
         failureDetector.handleMapChange(changed, from: before, to: map, now: process.nowMilliseconds)
-        groups.handleMapChange(map, after: before, proposal.increment)
+        pgs.handleMapChange(map, after: before, proposal.increment)
         for pool in proposal.increment.removedPools { merges.forget(pool) }
         if map.level > before.level {
             for id in sessions.below(map.level) {
@@ -321,14 +321,14 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             }
         }
         for id in sessions.subscribers { sendUpdates(id) }
-        if !proposal.entry.records.isEmpty { follow(recordsBefore) }
+        if !proposal.entry.records.isEmpty { handleRecordChanges(recordsBefore) }
         for change in proposal.entry.records {
             sendKey(changedBy: change, recordsBefore)
             followGateway(change)
         }
         if proposal.entry.records.contains(where: { MonitorRecords.isSetting($0.key) }) { sendSettings() }
         if proposal.entry.records.contains(where: { MonitorRecords.isFileSystem($0.key) }) { followFileSystems() }
-        for answer in proposal.answers { send(answer) }
+        for reply in proposal.replies { send(reply) }
         endSessionsOfRemoved(recordsBefore)
         proposeWaiting()
     }
@@ -387,24 +387,24 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     private func propose(first count: Int) -> WireError? {
         var draft = MapDraft(after: map, records: records)
         draft.earlierLines = health.lines
-        var answers: [Answer] = []
+        var replies: [Reply] = []
         var later: [Change] = []
-        for change in waiting.prefix(count) where !prepare(change, &draft, &answers) { later.append(change) }
+        for change in waiting.prefix(count) where !prepare(change, &draft, &replies) { later.append(change) }
         if !draft.isEmpty || waiting.prefix(count).contains(.lines) { draft.logEarlierLines() }
         if draft.isEmpty {
             precondition(later.isEmpty, "\(later.count) changes wait for nothing")
             waiting.removeFirst(count)
-            for answer in answers { send(answer) }
+            for reply in replies { send(reply) }
             return nil
         }
         noteJournals(&draft)
-        draft.note(changesSince: map, at: process.wallSeconds)
+        draft.recordTime(changesSince: map, at: process.wallSeconds)
         let entry: MapLogEntry
         do throws(WireError) { entry = try draft.finish() } catch { return error }
         health.written()
         waiting.replaceSubrange(..<count, with: later)
         proposed = Proposal(
-            map: draft.map, records: draft.records, increment: draft.increment, entry: entry, answers: answers)
+            map: draft.map, records: draft.records, increment: draft.increment, entry: entry, replies: replies)
         process.propose(entry)
         return nil
     }
@@ -414,11 +414,11 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         guard case .command(let request, let session, let key) = change else { return }
         let message = "the cluster map would be too large: \(fault)"
         let reply = CommandReply(number: request.number, errno: ENOSPC, message: message)
-        send(Answer(reply: reply, session: session, key: key))
+        send(Reply(reply: reply, session: session, key: key))
     }
 
     /// Evaluates a change, and adds its result to the draft. Returns false if it must wait for the next epoch.
-    private func prepare(_ change: Change, _ draft: inout MapDraft, _ answers: inout [Answer]) -> Bool {
+    private func prepare(_ change: Change, _ draft: inout MapDraft, _ replies: inout [Reply]) -> Bool {
         switch change {
         case .boot(let boot, let session): return prepareBoot(boot, session, &draft)
         case .out(let incarnation):
@@ -432,7 +432,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
                 return true
             }
             record.markDown(in: draft.epoch, isDead: verdict.isCertain)
-            draft.settle(osd, record)
+            draft.updateOSD(osd, record)
             noteJournal(of: osd, &draft)
             let reason = draft.records.diskProblem(of: osd) ?? verdict.reason
             logEvent("\(osd) is marked down in epoch \(draft.epoch): \(reason)", .warning, &draft)
@@ -503,8 +503,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         case .silent(let gateway):
             prepareSilentGateway(gateway, &draft)
             return true
-        case .releaseLock(let turn):
-            prepareLockRelease(turn, &draft)
+        case .releaseLock(let lock):
+            prepareLockRelease(lock, &draft)
             return true
         case .serviceKeys:
             prepareServiceKeys(&draft)
@@ -528,16 +528,16 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             // The reply may have been cached while this resent request was queued.
             let known = sessions.reply(to: key), before = draft.changes
             guard let reply = known ?? CommandTable.change(request, &draft, context: view) else { return false }
-            if draft.changes != before { note(request, by: session, reply, &draft) }
+            if draft.changes != before { audit(request, by: session, reply, &draft) }
             let isUnreported = !Self.isRoutine(request) || draft.changes != before
-            answers.append(Answer(reply: reply, session: session, key: key, isRemembered: isUnreported))
+            replies.append(Reply(reply: reply, session: session, key: key, isRemembered: isUnreported))
             return true
         }
     }
 
-    private func send(_ answer: Answer) {
-        if answer.isRemembered { sessions.remember(answer.reply, for: answer.key) }
-        process.send(.commandReply(answer.reply), to: answer.session)
+    private func send(_ reply: Reply) {
+        if reply.isRemembered { sessions.remember(reply.reply, for: reply.key) }
+        process.send(.commandReply(reply.reply), to: reply.session)
     }
 
     // MARK: Subscribers
@@ -594,7 +594,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     /// The state that commands may read.
     var view: ClusterView {
         ClusterView(
-            identity: identity, map: map, groups: groups, watch: watch, wallSeconds: process.wallSeconds,
+            identity: identity, map: map, pgs: pgs, watch: watch, wallSeconds: process.wallSeconds,
             records: records, unguessable: process.unguessable,
             osdsWithKey: { [sessions] in
                 Set(sessions.withKey.compactMap { sessions[$0] }.filter(\.isConnected).compactMap(\.peer.osd))

@@ -45,7 +45,7 @@ package final class MonitorGatekeeper: Gatekeeper {
     }
 
     /// Records whether a monitor has accepted the offered key. After a rejection, it is offered the other key.
-    package func answered(at address: String, isRefusal: Bool) {
+    package func recordReply(at address: String, isRefusal: Bool) {
         if !isRefusal || addressesRejectingOwnKey.contains(address) {
             addressesRejectingOwnKey.remove(address)
         } else {

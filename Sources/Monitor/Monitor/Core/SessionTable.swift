@@ -120,7 +120,7 @@ struct SessionTable {
     }
 
     /// The sessions that subscribe to their settings, in order.
-    var followers: [SessionID] { sessions.filter(\.value.followsSettings).keys.sorted() }
+    var subscribers: [SessionID] { sessions.filter(\.value.followsSettings).keys.sorted() }
 
     mutating func followsSettings(_ id: SessionID) {
         sessions[id]?.followsSettings = true

@@ -81,7 +81,7 @@ struct ClientSessions {
     private mutating func keep(_ statistics: OSDStatistics, of session: SessionID) {
         var statistics = statistics
         let before = waiting.lastIndex { $0.session == session && $0.event.statistics != nil }
-        if let before, let old = waiting.remove(at: before).event.statistics { statistics.follow(old) }
+        if let before, let old = waiting.remove(at: before).event.statistics { statistics.takeOver(old) }
         guard waiting.count < MonitorBounds.waitingEvents else { return }
         waiting.append((session, .message(.statistics(statistics))))
     }
@@ -176,7 +176,7 @@ extension ClientEvent {
 
 extension OSDStatistics {
     /// Merges in the parts of an earlier report of the same OSD that this one lacks.
-    fileprivate mutating func follow(_ old: OSDStatistics) {
+    fileprivate mutating func takeOver(_ old: OSDStatistics) {
         guard old.id == id, old.incarnation == incarnation else { return }
         // The first report carries the position that the OSD had reported before: see `OSDCore.reportedJournalEnd`.
         journalEnd = min(journalEnd, old.journalEnd)

@@ -247,7 +247,7 @@ final class MonitorQuorum {
         let wasKnown = denial != nil
         newer = (epoch, peer)
         if !wasKnown, let denial { process.note(denial) }
-        write(QuorumRecords.note(newer: epoch)) {}
+        write(QuorumRecords.recordEpoch(newer: epoch)) {}
     }
 
     /// The name that the monitor at the other end has announced.

@@ -13,7 +13,7 @@ enum QuorumMessage {
     /// An event of a client's session, which the sender forwards to the leader.
     case client(SessionID, ClientEvent)
     /// The leader's reply to a forwarded client session.
-    case answer(SessionID, MonitorMessage)
+    case reply(SessionID, MonitorMessage)
     /// The sender has stopped leading, and has dropped all clients that the receiver forwarded to it.
     case forgotten
     /// The sender withdraws all clients that it forwarded to the receiver. This is also the reply to `forgotten`, after
@@ -51,7 +51,7 @@ extension QuorumMessage {
                 writer.writeU8(3)
                 writer.writeU64(session.rawValue)
                 event.encode(into: &writer, for: level)
-            case .answer(let session, let message):
+            case .reply(let session, let message):
                 writer.writeU8(4)
                 writer.writeU64(session.rawValue)
                 message.encode(into: &writer)
@@ -73,7 +73,7 @@ extension QuorumMessage {
             let id = MemberID(try reader.readU32())
             self = .agree(id, try ConsensusMessage(decoding: try reader.readRaw(reader.remaining)))
         case 3: self = .client(SessionID(try reader.readU64()), try ClientEvent(from: &reader))
-        case 4: self = .answer(SessionID(try reader.readU64()), try MonitorMessage(from: &reader))
+        case 4: self = .reply(SessionID(try reader.readU64()), try MonitorMessage(from: &reader))
         case 5: self = .forgotten
         case 6: self = .takenBack
         case let kind: throw WireError("unknown quorum message of kind \(kind)")

@@ -131,11 +131,11 @@ package final class QuorumMonitor {
 
     // MARK: Clients
 
-    private func lead(to place: ClientSessions.Route) {
-        if case .leader(let peerSession) = clients.route, place != clients.route {
+    private func lead(to route: ClientSessions.Route) {
+        if case .leader(let peerSession) = clients.route, route != clients.route {
             process.send(.takenBack, to: peerSession)
         }
-        let ended = clients.lead(to: place)
+        let ended = clients.lead(to: route)
         for session in ended.clients { process.close(session) }
         for peerSession in ended.ways { process.send(.forgotten, to: peerSession) }
         core = nil
@@ -149,11 +149,11 @@ package final class QuorumMonitor {
         let isAnswering = quorum.isFit && proposed.map { $0.monitors != nil && $0.epoch <= quorum.map.epoch } ?? false
         let isDeciding =
             quorum.denial == nil && (core == nil ? quorum.isReadyToLead : quorum.leads || isAnswering)
-        let place: ClientSessions.Route =
+        let route: ClientSessions.Route =
             isDeciding ? .here : quorum.sessionToLeader(present).map { .leader($0) } ?? .nowhere
-        if place != clients.route {
-            lead(to: place)
-            if place == .here {
+        if route != clients.route {
+            lead(to: route)
+            if route == .here {
                 core = MonitorCore(
                     identity: identity, map: quorum.map, records: quorum.records, times: times, environment: self)
                 if !quorum.map.monitors.isEmpty { process.note("leads from epoch \(quorum.map.epoch) on") }
@@ -248,7 +248,7 @@ package final class QuorumMonitor {
         case .agree(let member, let message): try quorum.received(message, from: member, on: session)
         case .client(let client, let event):
             return handleClientEvent(event, to: ClientSessions.Foreign(peerSession: session, client: client))
-        case .answer(let client, let message):
+        case .reply(let client, let message):
             if clients.route == .leader(session), clients.isKnown(client) { process.send(message, to: client) }
             return
         case .forgotten:
@@ -269,7 +269,7 @@ package final class QuorumMonitor {
         }
         if case .opened(let peer) = event, peer.authenticatedPeer == nil, quorum.records.requiresAuth {
             // The other monitor did not know yet that keys are required.
-            return process.send(.answer(client.client, .noQuorum("not admitted")), to: client.peerSession)
+            return process.send(.reply(client.client, .noQuorum("not admitted")), to: client.peerSession)
         }
         if let number = clients.number(of: client, after: event) { return handleClientEvent(event, to: number) }
         if case .closed = event { return }
@@ -372,7 +372,7 @@ extension QuorumMonitor: MonitorEnvironment {
 
     package func send(_ message: MonitorMessage, to session: SessionID) {
         if let foreign = clients.foreign(session) {
-            process.send(.answer(foreign.client, message), to: foreign.peerSession)
+            process.send(.reply(foreign.client, message), to: foreign.peerSession)
         } else {
             process.send(message, to: session)
         }

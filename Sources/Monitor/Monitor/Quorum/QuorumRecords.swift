@@ -44,12 +44,12 @@ struct QuorumRecords {
         // Accepting an entry implies a promise, which remains valid when the entry is agreed on.
         if let accepted = state.accepted { state.promised = max(state.promised, accepted.ballot) }
         if state.accepted?.epoch != log.last.next { state.accepted = nil }
-        let words = try Self.read(Key.peerWatermarks, in: log.store) { r throws(WireError) in
+        let bytes = try Self.read(Key.peerWatermarks, in: log.store) { r throws(WireError) in
             try r.readArray(atMost: ConsensusLimits.members + ConsensusLimits.nonMembers) { r throws(WireError) in
                 (MemberID(try r.readU32()), try PromiseWatermark(from: &r))
             }
         }
-        state.peerWatermarks = Dictionary(words ?? []) { $1 }
+        state.peerWatermarks = Dictionary(bytes ?? []) { $1 }
         newer = try Self.read(Key.newer, in: log.store) { r throws(WireError) in Epoch(try r.readU32()) } ?? .none
         self.state = state
     }
@@ -77,7 +77,7 @@ struct QuorumRecords {
     }
 
     /// Records that others know an epoch.
-    static func note(newer epoch: Epoch) -> MonitorWrite {
+    static func recordEpoch(newer epoch: Epoch) -> MonitorWrite {
         var batch = KeyBatchWriter()
         batch.put(Key.newer, sealed { $0.writeU32(epoch.rawValue) })
         return MonitorWrite(batch: batch.finish())

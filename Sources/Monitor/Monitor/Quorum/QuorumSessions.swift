@@ -214,8 +214,8 @@ struct QuorumSessions {
 
     /// The address of a member that is heard; nil if there are several.
     func endpoint(of member: MemberID, now: UInt64) -> Endpoint? {
-        let places = Set(present(member, now: now).compactMap(\.endpoint))
-        return places.count == 1 ? places.first : nil
+        let addresses = Set(present(member, now: now).compactMap(\.endpoint))
+        return addresses.count == 1 ? addresses.first : nil
     }
 
     private func present(_ member: MemberID, now: UInt64) -> [Incarnation] {

@@ -68,11 +68,11 @@ final class CephMonitorFront {
 
     /// Sends newly committed epochs to the subscribers.
     func decided(_ entries: [MapLogEntry]) {
-        perform(peers.follow(monitor.records, after: entries.flatMap(\.records)))
+        perform(peers.advance(monitor.records, after: entries.flatMap(\.records)))
         for entry in entries {
             // A monitor has already decoded this increment once.
             let increment = try? OSDMap.Increment(decoding: entry.increment)
-            perform(peers.follow(entry.map, increment))
+            perform(peers.advance(entry.map, increment))
         }
         perform(peers.sendLog(in: monitor.records))
         listener.daemon.number = peers.rank
@@ -82,7 +82,7 @@ final class CephMonitorFront {
     func send(_ message: MonitorMessage, to session: SessionID) {
         guard case .commandReply(let reply) = message else { return }
         let actions = attempt(session) { peers throws(WireError) in
-            try peers.answered(reply, on: session, leads: monitor.leads)
+            try peers.handleReply(reply, on: session, leads: monitor.leads)
         }
         for action in actions {
             if case .forward = action { deferredActions.append(action) } else { perform([action]) }
@@ -106,7 +106,7 @@ final class CephMonitorFront {
         followQuorum()
         updateDefaultPort()
         for session in listener.sessions where !sessionsKnownToMonitor.contains(session) {
-            for request in peers.unanswered(session) { forward(request, session) }
+            for request in peers.pendingCommands(session) { forward(request, session) }
         }
     }
 

@@ -69,16 +69,16 @@ final class MonitorShell {
         let bound = NIOLoopBound(self, eventLoop: loop)
         disk = MonitorDisk(found.store, found.newest, loop) { bound.value.handleWriteResult($0) }
         return messenger.listen(on: configuration.listen).assumeIsolated().flatMapThrowing { [self] bound in
-            let place = configuration.announced ?? bound
-            guard !place.isEverywhere else {
+            let address = configuration.announced ?? bound
+            guard !address.isEverywhere else {
                 throw MonitorError(
-                    errno: EINVAL, "\(place) is not an address that others can connect to: give one with --public-addr")
+                    errno: EINVAL, "\(address) is not an address that others can connect to: give one with --public-addr")
             }
             var start = QuorumMonitor.Start(log: log, incarnation: incarnation, number: random.next())
             start.contacts = configuration.join
             start.times = configuration.times
             monitor = try QuorumMonitor(
-                start, identity: MonitorIdentity(name: log.name, endpoint: place), process: self)
+                start, identity: MonitorIdentity(name: log.name, endpoint: address), process: self)
             tick(every: .milliseconds(Int64(configuration.times.tick)))
             return bound
         }.nonisolated()
@@ -239,12 +239,12 @@ extension MonitorShell: MessengerHandler {
     func opened(_ session: SessionID, peer: PeerIdentity, resumed: Bool) {
         // The messenger listens shortly before the monitor exists. Peers that connect in between will connect again.
         guard let monitor else { messenger?.close(session); return }
-        if let address = dialed[session] { gatekeeper?.answered(at: address, isRefusal: false) }
+        if let address = dialed[session] { gatekeeper?.recordReply(at: address, isRefusal: false) }
         monitor.opened(session, peer: MonitorPeer(peer), resumed: resumed)
     }
 
     func interrupted(_ session: SessionID, why: Interruption) {
-        if why.isRefusal, let address = dialed[session] { gatekeeper?.answered(at: address, isRefusal: true) }
+        if why.isRefusal, let address = dialed[session] { gatekeeper?.recordReply(at: address, isRefusal: true) }
         // Only sessions that this monitor has opened to other monitors can be refused.
         if why.isRefusal, "\(why)" != lastRefusal {
             lastRefusal = "\(why)"

@@ -56,7 +56,7 @@ package struct CephCommand {
             return
         }
         let entry = signature.command.entry
-        if entry.family.hasPrefix("osd blocklist") { Self.roundSeconds(&values) }
+        if entry.group.hasPrefix("osd blocklist") { Self.roundSeconds(&values) }
         do {
             let command = try signature.parse(values, after: rest)
             self.command = command
@@ -67,9 +67,9 @@ package struct CephCommand {
             throw CephCommandError(description: signature.command.message(for: error))
         }
         words = entry.wireCommand.split(separator: " ").map(String.init)
-        if entry.family == "osd blocklist" { nameClient() }
+        if entry.group == "osd blocklist" { nameClient() }
         hasForms = Self.hasForms(signature.command)
-        arguments["form"] = entry.form(for: "ceph", isOfCeph: true, isForPeople: format == "plain")
+        arguments["form"] = entry.outputFormat(for: "ceph", isOfCeph: true, isForPeople: format == "plain")
     }
 
     private static func parts(
@@ -128,11 +128,11 @@ package struct CephCommand {
     /// The output and the status message that the tool prints for a reply.
     package func answer(to reply: CommandReply) -> (message: String, output: Bytes) {
         guard !reply.output.isEmpty else { return (reply.message, reply.output) }
-        if hasForms, let answer = try? CephReport(json: reply.output) {
+        if hasForms, let response = try? CephReport(json: reply.output) {
             // Ceph prints a path or a single value without quotes, in every format.
-            let isValue = words.first == "fs" && answer.json.hasPrefix("\"")
-            let text = format == "plain" || isValue ? Bytes(answer.text) : formatted(Bytes(answer.json))
-            return (answer.note ?? reply.message, text)
+            let isValue = words.first == "fs" && response.json.hasPrefix("\"")
+            let text = format == "plain" || isValue ? Bytes(response.text) : formatted(Bytes(response.json))
+            return (response.note ?? reply.message, text)
         }
         return (reply.message, command.map { output($0, reply.output) } ?? reply.output)
     }
@@ -142,10 +142,10 @@ package struct CephCommand {
     }
 
     private func output<Command: ClusterCommand>(_ command: Command, _ output: Bytes) -> Bytes {
-        guard Command.Answer.self != NoReport.self, let answer = try? Command.Answer(json: output) else {
+        guard Command.Answer.self != NoReport.self, let reply = try? Command.Answer(json: output) else {
             return output
         }
-        return format == "plain" ? Bytes(command.text(answer)) : formatted(answer.json())
+        return format == "plain" ? Bytes(command.text(reply)) : formatted(reply.json())
     }
 
     private func formatted(_ json: Bytes) -> Bytes {

@@ -53,7 +53,7 @@ package struct CephSignature: Sendable {
         var all: [String: CephSignature] = [:]
         for command in ClusterCommands.all + ClusterCommands.ofPeers {
             let signature = CephSignature(command)
-            for words in command.entry.forms where !words.hasPrefix("-") {
+            for words in command.entry.spellings where !words.hasPrefix("-") {
                 all[words] = signature
                 // Ceph 16 also accepts `blacklist`.
                 if words.hasPrefix("osd blocklist") { all[words.replacing("blocklist", with: "blacklist")] = signature }
@@ -113,8 +113,8 @@ package struct CephSignature: Sendable {
         }
         var found = values.filter { has($0.key) }
         for (name, value) in values.sorted(by: { $0.key < $1.key }) where !has(name) {
-            if let ours = Self.names[name]?.first(where: { has($0) && found[$0] == nil }) {
-                found[ours] = value
+            if let local = Self.names[name]?.first(where: { has($0) && found[$0] == nil }) {
+                found[local] = value
             } else if !Self.ignorable.contains(name) {
                 throw CephCommandError(
                     description: "'\(words)' has no argument '\(Text.short(name))' here: leave it out")

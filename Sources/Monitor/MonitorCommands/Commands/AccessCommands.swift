@@ -59,14 +59,14 @@ enum AccessCommands {
     static func release(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        var places = [view.identity.endpoint]
+        var addresses = [view.identity.endpoint]
         for (_, record) in view.map.osdsInOrder where record.isUp {
-            places += [record.endpoint, record.clusterEndpoint].compactMap { $0 }
+            addresses += [record.endpoint, record.clusterEndpoint].compactMap { $0 }
         }
-        if draft.records.requiresAuth, let place = places.first(where: { !$0.isLoopback }) {
+        if draft.records.requiresAuth, let address = addresses.first(where: { !$0.isLoopback }) {
             throw CommandFailure(
                 EINVAL,
-                "\(place) can be reached from other hosts, which needs authentication: only a cluster whose daemons all listen at "
+                "\(address) can be reached from other hosts, which needs authentication: only a cluster whose daemons all listen at "
                     + "loopback addresses can do without")
         }
         if draft.records.requiresAuth { draft.setRecord(MonitorRecords.required, to: nil) }
@@ -77,7 +77,7 @@ enum AccessCommands {
     private static let osdCapabilities = ["mon": "profile osd", "osd": "allow *"]
 
     /// Registers the key that a new OSD has generated. Refused when another key is registered for this OSD.
-    static func enter(
+    static func registerKey(
         _ osd: OSDID, _ draft: inout MapDraft, _ arguments: CommandArguments
     ) throws(CommandFailure) {
         guard let text = arguments.optional("key") else { return }

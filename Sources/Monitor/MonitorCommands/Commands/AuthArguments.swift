@@ -54,9 +54,9 @@ extension CommandArguments {
 
     /// The requested type of a key; nil leaves the choice to the monitors.
     func cipher() throws(CommandFailure) -> Secret.Cipher? {
-        guard let word = optional("key_type")?.lowercased(), word != "preferred" else { return nil }
-        guard let cipher = Secret.Cipher.allCases.first(where: { $0.word == word }) else {
-            throw CommandFailure(EINVAL, "'\(Text.short(word))' is not a type of keys: give aes or aes256k")
+        guard let argument = optional("key_type")?.lowercased(), argument != "preferred" else { return nil }
+        guard let cipher = Secret.Cipher.allCases.first(where: { $0.word == argument }) else {
+            throw CommandFailure(EINVAL, "'\(Text.short(argument))' is not a type of keys: give aes or aes256k")
         }
         return cipher
     }

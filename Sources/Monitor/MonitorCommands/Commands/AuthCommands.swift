@@ -186,7 +186,7 @@ enum AuthCommands {
         }
         var entry = try draft.records.existing(name)
         entry.capabilities = capabilities
-        try draft.guardProfiles(of: entry)
+        try draft.checkProfiles(of: entry)
         let before = draft.records
         draft.set(entry)
         try draft.records.checkAdministrators(before)
@@ -223,7 +223,7 @@ enum AuthCommands {
             )
         }
         let secret = view.newSecret(for: entry.name, cipher: try arguments.cipher())
-        try draft.guardType(of: secret)
+        try draft.checkKeyType(of: secret)
         // OSDs, monitors and connected gateways are sent their new key.
         let isGateway = draft.records.takesKeys(entry.name) && view.connectedEntities().contains(entry.name.text)
         if entry.name.isOfDaemon || isGateway { draft.renew(entry, secret) }
@@ -272,8 +272,8 @@ enum AuthCommands {
                     "\(entry.name) has no \(entry.secret == nil ? "key" : "caps") in the keyring: nothing is imported")
             }
             try CommandArguments.check(entry.capabilities)
-            try draft.guardType(of: entry.secret)
-            try draft.guardProfiles(of: entry)
+            try draft.checkKeyType(of: entry.secret)
+            try draft.checkProfiles(of: entry)
             if draft.records.entity(entry.name) == nil { try draft.make(entry) } else { draft.set(entry) }
         }
         try draft.records.checkAdministrators(before)
@@ -313,13 +313,13 @@ extension MapDraft {
             throw CommandFailure(
                 ENOSPC, "there are \(MonitorBounds.records) entities, which is the limit: remove some with `auth rm`")
         }
-        try guardType(of: entry.secret)
-        try guardProfiles(of: entry)
+        try checkKeyType(of: entry.secret)
+        try checkProfiles(of: entry)
         set(entry)
     }
 
     /// Refuses a profile that earlier releases cannot read.
-    func guardProfiles(of entry: Keyring.Entry) throws(CommandFailure) {
+    func checkProfiles(of entry: Keyring.Entry) throws(CommandFailure) {
         let words = (entry.capabilities["mon"] ?? "").split { !$0.isLetter && $0 != "-" }
         if words.contains(["profile", "backup"]) { try require(.backups, for: "the profile 'backup'") }
         if Capabilities(words: entry.capabilities).namesFileSystems {
@@ -328,7 +328,7 @@ extension MapDraft {
     }
 
     /// Refuses a key that earlier releases would mistake for a damaged one.
-    func guardType(of secret: Secret?) throws(CommandFailure) {
+    func checkKeyType(of secret: Secret?) throws(CommandFailure) {
         if secret?.cipher == .aes256k { try require(.aes256kKeys) }
     }
 }

@@ -41,7 +41,7 @@ enum BackupTargetCommands {
             throw CommandFailure(
                 EINVAL, "the location and the key of '\(target.name)' cannot change: add another target")
         }
-        if target.isReadOnly { try guardUnused(target, draft) }
+        if target.isReadOnly { try checkUnused(target, draft) }
         if known != target { draft.setRecord(MonitorRecords.backupTargetKey(target.name), to: target.json()) }
         return CommandResult("")
     }
@@ -51,7 +51,7 @@ enum BackupTargetCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let target = try draft.records.existingTarget(try arguments.required("name"))
-        try guardUnused(target, draft)
+        try checkUnused(target, draft)
         guard target.encryptionKey == nil || arguments.flag("yes-i-really-mean-it") else {
             throw CommandFailure(
                 EPERM,
@@ -71,7 +71,7 @@ enum BackupTargetCommands {
         CommandResult(try view.records.existingTarget(try arguments.required("name")))
     }
 
-    private static func guardUnused(_ target: BackupTargetRecord, _ draft: MapDraft) throws(CommandFailure) {
+    private static func checkUnused(_ target: BackupTargetRecord, _ draft: MapDraft) throws(CommandFailure) {
         let count = draft.records.backupSchedules.count { $0.target == target.name }
         guard count > 0 else { return }
         throw CommandFailure(

@@ -91,7 +91,7 @@ enum BlocklistCommands {
     static func remove(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        try takeOut(try named(arguments, view).entry, &draft, arguments)
+        try removeEntry(try named(arguments, view).entry, &draft, arguments)
     }
 
     struct RemoveRange: ClusterCommand {
@@ -105,10 +105,10 @@ enum BlocklistCommands {
     static func removeRange(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        try takeOut(try BlocklistEntry.range(try arguments.required("range")), &draft, arguments)
+        try removeEntry(try BlocklistEntry.range(try arguments.required("range")), &draft, arguments)
     }
 
-    private static func takeOut(
+    private static func removeEntry(
         _ entry: BlocklistEntry, _ draft: inout MapDraft, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         guard entry.isIn(draft.map) else {

@@ -37,8 +37,8 @@ enum CRUSHCommands {
             try crush.addBucket(named: name, type: type, at: location)
         }
         draft.setCRUSH(crush)
-        let word = crush.types[type] ?? "\(type)"
-        return CommandResult("added bucket \(name) type \(word)\(text(location, crush)) to crush map")
+        let argument = crush.types[type] ?? "\(type)"
+        return CommandResult("added bucket \(name) type \(argument)\(text(location, crush)) to crush map")
     }
 
     struct Add: ClusterCommand {
@@ -60,7 +60,7 @@ enum CRUSHCommands {
         return try set(&draft, view, arguments)
     }
 
-    struct Place: ClusterCommand {
+    struct SetLocation: ClusterCommand {
         static let entry = CommandEntry("osd crush set", "Give an OSD a weight and a location.", .change(set))
         @OptionGroup var placed: PlacedOSD
         var arguments: [String: String] { placed.arguments }
@@ -307,10 +307,10 @@ enum CRUSHCommands {
         _ arguments: CommandArguments, _ crush: CRUSHMap
     ) throws(CommandFailure) -> [TypeID: String] {
         var found: [TypeID: String] = [:]
-        for word in (arguments.optional("args") ?? "").split(separator: " ") {
-            let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+        for argument in (arguments.optional("args") ?? "").split(separator: " ") {
+            let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             guard parts.count == 2, !parts[1].isEmpty else {
-                throw CommandFailure(EINVAL, "'\(Text.short(String(word)))' is not a location: give TYPE=NAME")
+                throw CommandFailure(EINVAL, "'\(Text.short(String(argument)))' is not a location: give TYPE=NAME")
             }
             let type = try crush.existingType(String(parts[0]))
             guard type != .osd, found.updateValue(String(parts[1]), forKey: type) == nil else {

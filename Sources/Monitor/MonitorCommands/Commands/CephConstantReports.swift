@@ -4,11 +4,11 @@ import Wire
 
 /// Empty replies about Ceph features that Nacre does not have, in the format that scripts for Ceph expect.
 enum CephConstantReports {
-    private static func answer(_ value: some JSONPart, _ text: String? = "", note: String? = nil)
+    private static func reply(_ value: some JSONPart, _ text: String? = "", note: String? = nil)
         -> CommandTable.Function
     {
-        let answer = CephReport(value, text: text, note: note)
-        return .read { _, _ in CommandResult(answer) }
+        let reply = CephReport(value, text: text, note: note)
+        return .read { _, _ in CommandResult(reply) }
     }
 
     private static let none = [JSONFields]()
@@ -18,48 +18,48 @@ enum CephConstantReports {
         typealias Answer = CephReport
         static let entry = CommandEntry(
             "device ls", "`disk ls` shows the disks of OSDs.", isShown: false,
-            answer(none, "DEVICE  HOST:DEV  DAEMONS  WEAR  LIFE EXPECTANCY"))
+            reply(none, "DEVICE  HOST:DEV  DAEMONS  WEAR  LIFE EXPECTANCY"))
     }
 
     struct Services: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry(
             "service dump", "For scripts written for Ceph: see `service ls`.", isShown: false,
-            answer(["epoch": 1, "modified": CephFields.never, "services": emptyObject] as JSONFields, nil))
+            reply(["epoch": 1, "modified": CephFields.never, "services": emptyObject] as JSONFields, nil))
     }
 
     struct ServiceStatus: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry(
             "service status", "For scripts written for Ceph: see `service ls`.", isShown: false,
-            answer(emptyObject, nil))
+            reply(emptyObject, nil))
     }
 
     struct ManagerServices: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry(
-            "mgr services", "There is no manager.", isShown: false, answer(emptyObject, nil))
+            "mgr services", "There is no manager.", isShown: false, reply(emptyObject, nil))
     }
 
     struct Progress: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry(
             "progress", "For scripts written for Ceph: `status` shows the progress of recovery.", isShown: false,
-            answer(["completed": none, "events": none] as JSONFields, note: "Nothing in progress"))
+            reply(["completed": none, "events": none] as JSONFields, note: "Nothing in progress"))
     }
 
     struct ProgressData: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry(
             "progress json", "For scripts written for Ceph: `status` shows the progress of recovery.", isShown: false,
-            answer(["completed": none, "events": none] as JSONFields, nil))
+            reply(["completed": none, "events": none] as JSONFields, nil))
     }
 
     struct Telemetry: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry(
             "telemetry status", "Nothing is reported to anybody.", aliases: ["off"], isShown: false,
-            answer(["enabled": false] as JSONFields, nil))
+            reply(["enabled": false] as JSONFields, nil))
     }
 
     // MARK: Features that Nacre lacks

@@ -24,12 +24,12 @@ package enum CephDaemonReports {
         let wanted = given.map { name in
             ["mon.", "mgr."].contains { name.hasPrefix($0) } ? String(name.dropFirst(4)) : name
         }
-        let machines = machines(view), form = AddressForm(view, arguments)
+        let machines = machines(view), format = AddressForm(view, arguments)
         let all = view.monitors.mons.filter { wanted == nil || $0.name == wanted }.map { monitor in
             let release = view.quorum.first { $0.monitor.name == monitor.name }?.release ?? Release.name
-            let place = form.monitor(monitor.addr)
+            let address = format.monitor(monitor.addr)
             return [
-                "name": monitor.name, "addr": form.single(place), "addrs": form.withProtocol(place),
+                "name": monitor.name, "addr": format.plainAddress(address), "addrs": format.withProtocol(address),
                 "hostname": machines[monitor.name] ?? "",
                 "ceph_release": CephRelease.name, "ceph_version": CephRelease.line(release),
                 "ceph_version_short": CephRelease.number, "os": "Linux",
@@ -162,14 +162,14 @@ package enum CephDaemonReports {
     // MARK: Monitors as managers
 
     /// The managers as `status` shows them.
-    static func managers(_ view: ClusterView, _ form: AddressForm) -> JSONFields {
+    static func managers(_ view: ClusterView, _ format: AddressForm) -> JSONFields {
         let all = view.monitors.mons
         let leader = all.first { $0.leads == true } ?? all.first
         let others = all.filter { $0.isHere == true && $0.name != leader?.name }
-        let place = form.monitor(leader?.addr ?? "")
+        let address = format.monitor(leader?.addr ?? "")
         return [
-            "available": true, "active_name": leader?.name ?? "", "active_addr": form.single(place),
-            "active_addrs": CephStatusReports.addresses(place), "num_standbys": others.count,
+            "available": true, "active_name": leader?.name ?? "", "active_addr": format.plainAddress(address),
+            "active_addrs": CephStatusReports.addresses(address), "num_standbys": others.count,
             "standbys": others.map { ["name": $0.name, "available_modules": available] as JSONFields },
             "modules": enabled, "services": [:] as JSONFields,
         ]
@@ -287,8 +287,8 @@ package enum CephDaemonReports {
     struct Nodes: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry("node ls", "Show which daemons run on which host.", .read(nodes))
-        enum Sort: String, ExpressibleByArgument, CaseIterable { case all, osd, mon, mds, mgr }
-        @Argument(help: "Only one type of daemons.") var sort: Sort?
+        enum DaemonType: String, ExpressibleByArgument, CaseIterable { case all, osd, mon, mds, mgr }
+        @Argument(help: "Only one type of daemons.") var sort: DaemonType?
         var arguments: [String: String] { sort.map { ["type": $0.rawValue] } ?? [:] }
     }
 
@@ -297,11 +297,11 @@ package enum CephDaemonReports {
         for (id, record) in view.map.osdsInOrder { osds[record.machine ?? "", default: []].append(id.rawValue) }
         let machines = machines(view)
         for monitor in view.monitors.mons { monitors[machines[monitor.name] ?? "", default: []].append(monitor.name) }
-        let places = JSONFields(monitors.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
+        let addresses = JSONFields(monitors.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })
         let all: [(String, any JSONPart)] = [
-            ("mon", places),
+            ("mon", addresses),
             ("osd", JSONFields(osds.sorted { $0.key < $1.key }.map { ($0.key, $0.value) })),
-            ("mds", [:] as JSONFields), ("mgr", places),
+            ("mds", [:] as JSONFields), ("mgr", addresses),
         ]
         let sort = arguments.optional("type") ?? "all"
         guard sort != "all" else { return CommandResult(CephReport(JSONFields(all))) }
@@ -339,10 +339,10 @@ package enum CephDaemonReports {
         func part(_ function: CommandTable.Read) throws(CommandFailure) -> JSONText {
             JSONText(json: String(try function(view, arguments).output))
         }
-        let form = AddressForm(view, arguments)
+        let format = AddressForm(view, arguments)
         let fields: JSONFields = [
             "version": CephRelease.number, "release": Release.name, "timestamp": Text.time(view.wallSeconds),
-            "health": JSONText(view.health), "monmap": CephStatusReports.monitorMap(view, form),
+            "health": JSONText(view.health), "monmap": CephStatusReports.monitorMap(view, format),
             "quorum": view.quorumReport.quorum, "osdmap": CephMapReports.fields(view, arguments),
             "pgmap": JSONText(view.groupCounts),
             "df": try part(SpaceCommands.free), "osd_metadata": try part(InventoryCommands.metadata),

@@ -13,10 +13,10 @@ enum CephMapReports {
 
     /// The map. In the native format, the fields of earlier releases keep their meaning.
     static func fields(_ view: ClusterView, _ arguments: CommandArguments) -> JSONFields {
-        let map = view.map, isForCeph = arguments.isOfCeph, form = AddressForm(view, arguments)
+        let map = view.map, isForCeph = arguments.isOfCeph, format = AddressForm(view, arguments)
         var fields = JSONFields(OSDCommands.report(view))
         let ids = map.osds.keys.map(\.rawValue)
-        let osds = map.osdsInOrder.map { Self.fields(of: $0.id, $0.record, form) }
+        let osds = map.osdsInOrder.map { Self.fields(of: $0.id, $0.record, format) }
         let last = map.pools.keys.map(\.rawValue).max()
         var more: [(String, any JSONPart)] = [
             ("crush_version", map.epoch.rawValue), ("full_ratio", FullRatio.full),
@@ -33,7 +33,7 @@ enum CephMapReports {
             ("last_up_change", CephFields.time(view.records.time(of: .up))),
             ("last_in_change", CephFields.time(view.records.time(of: .in))),
         ]
-        more += keptIn(view) + [("erasure_code_profiles", ErasureProfileCommands.fields(view))]
+        more += noOutFields(view) + [("erasure_code_profiles", ErasureProfileCommands.fields(view))]
         if isForCeph {
             more += [
                 ("flags", (map.flags.words + permanentFlags.map(\.name)).joined(separator: ",")),
@@ -52,7 +52,7 @@ enum CephMapReports {
     ]
 
     /// The buckets and device classes that have `noout` set.
-    private static func keptIn(_ view: ClusterView) -> [(String, any JSONPart)] {
+    private static func noOutFields(_ view: ClusterView) -> [(String, any JSONPart)] {
         func flags(_ names: [String]) -> JSONFields { JSONFields(names.map { ($0, ["noout"]) }) }
         let crush = view.map.crush, names = view.records.keptIn.filter { crush.item(named: $0)?.osd == nil }
         return [
@@ -91,25 +91,25 @@ enum CephMapReports {
     }
 
     static func info(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let form = AddressForm(view, arguments)
+        let format = AddressForm(view, arguments)
         guard arguments.optional("ids") != nil else {
             let all = view.map.osdsInOrder
             return CommandResult(
                 CephReport(
-                    all.map { fields(of: $0.id, $0.record, form) },
-                    text: all.map { line(of: $0.id, $0.record, form) }.joined()))
+                    all.map { fields(of: $0.id, $0.record, format) },
+                    text: all.map { line(of: $0.id, $0.record, format) }.joined()))
         }
         let id = try arguments.osd(), record = try view.map.existing(id)
-        return CommandResult(CephReport(fields(of: id, record, form), text: line(of: id, record, form)))
+        return CommandResult(CephReport(fields(of: id, record, format), text: line(of: id, record, format)))
     }
 
-    private static func fields(of id: OSDID, _ record: OSDRecord, _ form: AddressForm) -> JSONFields {
-        let place = record.endpoint?.description ?? ""
+    private static func fields(of id: OSDID, _ record: OSDRecord, _ format: AddressForm) -> JSONFields {
+        let address = record.endpoint?.description ?? ""
         let back = (record.clusterEndpoint ?? record.endpoint)?.description ?? ""
         let nonce = record.nonce
-        let (shown, shownBack) = (form.single(place, nonce: nonce), form.single(back, nonce: nonce))
+        let (formatted, formattedBack) = (format.plainAddress(address, nonce: nonce), format.plainAddress(back, nonce: nonce))
         let (front, behind) = (
-            CephStatusReports.addresses(place, nonce: nonce), CephStatusReports.addresses(back, nonce: nonce)
+            CephStatusReports.addresses(address, nonce: nonce), CephStatusReports.addresses(back, nonce: nonce)
         )
         return [
             "osd": id.rawValue, "uuid": record.uuid.description, "up": record.isUp ? 1 : 0, "in": record.isIn ? 1 : 0,
@@ -117,30 +117,30 @@ enum CephMapReports {
             "primary_affinity": CRUSHCommands.share(record.primaryAffinity), "up_from": record.upFrom.rawValue,
             "up_thru": record.upThru.rawValue, "down_at": record.downAt.rawValue, "lost_at": record.lostAt.rawValue,
             "last_clean_begin": 0, "last_clean_end": 0, "public_addrs": front, "cluster_addrs": behind,
-            "heartbeat_back_addrs": behind, "heartbeat_front_addrs": front, "public_addr": shown,
-            "cluster_addr": shownBack, "heartbeat_back_addr": shownBack, "heartbeat_front_addr": shown,
+            "heartbeat_back_addrs": behind, "heartbeat_front_addrs": front, "public_addr": formatted,
+            "cluster_addr": formattedBack, "heartbeat_back_addr": formattedBack, "heartbeat_front_addr": formatted,
             "state": ["exists"] + (record.isUp ? ["up"] : []),
         ]
     }
 
-    private static func line(of id: OSDID, _ record: OSDRecord, _ form: AddressForm) -> String {
-        let place = record.endpoint.map { form.withProtocol($0.description, nonce: record.nonce) } ?? "-"
+    private static func line(of id: OSDID, _ record: OSDRecord, _ format: AddressForm) -> String {
+        let address = record.endpoint.map { format.withProtocol($0.description, nonce: record.nonce) } ?? "-"
         return "\(id) \(record.isUp ? "up  " : "down") \(record.isIn ? "in " : "out") weight "
             + "\(Layout.short(CRUSHCommands.share(record.reweight))) up_from \(record.upFrom) up_thru \(record.upThru) down_at "
-            + "\(record.downAt) \(place) exists\(record.isUp ? ",up" : "") "
+            + "\(record.downAt) \(address) exists\(record.isUp ? ",up" : "") "
             + "\(record.uuid)\n"
     }
 
     /// The metadata of one OSD, or a list for all OSDs.
     static func metadata(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let wanted = arguments.optional("ids") == nil ? nil : try arguments.osds()
-        let form = AddressForm(view, arguments)
+        let format = AddressForm(view, arguments)
         var found: [JSONFields] = []
         for id in wanted ?? Array(view.map.osds.keys) {
             let metadata = try InventoryCommands.metadata(of: id, view)
             let nonce = view.map.osds[id]?.nonce ?? 0
-            let front = form.withProtocol(metadata.frontAddr, nonce: nonce)
-            let back = metadata.backAddr.map { form.withProtocol($0, nonce: nonce) }
+            let front = format.withProtocol(metadata.frontAddr, nonce: nonce)
+            let back = metadata.backAddr.map { format.withProtocol($0, nonce: nonce) }
             var fields = JSONFields(metadata)
             let more: [(String, any JSONPart)] = [
                 ("ceph_release", CephRelease.name), ("ceph_version", CephRelease.line(metadata.version)),
@@ -157,10 +157,10 @@ enum CephMapReports {
     }
 
     static func find(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let place = try InventoryCommands.place(view, arguments)
-        var fields = JSONFields(place)
-        let nonce = view.map.osds[OSDID(place.osd)]?.nonce ?? 0
-        fields["addrs"] = CephStatusReports.addresses(place.addr, nonce: nonce)
+        let address = try InventoryCommands.place(view, arguments)
+        var fields = JSONFields(address)
+        let nonce = view.map.osds[OSDID(address.osd)]?.nonce ?? 0
+        fields["addrs"] = CephStatusReports.addresses(address.addr, nonce: nonce)
         return CommandResult(CephReport(fields))
     }
 
@@ -204,8 +204,8 @@ enum CephMapReports {
             ["type_id": Int($0.key.rawValue), "name": $0.value] as JSONFields
         }
         let buckets = (crush.buckets + crush.shadowBuckets).map { bucket in
-            let items = bucket.items.enumerated().map { place, item in
-                ["id": item.id.rawValue, "weight": item.weight.rawValue, "pos": place] as JSONFields
+            let items = bucket.items.enumerated().map { address, item in
+                ["id": item.id.rawValue, "weight": item.weight.rawValue, "pos": address] as JSONFields
             }
             return [
                 "id": bucket.id.rawValue, "name": crush.fullName(of: bucket),

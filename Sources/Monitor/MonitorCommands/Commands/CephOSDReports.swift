@@ -16,7 +16,7 @@ enum CephOSDReports {
 
     static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         var (rows, fields) = ([[String]](), [JSONFields]())
-        func whole(_ rate: Double) -> UInt64 { UInt64(min(max(0, rate.rounded()), 1e18)) }
+        func rounded(_ rate: Double) -> UInt64 { UInt64(min(max(0, rate.rounded()), 1e18)) }
         for (id, record) in view.map.osdsInOrder {
             let report = view.watch.reports[id], host = record.machine ?? ""
             let size = report?.statistics.capacity ?? 0, used = min(report?.statistics.used ?? 0, size)
@@ -24,12 +24,12 @@ enum CephOSDReports {
             let state = ["exists"] + (record.isUp ? ["up"] : [])
             fields.append([
                 "id": id.rawValue, "host name": host, "kb used": used >> 10, "kb available": (size - used) >> 10,
-                "write ops rate": whole(writes.items), "write byte rate": whole(writes.bytes),
-                "read ops rate": whole(reads.items), "read byte rate": whole(reads.bytes), "state": state,
+                "write ops rate": rounded(writes.items), "write byte rate": rounded(writes.bytes),
+                "read ops rate": rounded(reads.items), "read byte rate": rounded(reads.bytes), "state": state,
             ])
             rows.append([
-                "\(id.rawValue)", host, Layout.bytes(used), Layout.bytes(size - used), "\(whole(writes.items))",
-                Layout.bytes(whole(writes.bytes)), "\(whole(reads.items))", Layout.bytes(whole(reads.bytes)),
+                "\(id.rawValue)", host, Layout.bytes(used), Layout.bytes(size - used), "\(rounded(writes.items))",
+                Layout.bytes(rounded(writes.bytes)), "\(rounded(reads.items))", Layout.bytes(rounded(reads.bytes)),
                 state.joined(separator: ","),
             ])
         }
@@ -92,27 +92,27 @@ enum CephOSDReports {
         return result
     }
 
-    struct Highest: ClusterCommand {
+    struct GetMaxOSD: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry(
-            "osd getmaxosd", "Show the highest OSD number plus one.", isShown: false, .read(highest))
+            "osd getmaxosd", "Show the highest OSD number plus one.", isShown: false, .read(maxOSD))
     }
 
-    static func highest(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func maxOSD(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let (epoch, most) = (view.map.epoch.rawValue, (view.map.osds.keys.map(\.rawValue).max() ?? -1) + 1)
         return CommandResult(
             CephReport(
                 ["epoch": epoch, "max_osd": most] as JSONFields, text: "max_osd = \(most) in epoch \(epoch)"))
     }
 
-    struct Below: ClusterCommand {
+    struct ListSubtree: ClusterCommand {
         typealias Answer = CephReport
-        static let entry = CommandEntry("osd ls-tree", "Show the numbers of the OSDs in a bucket.", .read(below))
+        static let entry = CommandEntry("osd ls-tree", "Show the numbers of the OSDs in a bucket.", .read(listSubtree))
         @Argument(help: "The bucket's name.") var name: String
         var arguments: [String: String] { ["name": name] }
     }
 
-    static func below(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func listSubtree(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let crush = view.map.crush
         let osds = crush.osds(below: try crush.existingItem(arguments.required("name"))).map(\.rawValue).sorted()
         return CommandResult(CephReport(osds, text: osds.map { "\($0)\n" }.joined()))
@@ -284,7 +284,7 @@ enum CephOSDReports {
                 + "safe-to-destroy \(id)` about the old one")
     }
 
-    struct Make: ClusterCommand {
+    struct CreateOSD: ClusterCommand {
         static let entry = CommandEntry(
             "osd create", "For scripts written for Ceph: OSDs register themselves.", isShown: false, .read(make))
         @Argument(help: "A disk's identity, and a number.") var words: [String] = []

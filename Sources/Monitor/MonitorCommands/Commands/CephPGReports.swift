@@ -69,25 +69,25 @@ enum CephPGReports {
                 note: isPlain ? nil : "dumped \(name)"))
     }
 
-    private static func brief(_ group: PGDump.Group) -> JSONFields {
+    private static func brief(_ pg: PGDump.PG) -> JSONFields {
         [
-            "pgid": group.pgid, "state": group.state, "up": group.up, "acting": group.acting,
-            "up_primary": group.upPrimary, "acting_primary": group.actingPrimary,
+            "pgid": pg.pgid, "state": pg.state, "up": pg.up, "acting": pg.acting,
+            "up_primary": pg.upPrimary, "acting_primary": pg.actingPrimary,
         ]
     }
 
-    private static func table(brief groups: [PGDump.Group]) -> String {
+    private static func table(brief pgs: [PGDump.PG]) -> String {
         let titles: [(String, Alignment)] = [
             ("PG_STAT", .left), ("STATE", .left), ("UP", .left), ("UP_PRIMARY", .right), ("ACTING", .left),
             ("ACTING_PRIMARY", .right),
         ]
         return Layout.table(
             titles,
-            groups.map { group in
+            pgs.map { pg in
                 [
-                    group.pgid, group.state, Layout.osds(group.up), "\(group.upPrimary ?? -1)",
-                    Layout.osds(group.acting),
-                    "\(group.actingPrimary)",
+                    pg.pgid, pg.state, Layout.osds(pg.up), "\(pg.upPrimary ?? -1)",
+                    Layout.osds(pg.acting),
+                    "\(pg.actingPrimary)",
                 ]
             })
     }
@@ -97,7 +97,7 @@ enum CephPGReports {
     private static func table(osds view: ClusterView) -> String {
         let (held, titles) = (view.heldGroups, ["USED", "AVAIL", "USED_RAW", "TOTAL", "PG_SUM", "PRIMARY_PG_SUM"])
         var leading: [OSDID: Int] = [:]
-        for primary in view.allStates.compactMap(\.group.placement.primary) { leading[primary, default: 0] += 1 }
+        for primary in view.allStates.compactMap(\.pg.placement.primary) { leading[primary, default: 0] += 1 }
         let rows = view.map.osdsInOrder.compactMap { id, _ -> [String]? in
             guard let reported = view.watch.reports[id]?.statistics else { return nil }
             let (size, used) = (reported.capacity, min(reported.used, reported.capacity))
@@ -133,10 +133,10 @@ enum CephPGReports {
             _ = try view.map.existing(osd)
             let leads = arguments.flag("primary")
             states.removeAll {
-                leads ? $0.group.placement.primary != osd : !$0.group.placement.members.contains(osd)
+                leads ? $0.pg.placement.primary != osd : !$0.pg.placement.members.contains(osd)
             }
         }
-        states.removeAll { !filter.admits($0.name, inPool: $0.id.pool.rawValue) }
+        states.removeAll { !filter.matches($0.name, inPool: $0.id.pool.rawValue) }
         let dump = PGDump(epoch: view.map.epoch.rawValue, pgStats: states.map(PGCommands.entry), pgReady: true)
         return CommandResult(
             CephReport(
@@ -187,18 +187,18 @@ enum CephPGReports {
     }
 
     static func map(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let group = try arguments.group(in: view.map)
-        let placement = view.map.placement(of: group)
+        let pg = try arguments.pg(in: view.map)
+        let placement = view.map.placement(of: pg)
         let (up, acting) = (placement.up.map(\.rawValue), placement.acting.map(\.rawValue))
         return CommandResult(
             CephReport(
                 [
-                    "epoch": view.map.epoch.rawValue, "raw_pgid": group.description, "pgid": group.description,
+                    "epoch": view.map.epoch.rawValue, "raw_pgid": pg.description, "pgid": pg.description,
                     "up": up,
                     "acting": acting,
                 ] as JSONFields,
                 text:
-                    "osdmap e\(view.map.epoch) pg \(group) (\(group)) -> up \(Layout.osds(up)) "
+                    "osdmap e\(view.map.epoch) pg \(pg) (\(pg)) -> up \(Layout.osds(up)) "
                     + "acting \(Layout.osds(acting))"
             ))
     }
@@ -222,8 +222,8 @@ enum CephPGReports {
         if let other = wanted.first(where: { !known.contains($0) }) {
             throw CommandFailure(EINVAL, "'\(Text.short(other))' is not known: give \(known.joined(separator: ", "))")
         }
-        let found = view.allStates.filter { group in
-            let words = Set(group.name.split(separator: "+").map(String.init))
+        let found = view.allStates.filter { pg in
+            let words = Set(pg.name.split(separator: "+").map(String.init))
             return wanted.contains { name in
                 switch name {
                 case "inactive": !words.contains("active")
@@ -239,7 +239,7 @@ enum CephPGReports {
                 text: table(brief: found.map(PGCommands.entry)), note: "ok"))
     }
 
-    struct Hurry: ClusterCommand {
+    struct Prioritize: ClusterCommand {
         typealias Answer = CephReport
         static let entry = CommandEntry(
             "pg force-recovery", "For scripts written for Ceph: PGs with the fewest copies always come first.",
@@ -250,8 +250,8 @@ enum CephPGReports {
     }
 
     static func prioritize(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        for word in try arguments.required("pgid").split(separator: " ") {
-            _ = try CommandArguments.group(String(word), in: view.map)
+        for argument in try arguments.required("pgid").split(separator: " ") {
+            _ = try CommandArguments.pg(String(argument), in: view.map)
         }
         return CommandResult(
             CephReport(
@@ -268,13 +268,13 @@ enum CephPGReports {
     }
 
     static func debug(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let question = try arguments.required("debugop"), isTrue: Bool
-        switch question {
+        let query = try arguments.required("debugop"), isTrue: Bool
+        switch query {
         case "unfound_objects_exist": isTrue = view.dataCounts.counts.unfound > 0
         case "degraded_pgs_exist": isTrue = view.allStates.contains(where: \.isDegraded)
         default:
             throw CommandFailure(
-                EINVAL, "'\(Text.short(question))' is not known: give unfound_objects_exist or degraded_pgs_exist")
+                EINVAL, "'\(Text.short(query))' is not known: give unfound_objects_exist or degraded_pgs_exist")
         }
         return CommandResult(CephReport(isTrue, text: isTrue ? "TRUE" : "FALSE"))
     }
@@ -282,17 +282,17 @@ enum CephPGReports {
 
 extension CommandArguments {
     /// The PG of the argument `pgid`.
-    func group(in map: OSDMap) throws(CommandFailure) -> PGID { try Self.group(required("pgid"), in: map) }
+    func pg(in map: OSDMap) throws(CommandFailure) -> PGID { try Self.pg(required("pgid"), in: map) }
 
-    static func group(_ text: String, in map: OSDMap) throws(CommandFailure) -> PGID {
-        guard let group = PGID(text) else {
+    static func pg(_ text: String, in map: OSDMap) throws(CommandFailure) -> PGID {
+        guard let pg = PGID(text) else {
             throw CommandFailure(
                 EINVAL, "'\(Text.short(text))' is no placement group: give POOL-ID.NUMBER, such as 1.2f")
         }
-        guard let pool = map.pools[group.pool], group.seed < pool.groupCount else {
-            throw CommandFailure(ENOENT, "pg '\(group)' does not exist: `pg ls` lists those that do")
+        guard let pool = map.pools[pg.pool], pg.seed < pool.groupCount else {
+            throw CommandFailure(ENOENT, "pg '\(pg)' does not exist: `pg ls` lists those that do")
         }
-        return group
+        return pg
     }
 }
 
@@ -300,7 +300,7 @@ extension ClusterView {
     /// The number of PGs of which each OSD has a copy or a shard.
     var heldGroups: [OSDID: Int] {
         allStates.reduce(into: [:]) { held, state in
-            for osd in state.group.placement.members { held[osd, default: 0] += 1 }
+            for osd in state.pg.placement.members { held[osd, default: 0] += 1 }
         }
     }
 }

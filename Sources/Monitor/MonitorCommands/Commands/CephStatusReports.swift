@@ -8,10 +8,10 @@ import Wire
 enum CephStatusReports {
     static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let quorum = view.quorumReport
-        let form = AddressForm(view, arguments)
-        var shown = view.monitors
-        for index in shown.mons.indices { shown.mons[index].addr = form.single(form.monitor(shown.mons[index].addr)) }
-        var monitors = JSONFields(shown)
+        let format = AddressForm(view, arguments)
+        var summary = view.monitors
+        for index in summary.mons.indices { summary.mons[index].addr = format.plainAddress(format.monitor(summary.mons[index].addr)) }
+        var monitors = JSONFields(summary)
         monitors["epoch"] = view.map.epoch.rawValue
         monitors["min_mon_release_name"] = CephRelease.name
         return CommandResult(
@@ -21,9 +21,9 @@ enum CephStatusReports {
                     "election_epoch": view.map.epoch.rawValue, "quorum": quorum.quorum,
                     "quorum_names": quorum.quorumNames, "quorum_leader_name": quorum.quorumLeaderName,
                     "quorum_age": view.quorumAge, "monmap": monitors, "osdmap": osds(view),
-                    "pgmap": groups(view, arguments),
+                    "pgmap": pgs(view, arguments),
                     "fsmap": FileSystemReports.summary(view),
-                    "mgrmap": CephDaemonReports.managers(view, form),
+                    "mgrmap": CephDaemonReports.managers(view, format),
                     "servicemap": [
                         "epoch": 1, "modified": CephFields.never, "services": [:] as JSONFields,
                     ] as JSONFields,
@@ -43,12 +43,12 @@ enum CephStatusReports {
         CommandResult(CephReport(osds(view)))
     }
 
-    private static func groups(_ view: ClusterView, _ arguments: CommandArguments) -> JSONFields {
+    private static func pgs(_ view: ClusterView, _ arguments: CommandArguments) -> JSONFields {
         let counts = view.groupCounts, data = counts.data
         guard arguments.isOfCeph else { return JSONFields(counts) }
         // Fields that are 0 are omitted, so that tools show nothing for them.
-        func some(_ value: UInt64?) -> UInt64? { value == 0 ? nil : value }
-        func some(_ value: Double) -> Double? { value == 0 ? nil : value }
+        func nonZero(_ value: UInt64?) -> UInt64? { value == 0 ? nil : value }
+        func nonZero(_ value: Double) -> Double? { value == 0 ? nil : value }
         let waiting: JSONText? = counts.waiting.isEmpty ? nil : JSONText(counts.waiting)
         let degraded = data.degradedObjects == 0 ? nil : data.degradedTotal
         let misplaced = data.misplacedObjects == 0 ? nil : data.misplacedTotal
@@ -56,14 +56,14 @@ enum CephStatusReports {
             "pgs_by_state": states(counts), "num_pgs": counts.numPgs, "num_pools": counts.numPools,
             "num_objects": data.numObjects, "data_bytes": data.dataBytes, "bytes_used": counts.bytesUsed,
             "bytes_avail": counts.bytesAvail, "bytes_total": counts.bytesTotal,
-            "waiting": waiting, "degraded_objects": some(data.degradedObjects), "degraded_total": degraded,
-            "degraded_ratio": some(data.degradedRatio), "misplaced_objects": some(data.misplacedObjects),
+            "waiting": waiting, "degraded_objects": nonZero(data.degradedObjects), "degraded_total": degraded,
+            "degraded_ratio": nonZero(data.degradedRatio), "misplaced_objects": nonZero(data.misplacedObjects),
             "misplaced_total": misplaced,
-            "misplaced_ratio": some(data.misplacedRatio), "unfound_objects": some(data.unfoundObjects),
-            "recovering_objects_per_sec": some(data.recoveringObjectsPerSec.rounded()),
-            "recovering_bytes_per_sec": some(data.recoveringBytesPerSec.rounded()),
-            "read_bytes_sec": some(data.readBytesSec), "write_bytes_sec": some(data.writeBytesSec),
-            "read_op_per_sec": some(data.readOpPerSec), "write_op_per_sec": some(data.writeOpPerSec),
+            "misplaced_ratio": nonZero(data.misplacedRatio), "unfound_objects": nonZero(data.unfoundObjects),
+            "recovering_objects_per_sec": nonZero(data.recoveringObjectsPerSec.rounded()),
+            "recovering_bytes_per_sec": nonZero(data.recoveringBytesPerSec.rounded()),
+            "read_bytes_sec": nonZero(data.readBytesSec), "write_bytes_sec": nonZero(data.writeBytesSec),
+            "read_op_per_sec": nonZero(data.readOpPerSec), "write_op_per_sec": nonZero(data.writeOpPerSec),
         ]
     }
 
@@ -85,31 +85,31 @@ enum CephStatusReports {
     static func monitorStat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
     {
         let report = view.quorumReport
-        let form = AddressForm(view, arguments), present = report.mons.filter(\.isHere)
+        let format = AddressForm(view, arguments), present = report.mons.filter(\.isHere)
         let here = present.map { ["rank": $0.rank, "name": $0.name] as JSONFields }
         let fields: JSONFields = [
             "epoch": view.map.epoch.rawValue, "min_mon_release_name": CephRelease.name, "num_mons": report.mons.count,
             "leader": report.quorumLeaderName, "quorum": here,
         ]
-        let places = report.mons.map { "\($0.name)=\(form.withProtocol(form.monitor($0.addr)))" }.joined(separator: ",")
+        let addresses = report.mons.map { "\($0.name)=\(format.withProtocol(format.monitor($0.addr)))" }.joined(separator: ",")
         let leader = report.mons.first { $0.name == report.quorumLeaderName }?.rank ?? 0
         let ranks = present.map { "\($0.rank)" }.joined(separator: ","),
             names = report.quorumNames.joined(separator: ",")
         let text =
-            "e\(report.epoch): \(report.mons.count) mons at {\(places)}, election epoch \(report.epoch), "
+            "e\(report.epoch): \(report.mons.count) mons at {\(addresses)}, election epoch \(report.epoch), "
             + "leader \(leader) \(report.quorumLeaderName), quorum \(ranks) \(names)\n"
         return CommandResult(CephReport(fields, text: text))
     }
 
-    static func monitorMap(_ view: ClusterView, _ form: AddressForm) -> JSONFields {
+    static func monitorMap(_ view: ClusterView, _ format: AddressForm) -> JSONFields {
         let report = view.quorumReport
         func fields(_ members: [QuorumReport.Member]) -> [JSONFields] {
             members.map { member in
-                let place = form.monitor(member.addr)
+                let address = format.monitor(member.addr)
                 var fields = JSONFields(member)
-                fields["addr"] = form.single(place)
-                fields["public_addr"] = form.single(place)
-                fields["public_addrs"] = addresses(place)
+                fields["addr"] = format.plainAddress(address)
+                fields["public_addr"] = format.plainAddress(address)
+                fields["public_addrs"] = addresses(address)
                 return fields.with(CephFields.monitor)
             }
         }
@@ -126,14 +126,14 @@ enum CephStatusReports {
         _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         try MonCommands.checkEpoch(view, arguments)
-        let form = AddressForm(view, arguments), report = view.quorumReport
+        let format = AddressForm(view, arguments), report = view.quorumReport
         var lines = [
             "epoch \(report.epoch)", "fsid \(report.fsid)", "last_changed \(CephFields.never)",
             "created \(CephFields.never)", "min_mon_release \(CephRelease.major) (\(CephRelease.name))",
             "election_strategy: 1",
         ]
-        lines += report.mons.map { "\($0.rank): \(form.withProtocol(form.monitor($0.addr))) mon.\($0.name)" }
-        return CommandResult(CephReport(monitorMap(view, form), text: lines.joined(separator: "\n") + "\n"))
+        lines += report.mons.map { "\($0.rank): \(format.withProtocol(format.monitor($0.addr))) mon.\($0.name)" }
+        return CommandResult(CephReport(monitorMap(view, format), text: lines.joined(separator: "\n") + "\n"))
     }
 
     static func quorum(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
@@ -184,7 +184,7 @@ extension ClusterView {
     var quorumAge: UInt64 { wallSeconds - min(leaderSince, wallSeconds) }
 
     /// PGs whose acting set differs from the up set, which CRUSH has chosen.
-    var remapped: Int { allStates.count { $0.group.placement.up != $0.group.placement.acting } }
+    var remapped: Int { allStates.count { $0.pg.placement.up != $0.pg.placement.acting } }
 
     /// The client traffic of a pool since its OSDs started.
     func traffic(of pool: PoolID) -> OSDPerformance.ClientTraffic {

@@ -10,14 +10,14 @@ enum CephTellReports {
         let who = try arguments.required("who")
         let words = try arguments.required("args").split(separator: " ").map(String.init)
         let names = try daemons(who, view)
-        var answers: [(name: String, value: any JSONPart)] = []
-        let form = AddressForm(view, arguments)
-        for name in names { answers.append((name, try answer(words, of: name, view, form))) }
-        if names.count == 1, !who.hasSuffix("*"), let only = answers.first {
+        var replies: [(name: String, value: any JSONPart)] = []
+        let format = AddressForm(view, arguments)
+        for name in names { replies.append((name, try reply(words, of: name, view, format))) }
+        if names.count == 1, !who.hasSuffix("*"), let only = replies.first {
             return CommandResult(CephReport(JSONText(json: only.value.json)))
         }
-        let text = answers.map { "\($0.name): \(CephReport(JSONText(json: $0.value.json)).pretty)\n" }.joined()
-        return CommandResult(CephReport(JSONFields(answers.map { ($0.name, $0.value) }), text: text))
+        let text = replies.map { "\($0.name): \(CephReport(JSONText(json: $0.value.json)).pretty)\n" }.joined()
+        return CommandResult(CephReport(JSONFields(replies.map { ($0.name, $0.value) }), text: text))
     }
 
     /// The daemons that a name refers to, such as `osd.3` or `osd.*`.
@@ -31,8 +31,8 @@ enum CephTellReports {
         return found
     }
 
-    private static func answer(
-        _ words: [String], of name: String, _ view: ClusterView, _ form: AddressForm
+    private static func reply(
+        _ words: [String], of name: String, _ view: ClusterView, _ format: AddressForm
     ) throws(CommandFailure) -> any JSONPart {
         let osd = try? CommandArguments.osd(name)
         switch words.joined(separator: " ") {
@@ -46,7 +46,7 @@ enum CephTellReports {
         case "dump_ops_in_flight", "ops", "dump_blocked_ops": return operations(osd, view)
         case "dump_historic_ops", "dump_historic_slow_ops":
             return ["size": 0, "duration": 0, "ops": [JSONFields]()] as JSONFields
-        case "mon_status" where osd == nil, "quorum_status" where osd == nil: return monitor(name, view, form)
+        case "mon_status" where osd == nil, "quorum_status" where osd == nil: return monitor(name, view, format)
         case "config show", "config diff", "config get": return settings(of: name, view)
         default: break
         }
@@ -87,7 +87,7 @@ enum CephTellReports {
         let reported = view.watch.reports[osd]?.statistics
         let traffic = reported?.performance?.traffic ?? .init()
         let (size, used) = (reported?.capacity ?? 0, min(reported?.used ?? 0, reported?.capacity ?? 0))
-        let leading = view.allStates.count { $0.group.placement.primary == osd }
+        let leading = view.allStates.count { $0.pg.placement.primary == osd }
         let held = view.heldGroups[osd, default: 0]
         let (reads, writes) = (reported?.reads ?? OperationTimes(), reported?.writes ?? OperationTimes())
         return [
@@ -122,7 +122,7 @@ enum CephTellReports {
         return ["ops": list, "num_ops": list.count]
     }
 
-    private static func monitor(_ name: String, _ view: ClusterView, _ form: AddressForm) -> JSONFields {
+    private static func monitor(_ name: String, _ view: ClusterView, _ format: AddressForm) -> JSONFields {
         let report = view.quorumReport, short = String(name.dropFirst(4))
         let member = report.mons.first { $0.name == short }
         return [
@@ -134,7 +134,7 @@ enum CephTellReports {
                 "quorum_con": "\(CephFields.features)", "quorum_mon": CephFields.monitorFeatures,
             ] as JSONFields, "outside_quorum": report.mons.filter { !$0.isHere }.map(\.name),
             "extra_probe_peers": [String](), "sync_provider": [String](),
-            "monmap": CephStatusReports.monitorMap(view, form),
+            "monmap": CephStatusReports.monitorMap(view, format),
         ]
     }
 }

@@ -18,7 +18,7 @@ package protocol ClusterCommand: ParsableArguments, SendableMetatype {
     /// False if programs use the text verbatim, so no newline may follow it.
     var endsLine: Bool { get }
     /// Formats the reply as human-readable text.
-    func text(_ answer: Answer) -> String
+    func text(_ reply: Answer) -> String
 }
 
 extension ClusterCommand {
@@ -29,7 +29,7 @@ extension ClusterCommand {
 }
 
 extension ClusterCommand where Answer: ReadableReport {
-    package func text(_ answer: Answer) -> String { answer.text }
+    package func text(_ reply: Answer) -> String { reply.text }
 }
 
 /// The words, the help and the handler of a command.
@@ -39,7 +39,7 @@ package struct CommandEntry: Sendable {
     /// The last word.
     package let name: String
     /// The words before the last one.
-    package let family: String
+    package let group: String
     /// The one-line help text.
     package let help: String
     /// The longer help text.
@@ -64,7 +64,7 @@ package struct CommandEntry: Sendable {
         let parts = words.split(separator: " ")
         self.words = words
         name = String(parts[parts.count - 1])
-        family = parts.dropLast().joined(separator: " ")
+        group = parts.dropLast().joined(separator: " ")
         self.help = help
         self.discussion = discussion
         self.aliases = aliases
@@ -76,7 +76,7 @@ package struct CommandEntry: Sendable {
     }
 
     /// The argument that asks the monitor for `program`'s output format; nil if the reply is the same for all programs.
-    package func form(for program: String, isOfCeph: Bool, isForPeople: Bool) -> String? {
+    package func outputFormat(for program: String, isOfCeph: Bool, isForPeople: Bool) -> String? {
         guard script?.isFor(ceph: isOfCeph, program: !isForPeople) == true else { return nil }
         return program + (isForPeople ? "" : CommandArguments.programSuffix)
     }
@@ -85,7 +85,7 @@ package struct CommandEntry: Sendable {
     var changes: Bool { if case .change = function { true } else { false } }
 
     /// The command's words, and those of each alias.
-    var forms: [String] { [words] + aliases.map { family.isEmpty ? $0 : "\(family) \($0)" } }
+    var spellings: [String] { [words] + aliases.map { group.isEmpty ? $0 : "\(group) \($0)" } }
 }
 
 /// The report of commands that return only a message.

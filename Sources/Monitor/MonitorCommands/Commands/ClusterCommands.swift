@@ -25,7 +25,7 @@ package enum ClusterCommands {
             MaintenanceLockCommands.Show.self, MaintenanceLockCommands.End.self,
 
             HierarchyCommands.Tree.self, OSDCommands.List.self, OSDCommands.Stat.self, OSDCommands.Dump.self,
-            HierarchyCommands.Subtree.self, CephOSDReports.Status.self, CephOSDReports.Below.self,
+            HierarchyCommands.Subtree.self, CephOSDReports.Status.self, CephOSDReports.ListSubtree.self,
             HierarchyCommands.Usage.self, PGCommands.MapObject.self, OSDCommands.In.self, OSDCommands.Out.self,
             OSDCommands.Down.self, OSDCommands.Remove.self, OSDCommands.Purge.self, OSDSafety.Lost.self,
             OSDSafety.OkToStop.self, OSDSafety.SafeToDestroy.self, OSDCommands.Reweight.self,
@@ -34,13 +34,13 @@ package enum ClusterCommands {
             RuleCommands.GetOSDMap.self, RuleCommands.GetMap.self, RuleCommands.SetMap.self,
 
             InventoryCommands.Find.self, InventoryCommands.Metadata.self, PerformanceCommands.Show.self,
-            FlagCommands.Raise.self, FlagCommands.Lower.self, FlagCommands.Pause.self, FlagCommands.Unpause.self,
+            FlagCommands.SetFlag.self, FlagCommands.UnsetFlag.self, FlagCommands.Pause.self, FlagCommands.Unpause.self,
             NoOutCommands.Add.self, NoOutCommands.Remove.self, NoOutCommands.Group.self, NoOutCommands.Ungroup.self,
 
             BlocklistCommands.Add.self, BlocklistCommands.Remove.self, BlocklistCommands.Clear.self,
             BlocklistCommands.List.self, BlocklistCommands.AddRange.self, BlocklistCommands.RemoveRange.self,
 
-            CRUSHCommands.AddBucket.self, CRUSHCommands.Add.self, CRUSHCommands.Place.self, CRUSHCommands.Move.self,
+            CRUSHCommands.AddBucket.self, CRUSHCommands.Add.self, CRUSHCommands.SetLocation.self, CRUSHCommands.Move.self,
             CRUSHCommands.Reweight.self, CRUSHCommands.Remove.self, CRUSHCommands.SetClass.self,
             CRUSHCommands.RemoveClass.self, CRUSHCommands.Classes.self, CRUSHCommands.ClassMembers.self,
             CephCRUSHReports.List.self, CephCRUSHReports.ShowClass.self, CephCRUSHReports.Rename.self,
@@ -50,14 +50,14 @@ package enum ClusterCommands {
             RuleCommands.CreateReplicated.self, RuleCommands.List.self, RuleCommands.Dump.self,
             RuleCommands.Remove.self, ErasurePools.CreateRule.self,
 
-            ErasureProfileCommands.Family.self, ErasureProfileCommands.Change.self, ErasureProfileCommands.Get.self,
+            ErasureProfileCommands.CommandGroup.self, ErasureProfileCommands.Change.self, ErasureProfileCommands.Get.self,
             ErasureProfileCommands.List.self, ErasureProfileCommands.Remove.self,
 
             PoolCommands.Create.self, PoolCommands.Initialize.self, PoolApplicationCommands.Enable.self,
-            PoolApplicationCommands.Disable.self, PoolApplicationCommands.Get.self, PoolApplicationCommands.Note.self,
-            PoolApplicationCommands.Forget.self,
+            PoolApplicationCommands.Disable.self, PoolApplicationCommands.Get.self, PoolApplicationCommands.SetValue.self,
+            PoolApplicationCommands.RemoveValue.self,
             PoolCommands.List.self, PoolCommands.Get.self, PoolCommands.SetVariable.self,
-            FlagCommands.LowerForPools.self, PoolCommands.Rename.self,
+            FlagCommands.UnsetPoolFlag.self, PoolCommands.Rename.self,
             PoolCommands.Delete.self, QuotaCommands.Change.self, QuotaCommands.Show.self,
 
             PGCommands.Stat.self, PGCommands.Dump.self, CephPGReports.Map.self, CephPGReports.Stuck.self,
@@ -81,15 +81,15 @@ package enum ClusterCommands {
     /// Commands that only scripts for Ceph use.
     private static let ofScripts: [any ClusterCommand.Type] = [
         CephMapReports.Info.self, CephOSDReports.Utilization.self, CephOSDReports.Level.self,
-        CephOSDReports.Highest.self,
+        CephOSDReports.GetMaxOSD.self,
         CephOSDReports.Count.self, CephOSDReports.Versions.self, CephOSDReports.BlockedBy.self,
         CephOSDReports.Processors.self,
         CephOSDReports.SetFull.self,
         CephOSDReports.SetNearFull.self, CephOSDReports.SetBackfillFull.self, CephOSDReports.RequireRelease.self,
         CephOSDReports.RequireClients.self, CephOSDReports.ShowClients.self, CephOSDReports.Destroy.self,
-        CephOSDReports.Make.self,
+        CephOSDReports.CreateOSD.self,
         CephCRUSHReports.ShowTunable.self, CephCRUSHReports.WeightSets.self, RuleCommands.CreateSimple.self,
-        CephPGReports.Hurry.self, CephPGReports.Debug.self,
+        CephPGReports.Prioritize.self, CephPGReports.Debug.self,
 
         CephDaemonReports.MonitorMetadata.self, CephDaemonReports.MonitorFeatures.self,
         CephDaemonReports.OkToRemove.self,
@@ -117,7 +117,7 @@ package enum ClusterCommands {
         "tell": .read(CephTellReports.query),
         "osd new": .change(OSDCommands.new),
         "log": .change(LogCommands.write),
-        "auth monitor": .change(MonCommands.prime),
+        "auth monitor": .change(MonCommands.bootstrapState),
         "gateway report": .change(GatewayCommands.report),
         "schedule report": .change(ScheduleCommands.report),
         CrashReport.postCommand: .change(CrashCommands.post),
@@ -125,7 +125,7 @@ package enum ClusterCommands {
         "mds beacon": .read(ServiceCommands.report),
         "mds call": .read(ServiceCommands.report),
         "service report": .read(ServiceCommands.report),
-        ServiceReport.neededCommand: .read(ServiceCommands.needed),
+        ServiceReport.neededCommand: .read(ServiceCommands.neededServices),
         "backup target add": .change(BackupTargetCommands.add),
         "backup target set": .change(BackupTargetCommands.change),
         "backup target rm": .change(BackupTargetCommands.remove),

@@ -8,14 +8,14 @@ package struct CommandFailure: Error {
     package var errno: Int32
     package var message: String
     /// The output that scripts get although the command is refused.
-    var answer: CephReport?
+    var reply: CephReport?
     /// True if the command only has to wait, and is evaluated again in the next epoch.
     var isLater = false
 
-    package init(_ errno: Int32, _ message: String, answer: CephReport? = nil) {
+    package init(_ errno: Int32, _ message: String, reply: CephReport? = nil) {
         self.errno = errno
         self.message = message
-        self.answer = answer
+        self.reply = reply
     }
 
     static let later: CommandFailure = {
@@ -56,19 +56,19 @@ package enum CommandTable {
     private static let functions: [String: Function] = {
         var functions = ClusterCommands.others.merging(MirrorCommands.functions) { $1 }
         for entry in (ClusterCommands.all + ClusterCommands.ofPeers).map({ $0.entry }) {
-            for words in entry.forms { functions[words] = entry.function }
+            for words in entry.spellings { functions[words] = entry.function }
         }
         return functions
     }()
 
     /// The handlers for Ceph's output formats.
-    private static let forms: [String: Read] = {
-        var forms: [String: Read] = [:]
+    private static let formats: [String: Read] = {
+        var formats: [String: Read] = [:]
         for entry in ClusterCommands.all.map({ $0.entry }) {
             guard let function = entry.script?.handler else { continue }
-            for words in entry.forms + [entry.wireCommand] { forms[words] = function }
+            for words in entry.spellings + [entry.wireCommand] { formats[words] = function }
         }
-        return forms
+        return formats
     }()
 
     /// The handler for these words; `pool …` is short for `osd pool …`.
@@ -91,14 +91,14 @@ package enum CommandTable {
     package static func read(_ request: CommandRequest, _ read: Read, _ view: ClusterView) -> CommandReply {
         do throws(CommandFailure) {
             let arguments = CommandArguments(request)
-            if arguments.form != nil, let other = forms[fullWords(request.words)] {
+            if arguments.format != nil, let other = formats[fullWords(request.words)] {
                 return reply(request, try other(view, arguments))
             }
             return reply(request, try read(view, arguments))
         } catch {
             return CommandReply(
-                number: request.number, errno: error.errno, message: Text.cut(error.message),
-                output: error.answer?.json() ?? .empty)
+                number: request.number, errno: error.errno, message: Text.truncated(error.message),
+                output: error.reply?.json() ?? .empty)
         }
     }
 
@@ -117,7 +117,7 @@ package enum CommandTable {
             return reply(request, result)
         } catch {
             if error.isLater { return nil }
-            return CommandReply(number: request.number, errno: error.errno, message: Text.cut(error.message))
+            return CommandReply(number: request.number, errno: error.errno, message: Text.truncated(error.message))
         }
     }
 
@@ -126,7 +126,7 @@ package enum CommandTable {
             let message = "the answer has \(result.output.count) bytes, the limit is \(MonitorLimits.output)"
             return CommandReply(number: request.number, errno: EMSGSIZE, message: message)
         }
-        let message = Text.cut(result.message)
+        let message = Text.truncated(result.message)
         return CommandReply(number: request.number, errno: 0, message: message, output: result.output)
     }
 }
@@ -141,16 +141,16 @@ package struct CommandArguments {
     var input: Bytes { request.input }
 
     /// The name of the calling program, if the output format depends on it.
-    var form: String? { request.arguments[Self.formName] }
+    var format: String? { request.arguments[Self.formName] }
     package static let formName = "form"
 
     /// Appended to the program's name if the output must be machine-readable.
     static let programSuffix = " data"
 
     /// True if the caller expects Ceph's output format rather than Nacre's.
-    var isOfCeph: Bool { form.map { !$0.hasPrefix("nacre") } ?? false }
+    var isOfCeph: Bool { format.map { !$0.hasPrefix("nacre") } ?? false }
     /// True if the output must be machine-readable.
-    var isForProgram: Bool { form?.hasSuffix(Self.programSuffix) == true }
+    var isForProgram: Bool { format?.hasSuffix(Self.programSuffix) == true }
 
     /// All arguments that are given.
     var all: [String: String] { request.arguments }
@@ -193,18 +193,18 @@ package struct CommandArguments {
     func osds(in map: OSDMap? = nil) throws(CommandFailure) -> [OSDID] {
         if let map, ["all", "any", "*"].contains(optional("ids")) { return Array(map.osds.keys) }
         var found: [OSDID] = []
-        for word in try required("ids").split(separator: " ") {
-            let osd = try Self.osd(String(word))
+        for argument in try required("ids").split(separator: " ") {
+            let osd = try Self.osd(String(argument))
             if !found.contains(osd) { found.append(osd) }
         }
         return found
     }
 
     /// An OSD given by its number or its name.
-    static func osd(_ word: String) throws(CommandFailure) -> OSDID {
-        let digits = word.hasPrefix("osd.") ? word.dropFirst(4) : word[...]
+    static func osd(_ argument: String) throws(CommandFailure) -> OSDID {
+        let digits = argument.hasPrefix("osd.") ? argument.dropFirst(4) : argument[...]
         guard let number = Int32(digits), number >= 0 else {
-            throw CommandFailure(EINVAL, "'\(Text.short(word))' is not an OSD: give a number or osd.NUMBER")
+            throw CommandFailure(EINVAL, "'\(Text.short(argument))' is not an OSD: give a number or osd.NUMBER")
         }
         return OSDID(number)
     }

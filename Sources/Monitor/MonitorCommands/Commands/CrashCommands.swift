@@ -112,7 +112,7 @@ package enum CrashCommands {
         else { throw CommandFailure(EINVAL, "the file is not a crash report") }
         guard draft.records.crash(crash.crashId) == nil else { return CommandResult("") }
         let kept = draft.records.crashes
-        if kept.count >= MonitorBounds.crashes { draft.setCrash(expendable(among: kept).crashId, to: nil) }
+        if kept.count >= MonitorBounds.crashes { draft.setCrash(evictionCandidate(among: kept).crashId, to: nil) }
         draft.setCrash(crash.crashId, to: crash)
         let text = "\(crash.entityName) on \(crash.utsnameHostname) crashed at \(crash.timestamp): \(crash.signal)"
         draft.log(
@@ -121,7 +121,7 @@ package enum CrashCommands {
     }
 
     /// The oldest report, preferably a repetition, so that a daemon that keeps crashing does not hide other crashes.
-    private static func expendable(among crashes: [CrashReport]) -> CrashReport {
+    private static func evictionCandidate(among crashes: [CrashReport]) -> CrashReport {
         var seen: Set<String> = []
         return crashes.first { $0.archived != nil || !seen.insert($0.stackSig).inserted } ?? crashes[0]
     }

@@ -14,9 +14,9 @@ enum DaemonCommands {
             [("KIND", .left), ("NAME", .left), ("WAITS", .right), ("JOBS", .left)],
             reports.map { report in
                 // Each mirrored pool has several jobs.
-                let shown = report.jobs.enumerated().filter { $0 < 4 || $1.failure != nil }.map(\.element)
-                let more = shown.count < report.jobs.count ? " and \(report.jobs.count - shown.count) more" : ""
-                let jobs = shown.map { job in
+                let visible = report.jobs.enumerated().filter { $0 < 4 || $1.failure != nil }.map(\.element)
+                let more = visible.count < report.jobs.count ? " and \(report.jobs.count - visible.count) more" : ""
+                let jobs = visible.map { job in
                     job.name + (job.failure != nil ? " (fails)" : (job.runningSeconds ?? 0) > 0 ? " (runs)" : "")
                 }
                 return [

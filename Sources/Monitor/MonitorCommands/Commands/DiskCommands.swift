@@ -73,7 +73,7 @@ enum DiskCommands {
 extension ClusterView {
     func diskLine(_ osd: OSDID) -> DiskLine? {
         guard let record = map.osds[osd] else { return nil }
-        let place = records.storeLocation(of: osd), drive = records.drive(of: osd)
+        let location = records.storeLocation(of: osd), drive = records.drive(of: osd)
         let reported = record.isUp ? watch.reports[osd]?.statistics : nil
         let state =
             if records.diskFault(of: osd) != nil {
@@ -85,7 +85,7 @@ extension ClusterView {
             }
         return DiskLine(
             host: record.machine ?? "", osd: osd.rawValue, state: state,
-            device: place.map { $0.device.isEmpty ? $0.directory : $0.devicePath },
+            device: location.map { $0.device.isEmpty ? $0.directory : $0.devicePath },
             deviceClass: map.crush.device(osd)?.deviceClass, bytes: reported?.capacity, bytesUsed: reported?.used,
             encrypted: drive?.isEncrypted, model: drive?.model, serial: drive?.serial, smartPassed: drive?.passed,
             wearPercent: drive?.wear, mediaErrors: drive?.errors, repairs: records.repairs(of: osd).total)

@@ -18,22 +18,22 @@ struct DrainCapacity {
         var rest = view.map
         rest.crush = crush
         for osd in osds { rest.osds[osd]?.reweight = 0 }
-        self.remainingMap = rest.mended(after: view.map, view.records)
+        self.remainingMap = rest.withRepairedPlacement(after: view.map, view.records)
     }
 
     /// PGs need OSDs that are down until they are clean. Refuses if they could never become clean.
     func checkDown() throws(CommandFailure) {
         guard osds.contains(where: { !view.map.isUp($0) && view.map.osds[$0]?.upFrom != Epoch.none }) else { return }
         for pool in view.map.poolsInOrder {
-            let places = remainingMap.placements(of: pool).map { $0.up.count { $0 != .none } }.min() ?? Int(pool.size)
-            if places < Int(pool.size) { throw tooFewDomains(places, in: pool) }
+            let slots = remainingMap.placements(of: pool).map { $0.up.count { $0 != .none } }.min() ?? Int(pool.size)
+            if slots < Int(pool.size) { throw tooFewDomains(slots, in: pool) }
         }
     }
 
-    private func tooFewDomains(_ places: Int, in pool: Pool) -> CommandFailure {
+    private func tooFewDomains(_ slots: Int, in pool: Pool) -> CommandFailure {
         CommandFailure(
             EBUSY,
-            "without \(name) there are places for \(places) of the \(pool.size) \(pool.partsName) of pool '\(pool.name)': "
+            "without \(name) there are places for \(slots) of the \(pool.size) \(pool.partsName) of pool '\(pool.name)': "
                 + remedy)
     }
 
@@ -41,8 +41,8 @@ struct DrainCapacity {
     func check() throws(CommandFailure) {
         for pool in view.map.poolsInOrder {
             for (state, after) in zip(view.states(of: pool), remainingMap.placements(of: pool)) {
-                let before = state.group.placement.up.count { $0 != .none }, places = after.up.count { $0 != .none }
-                guard places >= min(before, Int(pool.size)) else { throw tooFewDomains(places, in: pool) }
+                let before = state.pg.placement.up.count { $0 != .none }, slots = after.up.count { $0 != .none }
+                guard slots >= min(before, Int(pool.size)) else { throw tooFewDomains(slots, in: pool) }
             }
         }
         guard let (osd, share) = view.overfilledOSD(in: remainingMap) else { return }

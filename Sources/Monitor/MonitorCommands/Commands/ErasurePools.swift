@@ -88,16 +88,16 @@ enum ErasurePools {
         guard pool.erasure != nil else { return }
         let count = draft.map.shardsPerDomain(under: RuleID(pool.rule))
         try draft.setOption(MonitorRecords.shardsPerDomainOption, of: pool.id, to: count > 1 ? "\(count)" : nil)
-        try guardPlacement(pool, draft)
+        try checkPlacement(pool, draft)
     }
 
     /// Refuses a pool whose rule does not allow a different OSD for every shard.
-    private static func guardPlacement(_ pool: Pool, _ draft: MapDraft) throws(CommandFailure) {
+    private static func checkPlacement(_ pool: Pool, _ draft: MapDraft) throws(CommandFailure) {
         let crush = draft.map.crush
         guard let erasure = pool.erasure, let rule = crush.rule(RuleID(pool.rule)) else { return }
         var map = draft.map
         map.pools[pool.id] = pool
-        map = map.mended(after: draft.map, draft.records, pools: [pool])
+        map = map.withRepairedPlacement(after: draft.map, draft.records, pools: [pool])
         guard let found = map.fewestOSDs(of: pool), found < erasure.positions else { return }
         let code = "k=\(erasure.dataShards) m=\(erasure.parityShards) needs \(erasure.positions)"
         let finds = "rule '\(rule.name)' finds \(found)"

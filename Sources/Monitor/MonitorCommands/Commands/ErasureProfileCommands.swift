@@ -6,7 +6,7 @@ import Wire
 
 /// `osd erasure-code-profile …`: the codes and placements that new erasure-coded pools can have.
 enum ErasureProfileCommands {
-    struct Family: ClusterCommand {
+    struct CommandGroup: ClusterCommand {
         typealias Answer = CephReport
         // Programs of earlier releases send these words for `ls`, and with a name for `get`.
         static let entry = CommandEntry(
@@ -38,7 +38,7 @@ enum ErasureProfileCommands {
     ) throws(CommandFailure) -> CommandResult {
         let name = try arguments.required("name"), crush = draft.map.crush
         try draft.require(.erasureCoding, for: "an erasure code profile")
-        try guardWord(name, "the name of a profile")
+        try checkCharacters(name, "the name of a profile")
         let profile = try parse(arguments.optional("profile") ?? "")
         let domain = try crush.existingType(profile.failureDomain(in: crush))
         if profile.shardsPerDomain > 1 {
@@ -56,7 +56,7 @@ enum ErasureProfileCommands {
                         + "add --force")
             }
             if (old.dataShards, old.parityShards) != (profile.dataShards, profile.parityShards) {
-                try guardUnused(name, draft.map, "its k and m cannot change, so choose another name")
+                try checkUnused(name, draft.map, "its k and m cannot change, so choose another name")
             }
         }
         try draft.guardCapacity(for: MonitorRecords.profileKey(name), name)
@@ -103,7 +103,7 @@ enum ErasureProfileCommands {
         guard draft.records.erasureProfile(name) != nil else {
             return CommandResult("erasure code profile '\(Text.short(name))' does not exist")
         }
-        try guardUnused(name, draft.map, "it can be removed after the pool")
+        try checkUnused(name, draft.map, "it can be removed after the pool")
         guard name != ErasureProfile.defaultName else {
             throw CommandFailure(
                 EPERM,
@@ -144,15 +144,15 @@ enum ErasureProfileCommands {
 
     private static func parse(_ words: String) throws(CommandFailure) -> ErasureProfile {
         var profile = ErasureProfile()
-        for word in words.split(separator: " ") {
-            let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+        for argument in words.split(separator: " ") {
+            let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
             guard parts.count == 2, (keys + ignoredKeys).contains(parts[0]) else {
                 throw CommandFailure(
                     EINVAL,
-                    "'\(Text.short(String(word)))' is not a value of a profile: give KEY=VALUE for "
+                    "'\(Text.short(String(argument)))' is not a value of a profile: give KEY=VALUE for "
                         + keys.joined(separator: ", "))
             }
-            if !parts[1].isEmpty { try guardWord(parts[1], parts[0]) }
+            if !parts[1].isEmpty { try checkCharacters(parts[1], parts[0]) }
             profile.given[parts[0]] = parts[1].isEmpty ? nil : parts[1]
         }
         for (key, range) in [("k", ErasureScheme.dataShardRange), ("m", ErasureScheme.parityShardRange)] {
@@ -192,18 +192,18 @@ enum ErasureProfileCommands {
         }
     }
 
-    private static func guardWord(_ word: String, _ what: String) throws(CommandFailure) {
-        let isClean = word.unicodeScalars.allSatisfy {
+    private static func checkCharacters(_ argument: String, _ what: String) throws(CommandFailure) {
+        let isClean = argument.unicodeScalars.allSatisfy {
             $0.isASCII && ($0.properties.isAlphabetic || "0123456789-_.".unicodeScalars.contains($0))
         }
-        guard isClean, word.utf8.count <= MapLimits.name else {
+        guard isClean, argument.utf8.count <= MapLimits.name else {
             throw CommandFailure(
                 EINVAL,
-                "\(what) is '\(Text.short(word))': use up to \(MapLimits.name) letters, digits, '-', '_' and '.'")
+                "\(what) is '\(Text.short(argument))': use up to \(MapLimits.name) letters, digits, '-', '_' and '.'")
         }
     }
 
-    private static func guardUnused(_ name: String, _ map: OSDMap, _ advice: String) throws(CommandFailure) {
+    private static func checkUnused(_ name: String, _ map: OSDMap, _ advice: String) throws(CommandFailure) {
         guard let pool = map.poolsInOrder.first(where: { $0.erasure?.profile == Name(name) }) else { return }
         throw CommandFailure(EBUSY, "pool '\(pool.name)' uses erasure code profile '\(name)': \(advice)")
     }

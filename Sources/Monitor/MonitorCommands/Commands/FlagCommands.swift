@@ -12,7 +12,7 @@ enum FlagCommands {
 
     private static let known = MapFlags.settable.map(\.word).joined(separator: ", ")
 
-    struct Raise: ClusterCommand {
+    struct SetFlag: ClusterCommand {
         static let entry = CommandEntry(
             "osd set", "Set a flag for the whole cluster, such as noout.",
             discussion: """
@@ -37,7 +37,7 @@ enum FlagCommands {
         return CommandResult("\(flags.words.joined(separator: ",")) is set")
     }
 
-    struct Lower: ClusterCommand {
+    struct UnsetFlag: ClusterCommand {
         static let entry = CommandEntry("osd unset", "Remove a flag that `osd set` has set.", .change(lower))
         @Argument(help: ArgumentHelp("One of \(known).")) var flag: String
         var arguments: [String: String] { ["key": flag] }
@@ -46,8 +46,8 @@ enum FlagCommands {
     static func lower(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        if let word = arguments.optional("key"), Self.ineffectiveFlags[word] != nil {
-            return CommandResult("\(word) is unset")
+        if let argument = arguments.optional("key"), Self.ineffectiveFlags[argument] != nil {
+            return CommandResult("\(argument) is unset")
         }
         // Health shows `pause` under these names.
         let isPause = ["pauserd", "pausewr", "pauserd,pausewr"].contains(arguments.optional("key"))
@@ -56,11 +56,11 @@ enum FlagCommands {
         return CommandResult("\(flags.words.joined(separator: ",")) is unset")
     }
 
-    struct LowerForPools: ClusterCommand {
+    struct UnsetPoolFlag: ClusterCommand {
         static let entry = CommandEntry(
             "osd pool unset", "The same as `osd unset noautoscale`.", wireCommand: "osd unset", .change(lower))
-        enum Word: String, CaseIterable, ExpressibleByArgument { case noautoscale }
-        @Argument(help: "noautoscale.") var flag: Word
+        enum FlagName: String, CaseIterable, ExpressibleByArgument { case noautoscale }
+        @Argument(help: "noautoscale.") var flag: FlagName
         var arguments: [String: String] { ["key": flag.rawValue] }
     }
 
@@ -79,9 +79,9 @@ enum FlagCommands {
     }
 
     private static func flags(_ arguments: CommandArguments) throws(CommandFailure) -> MapFlags {
-        let word = try arguments.required("key")
-        guard let flag = MapFlags.settable.first(where: { $0.word == word }) else {
-            throw CommandFailure(EINVAL, "there is no flag '\(Text.short(word))': there are \(known)")
+        let argument = try arguments.required("key")
+        guard let flag = MapFlags.settable.first(where: { $0.word == argument }) else {
+            throw CommandFailure(EINVAL, "there is no flag '\(Text.short(argument))': there are \(known)")
         }
         return flag.flags
     }

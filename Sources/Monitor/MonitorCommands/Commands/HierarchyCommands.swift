@@ -246,10 +246,10 @@ private struct UsageTable {
     /// Limits the table to the OSDs in `only`; nil for all.
     init(_ view: ClusterView, _ only: Set<OSDID>?) {
         var pgCounts: [OSDID: Int] = [:]
-        for groups in view.groups.groups.values {
-            for group in groups { for osd in group.wanted where osd != .none { pgCounts[osd, default: 0] += 1 } }
+        for pgs in view.pgs.pgs.values {
+            for pg in pgs { for osd in pg.wanted where osd != .none { pgCounts[osd, default: 0] += 1 } }
         }
-        let ideals = Balancer.ideals(of: view.map)
+        let ideals = Balancer.idealCopyCounts(of: view.map)
         self.pgCounts = pgCounts
         self.idealPGCounts = ideals
         reports = view.watch.reports.filter { only?.contains($0.key) != false }

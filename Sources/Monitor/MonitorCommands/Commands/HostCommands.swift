@@ -86,13 +86,13 @@ extension ClusterView {
     /// How many PGs need each host: those that its OSDs serve or should hold. While one of its OSDs is down, also
     /// those that may lack data of this OSD.
     func groupsNeeding(_ hosts: [HostTable.Host]) -> [Int] {
-        var places: [OSDID: Int] = [:]
-        for (index, host) in hosts.enumerated() { for osd in host.osds { places[osd] = index } }
-        let broken = Set(places.filter { !map.isUp($0.key) && map.osds[$0.key]?.upFrom != Epoch.none }.values)
+        var locations: [OSDID: Int] = [:]
+        for (index, host) in hosts.enumerated() { for osd in host.osds { locations[osd] = index } }
+        let broken = Set(locations.filter { !map.isUp($0.key) && map.osds[$0.key]?.upFrom != Epoch.none }.values)
         var counts = hosts.map { _ in 0 }
         for state in allStates {
-            let placement = state.group.placement
-            var needed = Set((placement.acting + placement.up).compactMap { places[$0] })
+            let placement = state.pg.placement
+            var needed = Set((placement.acting + placement.up).compactMap { locations[$0] })
             if state.reported?.isActiveClean != true { needed.formUnion(broken) }
             for index in needed { counts[index] += 1 }
         }

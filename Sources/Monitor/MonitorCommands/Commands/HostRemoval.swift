@@ -52,7 +52,7 @@ extension HostCommands {
             guard var record = draft.map.osds[osd] else { continue }
             if record.isUp {
                 record.markDown(in: draft.epoch, isDead: false)
-                draft.settle(osd, record)
+                draft.updateOSD(osd, record)
             }
             // Without its key, the daemon is not admitted again.
             draft.remove(.osd(osd.rawValue))
@@ -95,7 +95,7 @@ extension HostCommands {
         if let osd = used.first(where: { view.map.osds[$0]?.isIn == true }) {
             throw CommandFailure(EBUSY, "\(osd) of host \(host.name) has data: `nacre host drain \(host.name)` first")
         }
-        if !used.isEmpty { try OSDSafety.guardRemoval(of: Set(used), view) }
+        if !used.isEmpty { try OSDSafety.checkRemoval(of: Set(used), view) }
     }
 
     /// Refuses an ambiguous name. Two machines with the same name appear as one host, but only one of them is meant.
@@ -107,11 +107,11 @@ extension HostCommands {
                 "\(osd) is on this machine, too, in another host of the CRUSH map: `nacre osd crush move \(osd) host=\(host.name)` first"
             )
         }
-        let places = Set(host.osds.compactMap { osd in view.map.isUp(osd) ? view.map.osds[osd]?.endpoint?.host : nil })
-        guard places.count > 1 else { return }
+        let locations = Set(host.osds.compactMap { osd in view.map.isUp(osd) ? view.map.osds[osd]?.endpoint?.host : nil })
+        guard locations.count > 1 else { return }
         throw CommandFailure(
             EBUSY,
-            "host \(host.name) is \(places.count) machines, at \(places.sorted().joined(separator: ", ")): give each a name of its own first"
+            "host \(host.name) is \(locations.count) machines, at \(locations.sorted().joined(separator: ", ")): give each a name of its own first"
         )
     }
 

@@ -51,12 +51,12 @@ enum InventoryCommands {
     }
 
     static func metadata(of id: OSDID, _ view: ClusterView) throws(CommandFailure) -> OSDMetadata {
-        let record = try view.map.existing(id), place = view.records.storeLocation(of: id)
+        let record = try view.map.existing(id), location = view.records.storeLocation(of: id)
         return OSDMetadata(
             id: id.rawValue, hostname: record.machine ?? "", frontAddr: record.endpoint?.description ?? "",
             backAddr: (record.clusterEndpoint ?? record.endpoint)?.description ?? "",
             osdFsid: record.uuid.description, version: view.release(of: id),
-            deviceClass: view.map.crush.device(id)?.deviceClass ?? "", osdData: place?.directory, devices: place?.device
+            deviceClass: view.map.crush.device(id)?.deviceClass ?? "", osdData: location?.directory, devices: location?.device
         )
     }
 

@@ -22,11 +22,11 @@ enum InvitationCommands {
             throw CommandFailure(
                 EINVAL, "authentication is not enabled, so no other host may join: `nacre auth enable`")
         }
-        let place = view.identity.endpoint
-        guard !place.isLoopback else {
+        let address = view.identity.endpoint
+        guard !address.isLoopback else {
             throw CommandFailure(
                 EINVAL,
-                "other hosts cannot reach the monitor at \(place): start it with an address of this host's network")
+                "other hosts cannot reach the monitor at \(address): start it with an address of this host's network")
         }
         let now = view.clocks.lowerBound
         draft.forgetForeignClients(at: now)
@@ -38,15 +38,15 @@ enum InvitationCommands {
         try draft.make(
             Keyring.Entry(
                 name: name, secret: secret, capabilities: ["mon": "allow command \"auth join\" with entity=\(name)"]))
-        let places = view.map.monitors.map(\.endpoint)
-        let invitation = Invitation(monitors: places.isEmpty ? [place] : places, guest: name, secret: secret)
+        let addresses = view.map.monitors.map(\.endpoint)
+        let invitation = Invitation(monitors: addresses.isEmpty ? [address] : addresses, invitee: name, secret: secret)
         return CommandResult(InvitationReport(token: invitation.token, seconds: Invitation.seconds))
     }
 
     /// Gives an invited host the administrator's key, which makes it part of the cluster.
     static func join(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let guest = try view.records.existing(arguments.entity())
-        guard guest.name.isInvited, guest.isStillInvited(at: view.clocks.lowerBound) else {
+        let invitee = try view.records.existing(arguments.entity())
+        guard invitee.name.isInvited, invitee.isStillInvited(at: view.clocks.lowerBound) else {
             throw CommandFailure(
                 ETIMEDOUT, "the invitation has expired: `nacre auth invite` on a host of the cluster gives another")
         }
@@ -77,7 +77,7 @@ enum InvitationCommands {
         var (name, number) = (wanted, 2)
         while isTaken(name) { (name, number) = ("\(wanted)-\(number)", number + 1) }
         let request = CommandRequest(number: 0, words: ["auth", "monitor"], arguments: ["name": name])
-        let bootstrapState = try MonCommands.prime(&draft, view, CommandArguments(request))
+        let bootstrapState = try MonCommands.bootstrapState(&draft, view, CommandArguments(request))
         draft.setRecord(MonitorRecords.joiningMonitor(name), to: Bytes(address ?? ""))
         return bootstrapState
     }

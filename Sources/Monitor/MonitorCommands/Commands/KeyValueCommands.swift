@@ -90,7 +90,7 @@ enum KeyValueCommands {
     }
 
     static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(CephReport(view.records.under(Bytes(prefix)).map { String($0.key) }))
+        CommandResult(CephReport(view.records.withPrefix(Bytes(prefix)).map { String($0.key) }))
     }
 
     struct Dump: ClusterCommand {
@@ -102,7 +102,7 @@ enum KeyValueCommands {
 
     static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let start = arguments.optional("key") ?? ""
-        let found = view.records.under(Bytes(prefix)).map { (String($0.key), $0.value) }.filter {
+        let found = view.records.withPrefix(Bytes(prefix)).map { (String($0.key), $0.value) }.filter {
             $0.0.hasPrefix(start)
         }
         return CommandResult(

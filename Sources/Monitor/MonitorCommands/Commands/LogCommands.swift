@@ -48,10 +48,10 @@ enum LogCommands {
 
     static func last(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let count = try arguments.number("num", in: 1...2 * MonitorBounds.logLines) ?? 20
-        let word = arguments.optional("level") ?? LogLine.Level.info.name
-        guard let level = LogLine.Level.allCases.first(where: { $0.name == word }) else {
+        let argument = arguments.optional("level") ?? LogLine.Level.info.name
+        guard let level = LogLine.Level.allCases.first(where: { $0.name == argument }) else {
             throw CommandFailure(
-                EINVAL, "there is no level '\(Text.short(word))': give debug, info, warn or error")
+                EINVAL, "there is no level '\(Text.short(argument))': give debug, info, warn or error")
         }
         let name = arguments.optional("channel") ?? LogLine.Channel.cluster.rawValue
         let channels = LogLine.Channel.allCases.filter { name == "*" || $0.rawValue == name }

@@ -27,7 +27,7 @@ enum MaintenanceLockCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let host = try arguments.required("host")
-        guard let turn = draft.records.maintenanceLock, turn.host == host else {
+        guard let lock = draft.records.maintenanceLock, lock.host == host else {
             let other = draft.records.maintenanceLock.map { "host \($0.host) has it" } ?? "no host has it"
             throw CommandFailure(ENOENT, "host '\(Text.short(host))' does not have the turn: \(other)")
         }
@@ -49,37 +49,37 @@ enum MaintenanceLockCommands {
         guard !osds.isEmpty || !monitors.isEmpty else {
             throw CommandFailure(EINVAL, "host \(host) has no OSD and no monitor, and needs no turn")
         }
-        var turn = MaintenanceLock(
+        var lock = MaintenanceLock(
             host: host, purpose: Text.short(purpose), osds: osds.sorted(), monitors: monitors.sorted(),
             since: view.wallSeconds)
-        if arguments.flag("restarts") { turn.restartsAfter = draft.epoch.rawValue }
+        if arguments.flag("restarts") { lock.restartsAfter = draft.epoch.rawValue }
         if let present = draft.records.maintenanceLock {
-            guard present.isOf(turn) else { return wait(for: present) }
-            turn.since = present.since
-            turn.restartsAfter = turn.restartsAfter ?? present.restartsAfter
+            guard present.isOf(lock) else { return wait(for: present) }
+            lock.since = present.since
+            lock.restartsAfter = lock.restartsAfter ?? present.restartsAfter
             // A daemon that is down now is still waited for.
-            turn.osds = Set(turn.osds).union(present.osds).sorted()
-            turn.monitors = Set(turn.monitors).union(present.monitors).sorted()
-            if turn != present { draft.setRecord(MonitorRecords.hostLock, to: turn.json()) }
+            lock.osds = Set(lock.osds).union(present.osds).sorted()
+            lock.monitors = Set(lock.monitors).union(present.monitors).sorted()
+            if lock != present { draft.setRecord(MonitorRecords.hostLock, to: lock.json()) }
         } else {
-            let blockers = view.stopBlockers(besides: turn)
+            let blockers = view.stopBlockers(besides: lock)
             guard blockers.isEmpty else {
                 return CommandResult(MaintenanceLockReport(isGranted: false, waiting: blockers))
             }
-            draft.setRecord(MonitorRecords.hostLock, to: turn.json())
-            let line = "host \(host) has the turn: \(turn.purpose)"
+            draft.setRecord(MonitorRecords.hostLock, to: lock.json())
+            let line = "host \(host) has the turn: \(lock.purpose)"
             draft.log(
                 LogLine(seconds: view.wallSeconds, monitor: view.identity.name, level: .info, text: line), in: .cluster)
         }
         // Restarting one daemon of this host may be what repairs another one.
-        let blockers = view.stopBlockers(besides: arguments.flag("stopping") ? turn : nil)
+        let blockers = view.stopBlockers(besides: arguments.flag("stopping") ? lock : nil)
         return CommandResult(MaintenanceLockReport(isGranted: true, waiting: blockers))
     }
 
-    private static func wait(for turn: MaintenanceLock) -> CommandResult {
+    private static func wait(for lock: MaintenanceLock) -> CommandResult {
         let line =
-            "host \(turn.host) has the turn since \(Text.time(turn.since)): \(turn.purpose). If it is gone for good, "
-            + "`nacre turn end \(turn.host)` ends its turn"
+            "host \(lock.host) has the turn since \(Text.time(lock.since)): \(lock.purpose). If it is gone for good, "
+            + "`nacre turn end \(lock.host)` ends its turn"
         return CommandResult(MaintenanceLockReport(isGranted: false, waiting: [line]))
     }
 }

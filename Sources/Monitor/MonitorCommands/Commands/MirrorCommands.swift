@@ -11,7 +11,7 @@ enum MirrorCommands {
                 let function: CommandTable.Function =
                     if command.isRead {
                         .read { view, arguments throws(CommandFailure) in
-                            try answer(command, arguments, view.map, view.records).result
+                            try reply(command, arguments, view.map, view.records).result
                         }
                     } else {
                         .change { draft, _, arguments throws(CommandFailure) in try change(command, arguments, &draft) }
@@ -24,7 +24,7 @@ enum MirrorCommands {
         _ command: MirrorRequest.Command, _ arguments: CommandArguments, _ draft: inout MapDraft
     ) throws(CommandFailure) -> CommandResult {
         try draft.require(.mirroring)
-        let (result, voter) = try answer(command, arguments, draft.map, draft.records)
+        let (result, voter) = try reply(command, arguments, draft.map, draft.records)
         for (key, value) in voter.changes {
             try draft.guardCapacity(for: Bytes(key), value.map { _ in "" })
             draft.setRecord(Bytes(key), to: value)
@@ -32,7 +32,7 @@ enum MirrorCommands {
         return result
     }
 
-    private static func answer(
+    private static func reply(
         _ command: MirrorRequest.Command, _ arguments: CommandArguments, _ map: OSDMap, _ records: MonitorRecords
     ) throws(CommandFailure) -> (result: CommandResult, voter: Voter) {
         guard let request = try? MirrorRequest(command, input: arguments.input) else {
@@ -61,7 +61,7 @@ enum MirrorCommands {
         func value(_ key: String) -> Bytes? { records[Bytes(key)] }
 
         func values(under prefix: String) -> [(key: String, value: Bytes)] {
-            records.under(Bytes(prefix)).map { (prefix + String($0.key), $0.value) }
+            records.withPrefix(Bytes(prefix)).map { (prefix + String($0.key), $0.value) }
         }
     }
 }

@@ -45,7 +45,7 @@ enum MonCommands {
     }
 
     /// Returns what a monitor needs to join the others.
-    static func prime(
+    static func bootstrapState(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let name = try arguments.required("name")
@@ -115,7 +115,7 @@ enum MonCommands {
             deciding.append(new)
         }
         let isChange = try set(deciding, &draft)
-        return CommandResult(answer(names, isChange ? "added" : "decide already:", deciding))
+        return CommandResult(reply(names, isChange ? "added" : "decide already:", deciding))
     }
 
     static func remove(
@@ -133,10 +133,10 @@ enum MonCommands {
             throw CommandFailure(EBUSY, "no voting monitor would be left: `mon add` another first")
         }
         try set(deciding, &draft)
-        return CommandResult(answer(names, "removed", deciding))
+        return CommandResult(reply(names, "removed", deciding))
     }
 
-    private static func answer(_ names: [String], _ what: String, _ deciding: [QuorumMember]) -> String {
+    private static func reply(_ names: [String], _ what: String, _ deciding: [QuorumMember]) -> String {
         let now = deciding.count == 1 ? "one monitor decides" : "\(deciding.count) monitors decide"
         return "\(what) \(names.map { "mon.\($0)" }.joined(separator: ", ")): \(now)"
     }
@@ -169,8 +169,8 @@ extension CommandArguments {
     /// The names of monitors.
     fileprivate func monitors() throws(CommandFailure) -> [String] {
         var found: [String] = []
-        for word in try required("names").split(separator: " ") {
-            let name = String(word.hasPrefix("mon.") ? word.dropFirst(4) : word)
+        for argument in try required("names").split(separator: " ") {
+            let name = String(argument.hasPrefix("mon.") ? argument.dropFirst(4) : argument)
             guard !name.contains(":") else {
                 throw CommandFailure(
                     EINVAL,
@@ -192,9 +192,9 @@ extension ClusterView {
                 isHere: mon.isHere ?? true)
         }
         let others = quorum.filter { !$0.isMember }.map { member in
-            let place = member.monitor.endpoint.description
+            let address = member.monitor.endpoint.description
             return QuorumReport.Member(
-                rank: -1, name: member.monitor.name, addr: place, publicAddr: place, decides: false,
+                rank: -1, name: member.monitor.name, addr: address, publicAddr: address, decides: false,
                 isHere: member.isReady)
         }
         let here = deciding.filter(\.isHere)

@@ -12,8 +12,8 @@ struct NewPoolArguments {
     /// The erasure code profile's name.
     private(set) var profile: String?
 
-    init(_ words: [String]) throws(ValidationError) {
-        var rest = words[...]
+    init(_ arguments: [String]) throws(ValidationError) {
+        var rest = arguments[...]
         if let count = try Self.number(&rest) {
             // `ceph` treats 0 as the default PG count.
             groupCount = count == 0 ? nil : count
@@ -27,8 +27,8 @@ struct NewPoolArguments {
         if isErasureCoded, let name = rest.popFirst(), !name.isEmpty { profile = name }
         rule = rest.popFirst()
         guard let extra = rest.first else { return }
-        let form = isErasureCoded ? "erasure [PROFILE [RULE]]" : "[replicated] [RULE]"
-        throw ValidationError("'\(extra)' is an unexpected argument: give NAME [PG [PGP]] \(form)")
+        let syntax = isErasureCoded ? "erasure [PROFILE [RULE]]" : "[replicated] [RULE]"
+        throw ValidationError("'\(extra)' is an unexpected argument: give NAME [PG [PGP]] \(syntax)")
     }
 
     /// Adds the values of options. Refuses a value that was already given as a positional argument.
@@ -45,11 +45,11 @@ struct NewPoolArguments {
         }
     }
 
-    private static func number(_ words: inout ArraySlice<String>) throws(ValidationError) -> UInt32? {
-        guard let word = words.first, word.allSatisfy(\.isNumber) else { return nil }
-        words.removeFirst()
-        guard let number = UInt32(word) else {
-            throw ValidationError("'\(word)' is not a valid number of placement groups")
+    private static func number(_ arguments: inout ArraySlice<String>) throws(ValidationError) -> UInt32? {
+        guard let argument = arguments.first, argument.allSatisfy(\.isNumber) else { return nil }
+        arguments.removeFirst()
+        guard let number = UInt32(argument) else {
+            throw ValidationError("'\(argument)' is not a valid number of placement groups")
         }
         return number
     }

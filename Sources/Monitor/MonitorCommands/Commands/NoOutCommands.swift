@@ -45,11 +45,11 @@ enum NoOutCommands {
                 "'\(Text.short(String(flag)))' applies to all OSDs, with `osd set`: only noout can be set for some")
         }
         let isSet = arguments.flag("set")
-        for word in try arguments.required("ids").split(separator: " ").map(String.init) {
-            let name = Int32(word) == nil ? word : "osd.\(word)"
+        for argument in try arguments.required("ids").split(separator: " ").map(String.init) {
+            let name = Int32(argument) == nil ? argument : "osd.\(argument)"
             guard !isSet || draft.map.osds(called: name) != nil else {
                 throw CommandFailure(
-                    ENOENT, "'\(Text.short(word))' is not an OSD, bucket or class: `osd tree` lists them")
+                    ENOENT, "'\(Text.short(argument))' is not an OSD, bucket or class: `osd tree` lists them")
             }
             let key = MonitorRecords.keptInKey(name)
             try draft.guardCapacity(for: key, isSet ? "" : nil)

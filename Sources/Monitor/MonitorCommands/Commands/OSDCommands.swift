@@ -27,7 +27,7 @@ enum OSDCommands {
         }
         let weight = try weight(arguments)
         if let known = draft.map.osds.first(where: { $0.value.uuid == uuid })?.key {
-            try AccessCommands.enter(known, &draft, arguments)
+            try AccessCommands.registerKey(known, &draft, arguments)
             return result(known, "\(known) has this disk already")
         }
         guard !view.isOn(.encryptDisks) || arguments.optional("encryption") != nil else {
@@ -56,11 +56,11 @@ enum OSDCommands {
         var record = OSDRecord(uuid: uuid)
         record.machine = machine
         if draft.map.flags.contains(.noIn) { (record.reweight, record.keptReweight) = (0, record.reweight) }
-        draft.settle(id, record)
+        draft.updateOSD(id, record)
         draft.setCRUSH(crush)
         // A leader of an earlier release may have removed the OSD that had this ID.
         draft.forgetJournal(of: id)
-        try AccessCommands.enter(id, &draft, arguments)
+        try AccessCommands.registerKey(id, &draft, arguments)
         return result(id, "\(id) is registered on host \(Text.short(host))")
     }
 
@@ -123,7 +123,7 @@ enum OSDCommands {
             // An OSD that was never up has no data.
             if record.upFrom != .none { used.insert(id) }
         }
-        if !used.isEmpty, !arguments.flag("yes-i-really-mean-it") { try OSDSafety.guardRemoval(of: used, view) }
+        if !used.isEmpty, !arguments.flag("yes-i-really-mean-it") { try OSDSafety.checkRemoval(of: used, view) }
         return CommandResult(done.joined(separator: ", "))
     }
 
@@ -156,7 +156,7 @@ enum OSDCommands {
     }
 
     private static func reweight(
-        _ draft: inout MapDraft, _ arguments: CommandArguments, to weight: UInt32, _ word: String
+        _ draft: inout MapDraft, _ arguments: CommandArguments, to weight: UInt32, _ argument: String
     ) throws(CommandFailure) -> CommandResult {
         var done: [String] = []
         for id in try arguments.osds(in: weight > 0 ? draft.map : nil) {
@@ -169,13 +169,13 @@ enum OSDCommands {
             // An OSD that was marked out automatically comes back in when it starts. An administrator's in or out must
             // be permanent instead.
             if record.isIn == (weight > 0), !record.isAutomaticallyOut {
-                done.append("\(id) is \(word) already")
+                done.append("\(id) is \(argument) already")
                 continue
             }
             record.reweight = weight > 0 ? record.keptReweight ?? weight : 0
             record.keptReweight = nil
             draft.set(id, record)
-            done.append("marked \(word) \(id)")
+            done.append("marked \(argument) \(id)")
         }
         return CommandResult(done.joined(separator: ", "))
     }
@@ -221,7 +221,7 @@ enum OSDCommands {
                 continue
             }
             record.markDown(in: draft.epoch, isDead: false)
-            draft.settle(id, record)
+            draft.updateOSD(id, record)
             done.append("marked down \(id)")
         }
         return CommandResult(done.joined(separator: ", "))

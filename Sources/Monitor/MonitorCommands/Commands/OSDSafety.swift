@@ -20,7 +20,7 @@ enum OSDSafety {
     /// Checks whether these OSDs can be stopped together. They cannot if a PG would become inactive, or would be left
     /// with incomplete copies.
     static func okToStop(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let osds = try known(arguments, view)
+        let osds = try existingOSDs(arguments, view)
         for pool in view.map.poolsInOrder {
             for state in affected(by: osds, in: pool, view) {
                 if let refusal = refusal(toStop: osds, state, in: pool) { throw refusal }
@@ -33,7 +33,7 @@ enum OSDSafety {
     static func affected(by osds: Set<OSDID>, in pool: Pool, _ view: ClusterView) -> [PGState] {
         let isAnyUp = osds.contains(where: view.map.isUp)
         return view.states(of: pool).filter {
-            $0.group.placement.members.contains(where: osds.contains) || isAnyUp && $0.mayLackShards
+            $0.pg.placement.members.contains(where: osds.contains) || isAnyUp && $0.mayLackShards
         }
     }
 
@@ -45,7 +45,7 @@ enum OSDSafety {
         func busy(_ reason: String) -> CommandFailure {
             CommandFailure(EBUSY, "pg \(state.id) is \(state.name)\(reason)")
         }
-        let placement = state.group.placement
+        let placement = state.pg.placement
         let shards = placement.keepers.count { !osds.contains($0) }
         guard pool.erasure == nil || shards >= Int(pool.minSize) else {
             return busy(" and would have \(shards) shards, it needs \(pool.minSize)")
@@ -75,7 +75,7 @@ enum OSDSafety {
     static func safeToDestroy(
         _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let osds = try known(arguments, view)
+        let osds = try existingOSDs(arguments, view)
         try expectReports(view)
         try checkNoDataRemains(osds, view)
         return CommandResult("\(list(osds)) can be destroyed")
@@ -92,7 +92,7 @@ enum OSDSafety {
 
     private static func checkNoDataRemains(_ osds: Set<OSDID>, _ view: ClusterView) throws(CommandFailure) {
         for state in view.allStates {
-            let placement = state.group.placement
+            let placement = state.pg.placement
             if let osd = (placement.acting + placement.up).first(where: osds.contains) {
                 throw CommandFailure(EBUSY, "\(osd) holds pg \(state.id): mark it out and wait until it has none")
             }
@@ -105,25 +105,25 @@ enum OSDSafety {
     }
 
     /// Advice on how to make a PG clean without these OSDs. Waiting is enough if the others have space for its copies.
-    private static func advice(_ group: PGID, without osds: Set<OSDID>, _ map: OSDMap) -> String {
+    private static func advice(_ pg: PGID, without osds: Set<OSDID>, _ map: OSDMap) -> String {
         var rest = map
         for osd in osds { rest.osds[osd]?.reweight = 0 }
-        let pool = map.pools[group.pool]
-        let (places, size) = (rest.placement(of: group).up.count { $0 != .none }, Int(pool?.size ?? 0))
-        guard places < size else {
+        let pool = map.pools[pg.pool]
+        let (locations, size) = (rest.placement(of: pg).up.count { $0 != .none }, Int(pool?.size ?? 0))
+        guard locations < size else {
             let inside = osds.sorted().filter { map.osds[$0]?.isIn == true }
             guard !inside.isEmpty else { return "wait until it is active+clean" }
             let numbers = inside.map { "\($0.rawValue)" }.joined(separator: " ")
             return "mark \(list(Set(inside))) out with `osd out \(numbers)`, and wait until it is active+clean"
         }
         return
-            "without \(list(osds)) there are \(places) OSDs for its \(size) \(pool?.partsName ?? "copies"), so add a new "
+            "without \(list(osds)) there are \(locations) OSDs for its \(size) \(pool?.partsName ?? "copies"), so add a new "
             + "OSD first, and wait until it is active+clean"
     }
 
     /// Refuses to remove OSDs that PGs may still need. Once they are out of the map, PGs continue without their
     /// data.
-    static func guardRemoval(of osds: Set<OSDID>, _ view: ClusterView) throws(CommandFailure) {
+    static func checkRemoval(of osds: Set<OSDID>, _ view: ClusterView) throws(CommandFailure) {
         try expectReports(view)
         do throws(CommandFailure) {
             try checkNoDataRemains(osds, view)
@@ -168,7 +168,7 @@ enum OSDSafety {
         return CommandResult(done.joined(separator: ", "))
     }
 
-    private static func known(
+    private static func existingOSDs(
         _ arguments: CommandArguments, _ view: ClusterView
     ) throws(CommandFailure) -> Set<OSDID> {
         let osds = try arguments.osds()

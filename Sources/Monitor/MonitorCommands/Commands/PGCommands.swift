@@ -38,14 +38,14 @@ enum PGCommands {
     }
 
     /// A PG in the reply to `pg dump`.
-    static func entry(of state: PGState) -> PGDump.Group {
-        PGDump.Group(
+    static func entry(of state: PGState) -> PGDump.PG {
+        PGDump.PG(
             pgid: state.id.description, state: state.name, version: state.lastUpdate?.description ?? "0'0",
-            up: state.group.placement.up.map(\.rawValue), acting: state.group.placement.acting.map(\.rawValue),
-            actingPrimary: state.group.placement.primary?.rawValue ?? -1,
+            up: state.pg.placement.up.map(\.rawValue), acting: state.pg.placement.acting.map(\.rawValue),
+            actingPrimary: state.pg.placement.primary?.rawValue ?? -1,
             waitingFor: state.waitingFor.map(\.rawValue), reason: state.reason,
             statSum: state.statistics.map(PGDump.GroupData.init),
-            upPrimary: state.group.placement.upPrimary?.rawValue ?? -1,
+            upPrimary: state.pg.placement.upPrimary?.rawValue ?? -1,
             lastScrubStamp: state.statistics.map { Text.time($0.lastScrub) },
             lastDeepScrubStamp: state.statistics.map { Text.time($0.lastDeepScrub) })
     }
@@ -75,13 +75,13 @@ enum PGCommands {
                 ENAMETOOLONG, "the name has \(objectName.utf8.count) bytes, the limit is \(ObjectName.limit)")
         }
         let hash = pool.hash(of: object)
-        let group = pool.group(ofHash: hash)
-        let placement = view.map.placement(of: group)
+        let pg = pool.group(ofHash: hash)
+        let placement = view.map.placement(of: pg)
         return CommandResult(
             ObjectMapping(
                 epoch: view.map.epoch.rawValue, pool: pool.name, poolId: pool.id.rawValue,
                 objname: namespace.isEmpty ? objectName : "\(namespace)/\(objectName)",
-                rawPgid: PGID(pool: pool.id, seed: hash).description, pgid: group.description,
+                rawPgid: PGID(pool: pool.id, seed: hash).description, pgid: pg.description,
                 up: placement.up.map(\.rawValue), upPrimary: placement.upPrimary?.rawValue ?? -1,
                 acting: placement.acting.map(\.rawValue), actingPrimary: placement.primary?.rawValue ?? -1))
     }
@@ -107,13 +107,13 @@ extension ClusterView {
     /// The reasons why PGs are inactive, ordered by the first PG of each.
     private func waiting(_ states: [PGState]) -> [PGCounts.Waiting] {
         var found: [PGCounts.Waiting] = []
-        var places: [String: Int] = [:]
+        var indices: [String: Int] = [:]
         for state in states {
             guard let reason = state.reason else { continue }
-            if let place = places[reason] {
-                found[place].count += 1
+            if let index = indices[reason] {
+                found[index].count += 1
             } else {
-                places[reason] = found.count
+                indices[reason] = found.count
                 found.append(PGCounts.Waiting(reason: reason, count: 1, pgid: state.id.description))
             }
         }

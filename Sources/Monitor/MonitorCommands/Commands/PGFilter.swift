@@ -9,7 +9,7 @@ package struct PGFilter {
     }
 
     /// True for a PG that matches the pool, if one is given, and all parts of one of the states, if any are given.
-    package func admits(_ state: String, inPool pool: Int64?) -> Bool {
+    package func matches(_ state: String, inPool pool: Int64?) -> Bool {
         guard self.pool == nil || self.pool == pool else { return false }
         let parts = Set(state.split(separator: "+"))
         return states.isEmpty || states.contains { $0.isSubset(of: parts) }

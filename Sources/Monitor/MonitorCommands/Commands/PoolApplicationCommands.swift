@@ -19,7 +19,7 @@ enum PoolApplicationCommands {
     }
 
     /// Refuses to change a pool's application without confirmation.
-    static func guardSame(_ pool: Pool, _ application: String, _ arguments: CommandArguments) throws(CommandFailure) {
+    static func checkSameApplication(_ pool: Pool, _ application: String, _ arguments: CommandArguments) throws(CommandFailure) {
         guard arguments.flag("enable"), !pool.application.isEmpty, pool.application != application,
             !arguments.flag("yes-i-really-mean-it")
         else { return }
@@ -63,10 +63,10 @@ enum PoolApplicationCommands {
 
     private static func keyPrefix(_ application: String) -> String { "application/\(application)/" }
 
-    struct Note: ClusterCommand {
+    struct SetValue: ClusterCommand {
         static let entry = CommandEntry(
             "osd pool application set", "Store a note, a key with a value, with the application of a pool.",
-            .change(note))
+            .change(setValue))
         @Argument(help: "Its name.") var name: String
         @Argument(help: "What it is for.") var application: String
         @Argument(help: "The key.") var key: String
@@ -74,16 +74,16 @@ enum PoolApplicationCommands {
         var arguments: [String: String] { ["pool": name, "app": application, "key": key, "value": value] }
     }
 
-    struct Forget: ClusterCommand {
+    struct RemoveValue: ClusterCommand {
         static let entry = CommandEntry(
-            "osd pool application rm", "Remove a note of a pool's application.", .change(note))
+            "osd pool application rm", "Remove a note of a pool's application.", .change(setValue))
         @Argument(help: "The pool's name.") var name: String
         @Argument(help: "What it is for.") var application: String
         @Argument(help: "The key.") var key: String
         var arguments: [String: String] { ["pool": name, "app": application, "key": key] }
     }
 
-    static func note(
+    static func setValue(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let pool = try draft.map.existingPool(arguments.name("pool"))

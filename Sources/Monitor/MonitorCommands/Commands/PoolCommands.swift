@@ -74,9 +74,9 @@ enum PoolCommands {
             if let erasure { UInt8(erasure.positions) } else {
                 try arguments.number("size", in: 1...MapLimits.poolSize) ?? UInt8(clamping: view.setting(.poolSize))
             }
-        try guardSingleCopy(size, arguments, view)
+        try checkSingleCopy(size, arguments, view)
         let givenMinSize = try arguments.number("min_size", in: UInt8(erasure?.dataShards ?? 1)...size)
-        let groups =
+        let pgs =
             try arguments.number("pg_num", in: 1...MapLimits.groupsPerPool)
             ?? UInt32(clamping: view.setting(.poolGroups))
         let rule =
@@ -88,15 +88,15 @@ enum PoolCommands {
         guard draft.map.pools.count < MapLimits.pools else {
             throw CommandFailure(ENOSPC, "the cluster has \(MapLimits.pools) pools: delete one")
         }
-        try guardGroups(copies: UInt64(size) * UInt64(groups), draft.map, view)
+        try checkPGCount(copies: UInt64(size) * UInt64(pgs), draft.map, view)
         let minSize =
             givenMinSize ?? erasure?.defaultMinSize(shardsPerDomain: draft.map.shardsPerDomain(under: rule))
             ?? PoolDefaults.minSize(forSize: size)
         var pool = Pool(
-            id: draft.map.nextPool, name: name, size: size, minSize: minSize, groupCount: groups, rule: rule.rawValue,
+            id: draft.map.nextPool, name: name, size: size, minSize: minSize, groupCount: pgs, rule: rule.rawValue,
             created: draft.epoch, application: try application(arguments.optional("application") ?? ""))
         if let erasure { (pool.kind, pool.erasure) = (.erasure, erasure) }
-        try guardFits(pool, draft.map)
+        try checkRuleFits(pool, draft.map)
         try ErasurePools.adoptRule(of: pool, &draft)
         if let denial = draft.map.denial(toRuleOf: pool) { throw CommandFailure(EINVAL, denial) }
         draft.add(pool)
@@ -162,13 +162,13 @@ enum PoolCommands {
                 throw CommandFailure(
                     ENOTSUP, "the size of erasure-coded pool '\(pool.name)' is k+m: create a pool, and move the data")
             }
-            try PoolOptions.guardAllowed("nosizechange", "its size can be changed", pool, draft.records)
+            try PoolOptions.checkAllowed("nosizechange", "its size can be changed", pool, draft.records)
             pool.size = try CommandArguments.number(value, "size", in: 1...MapLimits.poolSize)
-            try guardSingleCopy(pool.size, arguments, view)
+            try checkSingleCopy(pool.size, arguments, view)
             // The old min_size may be wrong for the new size: one disk alone could acknowledge writes, or the pool
             // could stop with the first OSD that is down.
             if pool.size != before.size { pool.minSize = PoolDefaults.minSize(forSize: pool.size) }
-            try guardFits(pool, draft.map)
+            try checkRuleFits(pool, draft.map)
         case "min_size":
             pool.minSize = try CommandArguments.number(
                 value, "min_size", in: UInt8(pool.erasure?.dataShards ?? 1)...pool.size)
@@ -181,13 +181,13 @@ enum PoolCommands {
             return try ErasurePools.set(variable, to: value, of: pool)
         case "crush_rule":
             pool.rule = try draft.map.crush.existingRule(value).id.rawValue
-            try guardFits(pool, draft.map)
+            try checkRuleFits(pool, draft.map)
             if pool != before { try ErasurePools.adoptRule(of: pool, &draft) }
             if let losses = draft.map.losses(of: before, when: pool, in: draft.map) {
                 throw CommandFailure(EINVAL, "the rule is refused: \(losses)")
             }
         case "application":
-            try PoolApplicationCommands.guardSame(pool, value, arguments)
+            try PoolApplicationCommands.checkSameApplication(pool, value, arguments)
             pool.application = try application(value)
             if pool != before { try draft.records.guardOutsideFileSystems(pool, "get another application") }
             if arguments.flag("enable") {
@@ -195,10 +195,10 @@ enum PoolCommands {
                 return CommandResult("enabled application '\(pool.application)' on pool '\(pool.name)'")
             }
         case "pg_num":
-            try PoolOptions.guardAllowed("nopgchange", "its pg_num can be changed", pool, draft.records)
+            try PoolOptions.checkAllowed("nopgchange", "its pg_num can be changed", pool, draft.records)
             let count = try CommandArguments.number(value, "pg_num", in: 1...MapLimits.groupsPerPool)
             if count > before.groupCount {
-                try guardGroups(copies: UInt64(pool.size) * UInt64(count - before.groupCount), draft.map, view)
+                try checkPGCount(copies: UInt64(pool.size) * UInt64(count - before.groupCount), draft.map, view)
             }
             pool.setGroupCount(count)
             also = try PoolScaling.keepGroupCount(of: pool, &draft)
@@ -295,7 +295,7 @@ enum PoolCommands {
                 EPERM, "pool deletion is disabled: `config set mon mon_allow_pool_delete true` allows it")
         }
         try draft.records.guardOutsideFileSystems(pool, "be deleted")
-        try PoolOptions.guardAllowed("nodelete", "it can be deleted", pool, draft.records)
+        try PoolOptions.checkAllowed("nodelete", "it can be deleted", pool, draft.records)
         draft.forgetOptions(of: pool.id)
         draft.setHasSchedules(false, pool.id)
         MirrorCommands.forget(pool.id, in: &draft)
@@ -397,7 +397,7 @@ enum PoolCommands {
         return name
     }
 
-    private static func guardFits(_ pool: Pool, _ map: OSDMap) throws(CommandFailure) {
+    private static func checkRuleFits(_ pool: Pool, _ map: OSDMap) throws(CommandFailure) {
         guard !pool.ruleFits(in: map.crush), let rule = map.crush.rule(RuleID(pool.rule)) else { return }
         throw CommandFailure(
             EINVAL,
@@ -405,7 +405,7 @@ enum PoolCommands {
                 + "'\(pool.name)' is \(pool.kind) of size \(pool.size)")
     }
 
-    private static func guardSingleCopy(
+    private static func checkSingleCopy(
         _ size: UInt8, _ arguments: CommandArguments, _ view: ClusterView
     ) throws(CommandFailure) {
         guard size > 1 || view.isOn(.allowsSingleCopies) else {
@@ -418,7 +418,7 @@ enum PoolCommands {
         }
     }
 
-    private static func guardGroups(
+    private static func checkPGCount(
         copies new: UInt64, _ map: OSDMap, _ view: ClusterView
     ) throws(CommandFailure) {
         let perOSD = view.groupsPerOSD(adding: new, to: map)

@@ -6,8 +6,8 @@ package enum PoolInspection {
     package static let skip = "without-check"
 
     /// The pool that a command would delete; nil for other commands, and for one that is refused anyway.
-    package static func pool(_ words: String, _ arguments: [String: String]) -> Name? {
-        guard ["osd pool delete", "osd pool rm"].contains(words), arguments["yes-i-really-really-mean-it"] != nil,
+    package static func pool(_ command: String, _ arguments: [String: String]) -> Name? {
+        guard ["osd pool delete", "osd pool rm"].contains(command), arguments["yes-i-really-really-mean-it"] != nil,
             arguments[skip] != "true", let name = arguments["pool"], arguments["pool2"] == name
         else { return nil }
         return Name(name)

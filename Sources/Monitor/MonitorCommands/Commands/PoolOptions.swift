@@ -98,7 +98,7 @@ enum PoolOptions {
     }
 
     /// Refuses a change that the pool is protected against.
-    static func guardAllowed(
+    static func checkAllowed(
         _ protection: String, _ what: String, _ pool: Pool, _ records: MonitorRecords
     ) throws(CommandFailure) {
         guard records.option(protection, of: pool.id) == "true" else { return }

@@ -129,7 +129,7 @@ enum PoolScaling {
         let automatic = estimates.filter { $0.mode == .on }
         let obstacles = automatic.lazy.compactMap { estimate -> String? in
             let reason = estimate.target.flatMap {
-                autoscaler.obstacle(for: estimate.pool, reaching: $0) ?? view.rebalancingObstacle
+                autoscaler.blockingReason(for: estimate.pool, reaching: $0) ?? view.rebalancingObstacle
             }
             return reason.map { "pool '\(estimate.pool.name)' waits, because \($0)" }
         }

@@ -30,8 +30,8 @@ enum PoolTraffic {
             arguments.optional("pool_name") == nil
             ? view.map.poolsInOrder : [try view.map.existingPool(arguments.name("pool_name"))]
         var (text, found) = ("", [JSONFields]())
-        func whole(_ rate: Double) -> UInt64 { UInt64(min(max(0, rate.rounded()), 1e18)) }
-        func some(_ value: UInt64) -> UInt64? { value == 0 ? nil : value }
+        func rounded(_ rate: Double) -> UInt64 { UInt64(min(max(0, rate.rounded()), 1e18)) }
+        func nonZero(_ value: UInt64) -> UInt64? { value == 0 ? nil : value }
         for pool in pools {
             var (degraded, misplaced, copies) = (UInt64(0), UInt64(0), UInt64(0))
             for counts in view.states(of: pool).compactMap(\.statistics?.counts) {
@@ -43,21 +43,21 @@ enum PoolTraffic {
             found.append([
                 "pool_name": pool.name, "pool_id": pool.id.rawValue,
                 "recovery": [
-                    "degraded_objects": some(degraded), "degraded_total": degraded == 0 ? nil : copies,
-                    "misplaced_objects": some(misplaced), "misplaced_total": misplaced == 0 ? nil : copies,
+                    "degraded_objects": nonZero(degraded), "degraded_total": degraded == 0 ? nil : copies,
+                    "misplaced_objects": nonZero(misplaced), "misplaced_total": misplaced == 0 ? nil : copies,
                 ] as JSONFields, "recovery_rate": [:] as JSONFields,
                 "client_io_rate": [
-                    "read_bytes_sec": some(whole(reads.bytes)), "write_bytes_sec": some(whole(writes.bytes)),
-                    "read_op_per_sec": some(whole(reads.items)), "write_op_per_sec": some(whole(writes.items)),
+                    "read_bytes_sec": nonZero(rounded(reads.bytes)), "write_bytes_sec": nonZero(rounded(writes.bytes)),
+                    "read_op_per_sec": nonZero(rounded(reads.items)), "write_op_per_sec": nonZero(rounded(writes.items)),
                 ] as JSONFields,
             ])
             var lines: [String] = []
             if degraded > 0 { lines.append("\(degraded)/\(copies) objects degraded") }
             if misplaced > 0 { lines.append("\(misplaced)/\(copies) objects misplaced") }
-            if whole(reads.items) + whole(writes.items) > 0 {
+            if rounded(reads.items) + rounded(writes.items) > 0 {
                 lines.append(
-                    "client io \(Layout.bytes(whole(reads.bytes)))/s rd, \(Layout.bytes(whole(writes.bytes)))/s wr, "
-                        + "\(whole(reads.items)) op/s rd, \(whole(writes.items)) op/s wr")
+                    "client io \(Layout.bytes(rounded(reads.bytes)))/s rd, \(Layout.bytes(rounded(writes.bytes)))/s wr, "
+                        + "\(rounded(reads.items)) op/s rd, \(rounded(writes.items)) op/s wr")
             }
             if lines.isEmpty { lines = ["nothing is going on"] }
             text += "pool \(pool.name) id \(pool.id)\n" + lines.map { "  \($0)\n" }.joined() + "\n"

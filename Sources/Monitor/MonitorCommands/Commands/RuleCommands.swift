@@ -114,17 +114,17 @@ enum RuleCommands {
     }
 
     private static func report(_ step: Rule.Step, _ crush: CRUSHMap) -> RuleReport.Step {
-        func choice(_ op: String, _ count: Int32, _ type: TypeID) -> RuleReport.Step {
+        func chooseStep(_ op: String, _ count: Int32, _ type: TypeID) -> RuleReport.Step {
             RuleReport.Step(op: op, num: Int(count), type: crush.types[type] ?? "\(type)")
         }
         func setting(_ op: String, _ value: UInt32) -> RuleReport.Step { RuleReport.Step(op: op, num: Int(value)) }
         return switch step {
         case .take(let item):
             RuleReport.Step(op: "take", item: item.rawValue, itemName: crush.name(of: item) ?? "\(item)")
-        case .chooseFirstN(let count, let type): choice("choose_firstn", count, type)
-        case .chooseLeafFirstN(let count, let type): choice("chooseleaf_firstn", count, type)
-        case .chooseIndep(let count, let type): choice("choose_indep", count, type)
-        case .chooseLeafIndep(let count, let type): choice("chooseleaf_indep", count, type)
+        case .chooseFirstN(let count, let type): chooseStep("choose_firstn", count, type)
+        case .chooseLeafFirstN(let count, let type): chooseStep("chooseleaf_firstn", count, type)
+        case .chooseIndep(let count, let type): chooseStep("choose_indep", count, type)
+        case .chooseLeafIndep(let count, let type): chooseStep("chooseleaf_indep", count, type)
         case .setChooseTries(let value): setting("set_choose_tries", value)
         case .setChooseLeafTries(let value): setting("set_chooseleaf_tries", value)
         case .setChooseLocalTries(let value): setting("set_choose_local_tries", value)

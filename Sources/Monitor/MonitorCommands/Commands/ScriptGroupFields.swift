@@ -14,7 +14,7 @@ extension CephPGReports {
         let now = CephFields.time(view.wallSeconds), isWhole = states.count <= maxPGsWithAllFields
         return states.map { state in
             let fields = fields(of: state, view, now: now, isWhole: isWhole)
-            return isWhole ? fields.with(CephFields.group) : fields
+            return isWhole ? fields.with(CephFields.pg) : fields
         }
     }
 
@@ -22,7 +22,7 @@ extension CephPGReports {
     private static func fields(
         of state: PGState, _ view: ClusterView, now: String, isWhole: Bool
     ) -> JSONFields {
-        let placement = state.group.placement, reported = state.reported ?? []
+        let placement = state.pg.placement, reported = state.reported ?? []
         func time(if holds: Bool) -> String { holds && state.reported != nil ? now : CephFields.never }
         let isActive = reported.contains(.active), isClean = reported.contains(.clean)
         let epoch = placement.primary.flatMap { view.watch.reports[$0]?.statistics.epoch.rawValue } ?? 0
@@ -82,8 +82,8 @@ extension CephPGReports {
                 "stat_sum": sum(data.counts).with(requests(view.traffic(of: pool.id))).with(errors)
                     .with(CephFields.contentsOfOne),
                 "store_stats": CephFields.poolSpace.with(stored(data.counts, in: pool)), "log_size": 0,
-                "ondisk_log_size": 0, "up": states.reduce(0) { $0 + $1.group.placement.up.count },
-                "acting": states.reduce(0) { $0 + $1.group.placement.acting.count }, "num_store_stats": 0,
+                "ondisk_log_size": 0, "up": states.reduce(0) { $0 + $1.pg.placement.up.count },
+                "acting": states.reduce(0) { $0 + $1.pg.placement.acting.count }, "num_store_stats": 0,
             ]
         }
     }
@@ -139,11 +139,11 @@ extension CephPGReports {
             "num_objects_recovered": reports.reduce(0) { $0 &+ $1.recoveredObjects },
             "num_bytes_recovered": reports.reduce(0) { $0 &+ $1.recoveredBytes },
         ]
-        let acting = states.reduce(0) { $0 + $1.group.placement.acting.count }
+        let acting = states.reduce(0) { $0 + $1.pg.placement.acting.count }
         let ofGroups: JSONFields = [
             "stat_sum": sum(data.counts).with(requests(traffic)).with(others).with(CephFields.contents),
             "store_stats": CephFields.poolSpace.with(["allocated": 0, "data_stored": 0]), "log_size": 0,
-            "ondisk_log_size": 0, "up": states.reduce(0) { $0 + $1.group.placement.up.count }, "acting": acting,
+            "ondisk_log_size": 0, "up": states.reduce(0) { $0 + $1.pg.placement.up.count }, "acting": acting,
             "num_store_stats": 0,
         ]
         let ofOSDs: JSONFields = [

@@ -23,16 +23,16 @@ extension OSDSafety {
                 }
             }
         }
-        func some(_ groups: [String]) -> [String]? { groups.isEmpty ? nil : groups }
+        func nonEmpty(_ pgs: [String]) -> [String]? { pgs.isEmpty ? nil : pgs }
         let fields: JSONFields = [
             "ok_to_stop": bad.isEmpty && silent.isEmpty, "osds": osds.sorted().map(\.rawValue),
             "num_ok_pgs": good.count,
-            "num_not_ok_pgs": bad.count + silent.count, "ok_become_degraded": some(good),
-            "bad_become_inactive": some(bad), "bad_no_pg_stats": some(silent),
+            "num_not_ok_pgs": bad.count + silent.count, "ok_become_degraded": nonEmpty(good),
+            "bad_become_inactive": nonEmpty(bad), "bad_no_pg_stats": nonEmpty(silent),
         ]
         do throws(CommandFailure) { _ = try okToStop(view, arguments) } catch {
             throw CommandFailure(
-                error.errno == EAGAIN ? EBUSY : error.errno, error.message, answer: CephReport(fields))
+                error.errno == EAGAIN ? EBUSY : error.errno, error.message, reply: CephReport(fields))
         }
         return CommandResult(CephReport(fields))
     }

@@ -9,7 +9,7 @@ enum ServiceCommands {
     }
 
     /// The services that have work. Hosts ask this, and start a service only then.
-    static func needed(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func neededServices(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         CommandResult(view.records.neededServices)
     }
 }

@@ -140,9 +140,9 @@ enum SettingCommands {
 
     static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let sections = ["global", "mon", "mgr", "osd", "client"]
-        func place(_ target: String) -> Int { sections.firstIndex { target.hasPrefix($0) } ?? sections.count }
+        func rank(_ target: String) -> Int { sections.firstIndex { target.hasPrefix($0) } ?? sections.count }
         let sorted = view.records.settings.sorted {
-            (place($0.target), $0.target, $0.name) < (place($1.target), $1.target, $1.name)
+            (rank($0.target), $0.target, $0.name) < (rank($1.target), $1.target, $1.name)
         }
         return CommandResult(sorted.map { SettingReport(section: $0.target, name: $0.name, value: $0.value) })
     }
@@ -165,12 +165,12 @@ enum SettingCommands {
     static func show(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let target = try arguments.settingTarget()
         if let osd = target.osd { _ = try view.map.existing(osd) }
-        let chosen =
+        let selected =
             arguments.optional("key") == nil
             ? DaemonOption.all.filter { target.owner == nil || $0.owner == target.owner }
             : [try arguments.option("key")]
         return CommandResult(
-            chosen.map { option in
+            selected.map { option in
                 let (value, isSet) = view.value(option, for: target)
                 return HeldSetting(name: option.name, value: value, source: isSet ? "mon" : "default")
             })

@@ -20,7 +20,7 @@ package enum SnapshotCommands {
         }
         pool.snapshots = snapshots
         draft.set(pool)
-        draft.note(snap, of: pool.id, in: arguments.optional("namespace").map { Name($0) })
+        draft.setNamespace(snap, of: pool.id, in: arguments.optional("namespace").map { Name($0) })
         var result = CommandResult("snapshot \(snap) of pool '\(pool.name)' is made")
         result.output = Bytes("\(snap)")
         return result
@@ -42,7 +42,7 @@ package enum SnapshotCommands {
         }
         if pool != before {
             draft.set(pool)
-            draft.note(SnapID(id), of: pool.id, in: nil)
+            draft.setNamespace(SnapID(id), of: pool.id, in: nil)
         }
         return CommandResult("snapshot \(id) of pool '\(pool.name)' is removed")
     }

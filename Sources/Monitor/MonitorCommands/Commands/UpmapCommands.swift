@@ -20,22 +20,22 @@ enum UpmapCommands {
     static func set(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let (group, pool) = try group(arguments, draft.map)
+        let (pg, pool) = try pg(arguments, draft.map)
         let osds = try arguments.osdPairs(atMost: Int(max(pool.size, MapLimits.poolSize)))
         for (from, to) in osds {
             for osd in [from, to] { _ = try draft.map.existing(osd) }
         }
         let items = osds.map { UpmapItem(from: $0.0, to: $0.1) }
-        do throws(BalanceError) { try draft.map.check(items, of: group, in: pool) } catch {
+        do throws(BalanceError) { try draft.map.check(items, of: pg, in: pool) } catch {
             throw CommandFailure(EINVAL, error.description)
         }
-        if draft.map.exceptions.upmapItems[group] != items {
+        if draft.map.exceptions.upmapItems[pg] != items {
             var changes = PGExceptions()
-            changes.upmapItems[group] = items
+            changes.upmapItems[pg] = items
             draft.set(changes)
         }
         let text = items.map(\.description).joined(separator: ",")
-        return CommandResult("set \(group) pg_upmap_items mapping to [\(text)]")
+        return CommandResult("set \(pg) pg_upmap_items mapping to [\(text)]")
     }
 
     struct RemoveItems: ClusterCommand {
@@ -49,28 +49,28 @@ enum UpmapCommands {
     static func remove(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let (group, _) = try group(arguments, draft.map)
-        if draft.map.exceptions.upmapItems[group] != nil {
+        let (pg, _) = try pg(arguments, draft.map)
+        if draft.map.exceptions.upmapItems[pg] != nil {
             var changes = PGExceptions()
-            changes.upmapItems[group] = []
+            changes.upmapItems[pg] = []
             draft.set(changes)
         }
-        return CommandResult("clear \(group) pg_upmap_items mapping")
+        return CommandResult("clear \(pg) pg_upmap_items mapping")
     }
 
-    private static func group(_ arguments: CommandArguments, _ map: OSDMap) throws(CommandFailure) -> (PGID, Pool) {
+    private static func pg(_ arguments: CommandArguments, _ map: OSDMap) throws(CommandFailure) -> (PGID, Pool) {
         let text = try arguments.required("pgid")
-        guard let group = PGID(text) else {
+        guard let pg = PGID(text) else {
             throw CommandFailure(EINVAL, "'\(Text.short(text))' is no group: give POOL.NUMBER, such as 1.2f")
         }
-        guard let pool = map.pools[group.pool] else {
-            throw CommandFailure(ENOENT, "pool \(group.pool) does not exist: `osd pool ls detail` shows those that do")
+        guard let pool = map.pools[pg.pool] else {
+            throw CommandFailure(ENOENT, "pool \(pg.pool) does not exist: `osd pool ls detail` shows those that do")
         }
-        guard group.seed < pool.groupCount else {
+        guard pg.seed < pool.groupCount else {
             throw CommandFailure(
-                ENOENT, "PG \(group) does not exist: pool '\(pool.name)' has \(pool.groupCount) PGs")
+                ENOENT, "PG \(pg) does not exist: pool '\(pool.name)' has \(pool.groupCount) PGs")
         }
-        return (group, pool)
+        return (pg, pool)
     }
 
     // MARK: Balance
@@ -126,9 +126,9 @@ extension BalanceReport {
             },
             before: spread(plan.totalBefore), after: spread(plan.totalAfter), moves: plan.moves.count,
             leastMoves: plan.leastMoves, cut: plan.isCut, bound: plan.bindings.map(\.reason),
-            changes: plan.changes.upmapItems.sorted { $0.key < $1.key }.map { group, items in
+            changes: plan.changes.upmapItems.sorted { $0.key < $1.key }.map { pg, items in
                 Change(
-                    pgid: group.description,
+                    pgid: pg.description,
                     mappings: items.map { .init(from: $0.from.rawValue, to: $0.to.rawValue) })
             })
     }

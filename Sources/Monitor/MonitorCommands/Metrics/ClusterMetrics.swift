@@ -25,7 +25,7 @@ struct ClusterMetric: Sendable {
         of value: @escaping @Sendable (ClusterFigures) -> Double
     ) {
         (self.name, self.kind, self.help) = (name, kind, help)
-        write = { figures, text in text.add([], value(figures)) }
+        write = { metrics, text in text.add([], value(metrics)) }
     }
 
     static let all = ofCluster + ofMonitors + ofOSDs + ofPools + ofGroups + ofServices + ofFileSystems
@@ -38,7 +38,7 @@ struct ClusterFigures {
     let space: SpaceReport
     let data: DataCounts
     /// The PGs of each pool.
-    let groups: [(pool: Pool, states: [PGState])]
+    let pgs: [(pool: Pool, states: [PGState])]
     let osds: [(id: OSDID, record: OSDRecord, reported: OSDStatistics?)]
 
     init(_ view: ClusterView) {
@@ -46,7 +46,7 @@ struct ClusterFigures {
         health = view.health
         space = SpaceCommands.report(view)
         data = view.dataCounts
-        groups = view.map.poolsInOrder.map { ($0, view.states(of: $0)) }
+        pgs = view.map.poolsInOrder.map { ($0, view.states(of: $0)) }
         osds = view.map.osdsInOrder.map { id, record in
             (id, record, record.isUp ? view.watch.reports[id]?.statistics : nil)
         }
@@ -110,8 +110,8 @@ extension ClusterMetric {
                 number($0.health.status)
             },
             ClusterMetric("ceph_health_detail", .gauge, "1 while this health check finds a problem") {
-                figures, text in
-                let found = figures.health.checks
+                metrics, text in
+                let found = metrics.health.checks
                 let others = found.keys.filter { name in !checks.contains { $0.name == name } }.sorted()
                 for (name, usual) in checks + others.map({ ($0, .warning) }) {
                     text.add(
@@ -119,11 +119,11 @@ extension ClusterMetric {
                         UInt64(found[name].map { $0.muted == true ? 0 : 1 } ?? 0))
                 }
             },
-            ClusterMetric("ceph_healthcheck_slow_ops", .gauge, "Slow requests") { figures in
-                figures.osds.reduce(0) { $0 + Double($1.reported?.slowWrites ?? 0) }
+            ClusterMetric("ceph_healthcheck_slow_ops", .gauge, "Slow requests") { metrics in
+                metrics.osds.reduce(0) { $0 + Double($1.reported?.slowWrites ?? 0) }
             },
-            ClusterMetric("ceph_daemon_health_metrics", .gauge, "Slow requests of each OSD") { figures, text in
-                for osd in figures.osds {
+            ClusterMetric("ceph_daemon_health_metrics", .gauge, "Slow requests of each OSD") { metrics, text in
+                for osd in metrics.osds {
                     text.add(
                         [("type", "SLOW_OPS"), ("ceph_daemon", "\(osd.id)")], UInt64(osd.reported?.slowWrites ?? 0))
                 }
@@ -159,15 +159,15 @@ extension ClusterMetric {
                 FullRatio.near
             },
             ClusterMetric("nacre_schedule_last_run_seconds", .gauge, "The time of a schedule's last complete run") {
-                figures, text in
+                metrics, text in
                 // A trash may have several schedules.
-                let runs = Dictionary(grouping: figures.view.scheduleStates) { ["\($0.kind)", $0.name] }
+                let runs = Dictionary(grouping: metrics.view.scheduleStates) { ["\($0.kind)", $0.name] }
                 for (key, states) in runs.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
                     text.add([("kind", key[0]), ("target", key[1])], states.map(\.done).max() ?? 0)
                 }
             },
-            ClusterMetric("nacre_gateways", .gauge, "Gateways by state") { figures, text in
-                let counts = figures.view.gatewayCounts
+            ClusterMetric("nacre_gateways", .gauge, "Gateways by state") { metrics, text in
+                let counts = metrics.view.gatewayCounts
                 let missed = counts.numRefused + counts.numSilent
                 for (state, count) in [
                     ("serves", counts.numGateways - missed), ("refused", counts.numRefused),
@@ -186,8 +186,8 @@ extension ClusterMetric {
     private static func ofClasses(
         _ name: String, _ help: String, _ value: KeyPath<SpaceReport.Raw, UInt64> & Sendable
     ) -> ClusterMetric {
-        ClusterMetric(name, .gauge, help) { figures, text in
-            for (name, raw) in figures.space.statsByClass.sorted(by: { $0.key < $1.key }) {
+        ClusterMetric(name, .gauge, help) { metrics, text in
+            for (name, raw) in metrics.space.statsByClass.sorted(by: { $0.key < $1.key }) {
                 text.add([("device_class", name)], raw[keyPath: value])
             }
         }
@@ -195,15 +195,15 @@ extension ClusterMetric {
 
     static let ofMonitors: [ClusterMetric] = [
         ClusterMetric("ceph_mon_quorum_status", .gauge, "1 for a voting monitor that is connected") {
-            figures, text in
-            for monitor in figures.view.monitors.mons {
+            metrics, text in
+            for monitor in metrics.view.monitors.mons {
                 text.add([("ceph_daemon", "mon.\(monitor.name)")], UInt64(monitor.isHere == false ? 0 : 1))
             }
         },
-        ClusterMetric("ceph_mon_metadata", .untyped, "Monitor metadata") { figures, text in
+        ClusterMetric("ceph_mon_metadata", .untyped, "Monitor metadata") { metrics, text in
             let releases = Dictionary(
-                figures.view.quorum.map { ($0.monitor.name, $0.release ?? "unknown") }, uniquingKeysWith: { $1 })
-            for monitor in figures.view.monitors.mons {
+                metrics.view.quorum.map { ($0.monitor.name, $0.release ?? "unknown") }, uniquingKeysWith: { $1 })
+            for monitor in metrics.view.monitors.mons {
                 let host = monitor.addr.prefix(upTo: monitor.addr.lastIndex(of: ":") ?? monitor.addr.endIndex)
                 text.add(
                     [

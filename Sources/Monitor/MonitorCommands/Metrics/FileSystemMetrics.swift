@@ -20,9 +20,9 @@ extension ClusterMetric {
         _ name: String, _ kind: MetricsText.Kind, _ help: String,
         _ value: @escaping @Sendable (MetadataBeacon.Statistics) -> UInt64
     ) -> ClusterMetric {
-        ClusterMetric(name, kind, help) { figures, text in
-            for each in figures.view.records.fileSystems {
-                guard let statistics = figures.view.metadataServers.statistics(of: each) else { continue }
+        ClusterMetric(name, kind, help) { metrics, text in
+            for each in metrics.view.records.fileSystems {
+                guard let statistics = metrics.view.metadataServers.statistics(of: each) else { continue }
                 text.add([(name: "fs", value: each.name.text)], value(statistics))
             }
         }

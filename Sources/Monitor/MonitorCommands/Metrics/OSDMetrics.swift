@@ -12,8 +12,8 @@ extension ClusterMetric {
 
         /// Nil if the OSD has not reported a device.
         init?(of osd: OSD) {
-            guard let place = osd.reported?.storeLocation, !place.device.isEmpty else { return nil }
-            device = place.devicePath
+            guard let location = osd.reported?.storeLocation, !location.device.isEmpty else { return nil }
+            device = location.devicePath
             host = String((osd.record.machine ?? "").prefix { $0 != "." })
         }
 
@@ -24,8 +24,8 @@ extension ClusterMetric {
     private static func ofEach(
         _ name: String, _ kind: MetricsText.Kind, _ help: String, _ value: @escaping @Sendable (OSD) -> Double?
     ) -> ClusterMetric {
-        ClusterMetric(name, kind, help) { figures, text in
-            for osd in figures.osds {
+        ClusterMetric(name, kind, help) { metrics, text in
+            for osd in metrics.osds {
                 if let value = value(osd) { text.add([("ceph_daemon", "\(osd.id)")], value) }
             }
         }
@@ -41,11 +41,11 @@ extension ClusterMetric {
     private static func ofDrives(_ name: String, _ help: String, _ value: @escaping @Sendable (DriveReport) -> UInt64?)
         -> ClusterMetric
     {
-        ClusterMetric(name, .gauge, help) { figures, text in
-            for osd in figures.osds {
-                guard let drive = figures.view.records.drive(of: osd.id), let value = value(drive) else { continue }
+        ClusterMetric(name, .gauge, help) { metrics, text in
+            for osd in metrics.osds {
+                guard let drive = metrics.view.records.drive(of: osd.id), let value = value(drive) else { continue }
                 let names: MetricsText.Labels = [("model", drive.model ?? ""), ("serial", drive.serial ?? "")]
-                text.add(labels(of: osd, figures.view) + names, value)
+                text.add(labels(of: osd, metrics.view) + names, value)
             }
         }
     }
@@ -54,15 +54,15 @@ extension ClusterMetric {
         ofDrives("nacre_disk_smart_passed", "0 for a disk that predicts its failure") { $0.passed.map { $0 ? 1 : 0 } },
         ofDrives("nacre_disk_wear_percent", "The used part of a disk's rated endurance") { $0.wear },
         ofDrives("nacre_disk_media_errors", "Uncorrected errors and bad sectors of a disk") { $0.errors },
-        ClusterMetric("nacre_osd_repairs_total", .counter, "Damaged copies on the disk of an OSD") { figures, text in
-            for osd in figures.osds {
-                text.add(labels(of: osd, figures.view), figures.view.records.repairs(of: osd.id).total)
+        ClusterMetric("nacre_osd_repairs_total", .counter, "Damaged copies on the disk of an OSD") { metrics, text in
+            for osd in metrics.osds {
+                text.add(labels(of: osd, metrics.view), metrics.view.records.repairs(of: osd.id).total)
             }
         },
-        ClusterMetric("nacre_osd_disk_fault", .gauge, "1 for an OSD whose disk has failed or hangs") { figures, text in
-            for osd in figures.osds {
-                guard let fault = figures.view.records.diskFault(of: osd.id) else { continue }
-                text.add(labels(of: osd, figures.view) + [("cause", fault.text)], UInt64(1))
+        ClusterMetric("nacre_osd_disk_fault", .gauge, "1 for an OSD whose disk has failed or hangs") { metrics, text in
+            for osd in metrics.osds {
+                guard let fault = metrics.view.records.diskFault(of: osd.id) else { continue }
+                text.add(labels(of: osd, metrics.view) + [("cause", fault.text)], UInt64(1))
             }
         },
         ofEach("ceph_osd_up", .untyped, "1 for an OSD that is up") { $0.record.isUp ? 1 : 0 },
@@ -70,9 +70,9 @@ extension ClusterMetric {
         ofEach("ceph_osd_weight", .untyped, "The share of its weight that is used") {
             Double($0.record.reweight) / Double(OSDRecord.fullReweight)
         },
-        ClusterMetric("ceph_osd_metadata", .untyped, "OSD metadata") { figures, text in
-            for osd in figures.osds {
-                guard let known = try? InventoryCommands.metadata(of: osd.id, figures.view) else { continue }
+        ClusterMetric("ceph_osd_metadata", .untyped, "OSD metadata") { metrics, text in
+            for osd in metrics.osds {
+                guard let known = try? InventoryCommands.metadata(of: osd.id, metrics.view) else { continue }
                 func host(_ address: String) -> String {
                     String(address.prefix(upTo: address.lastIndex(of: ":") ?? address.endIndex))
                 }
@@ -85,15 +85,15 @@ extension ClusterMetric {
                     ], UInt64(1))
             }
         },
-        ClusterMetric("ceph_disk_occupation", .untyped, "The disk of an OSD") { figures, text in
-            for osd in figures.osds {
+        ClusterMetric("ceph_disk_occupation", .untyped, "The disk of an OSD") { metrics, text in
+            for osd in metrics.osds {
                 if let disk = Disk(of: osd) { text.add([("ceph_daemon", "\(osd.id)")] + disk.labels, UInt64(1)) }
             }
         },
         // Dashboards join this with node_exporter's metrics by disk, which fails if a disk has two lines.
-        ClusterMetric("ceph_disk_occupation_human", .untyped, "The OSDs of a disk, joined by +") { figures, text in
-            var users = Dictionary(grouping: figures.osds, by: Disk.init(of:))
-            for osd in figures.osds {
+        ClusterMetric("ceph_disk_occupation_human", .untyped, "The OSDs of a disk, joined by +") { metrics, text in
+            var users = Dictionary(grouping: metrics.osds, by: Disk.init(of:))
+            for osd in metrics.osds {
                 guard let disk = Disk(of: osd), let osds = users.removeValue(forKey: disk) else { continue }
                 let names = osds.map { "\($0.id)" }.joined(separator: "+")
                 text.add([("ceph_daemon", names)] + disk.labels, UInt64(1))
@@ -132,8 +132,8 @@ extension ClusterMetric {
         ofEach("ceph_osd_op_w_latency_count", .counter, "Writes of clients that were measured") {
             $0.reported.map { Double($0.writes.count) }
         },
-        ClusterMetric("nacre_osd_op_seconds", .histogram, "How long requests of clients take") { figures, text in
-            for osd in figures.osds {
+        ClusterMetric("nacre_osd_op_seconds", .histogram, "How long requests of clients take") { metrics, text in
+            for osd in metrics.osds {
                 guard let reported = osd.reported else { continue }
                 text.add([("ceph_daemon", "\(osd.id)"), ("type", "read")], reported.reads)
                 text.add([("ceph_daemon", "\(osd.id)"), ("type", "write")], reported.writes)
@@ -145,12 +145,12 @@ extension ClusterMetric {
         ofEach("ceph_osd_recovery_bytes", .counter, "Their bytes") { $0.reported.map { Double($0.recoveredBytes) } },
         ofEach("ceph_osd_stat_bytes", .gauge, "The size of an OSD") { $0.reported.map { Double($0.capacity) } },
         ofEach("ceph_osd_stat_bytes_used", .gauge, "Bytes in use on it") { $0.reported.map { Double($0.used) } },
-        ClusterMetric("ceph_osd_numpg", .gauge, "Copies of PGs that an OSD serves") { figures, text in
+        ClusterMetric("ceph_osd_numpg", .gauge, "Copies of PGs that an OSD serves") { metrics, text in
             var counts: [OSDID: UInt64] = [:]
-            for (_, states) in figures.groups {
-                for state in states { for osd in state.group.placement.members { counts[osd, default: 0] += 1 } }
+            for (_, states) in metrics.pgs {
+                for state in states { for osd in state.pg.placement.members { counts[osd, default: 0] += 1 } }
             }
-            for osd in figures.osds { text.add([("ceph_daemon", "\(osd.id)")], counts[osd.id] ?? 0) }
+            for osd in metrics.osds { text.add([("ceph_daemon", "\(osd.id)")], counts[osd.id] ?? 0) }
         },
     ]
 }

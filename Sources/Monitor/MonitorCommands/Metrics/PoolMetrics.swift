@@ -8,14 +8,14 @@ extension ClusterMetric {
         _ name: String, _ kind: MetricsText.Kind, _ help: String,
         _ value: @escaping @Sendable (SpaceReport.Pool.Stats) -> UInt64?
     ) -> ClusterMetric {
-        ClusterMetric(name, kind, help) { figures, text in
-            for pool in figures.space.pools { text.add([("pool_id", "\(pool.id)")], value(pool.stats) ?? 0) }
+        ClusterMetric(name, kind, help) { metrics, text in
+            for pool in metrics.space.pools { text.add([("pool_id", "\(pool.id)")], value(pool.stats) ?? 0) }
         }
     }
 
     static let ofPools: [ClusterMetric] = [
-        ClusterMetric("ceph_pool_metadata", .untyped, "Pool metadata") { figures, text in
-            for (pool, _) in figures.groups {
+        ClusterMetric("ceph_pool_metadata", .untyped, "Pool metadata") { metrics, text in
+            for (pool, _) in metrics.pgs {
                 let code = pool.erasure.map { "ec:\($0.dataShards)+\($0.parityShards)" }
                 text.add(
                     [
@@ -39,8 +39,8 @@ extension ClusterMetric {
         ofEach("ceph_pool_quota_bytes", .gauge, "Bytes that it may hold; 0 for any number") { $0.quotaBytes },
         ofEach("ceph_pool_quota_objects", .gauge, "Objects that it may hold; 0 for any number") { $0.quotaObjects },
         ClusterMetric("ceph_pool_percent_used", .gauge, "The used share of its space, from 0 to 1") {
-            figures, text in
-            for pool in figures.space.pools { text.add([("pool_id", "\(pool.id)")], pool.stats.percentUsed) }
+            metrics, text in
+            for pool in metrics.space.pools { text.add([("pool_id", "\(pool.id)")], pool.stats.percentUsed) }
         },
         ofEach("ceph_pool_rd", .counter, "Reads of clients") { $0.rd },
         ofEach("ceph_pool_rd_bytes", .counter, "Their bytes") { $0.rdBytes },
@@ -51,21 +51,21 @@ extension ClusterMetric {
     /// One metric for each state, because a PG may be in several.
     static let ofGroups: [ClusterMetric] =
         [
-            ClusterMetric("ceph_pg_total", .gauge, "Placement groups") { figures, text in
-                for (pool, states) in figures.groups { text.add([("pool_id", "\(pool.id)")], UInt64(states.count)) }
+            ClusterMetric("ceph_pg_total", .gauge, "Placement groups") { metrics, text in
+                for (pool, states) in metrics.pgs { text.add([("pool_id", "\(pool.id)")], UInt64(states.count)) }
             }
         ]
         + PGStatistics.State.named.map { state, word in
             ClusterMetric("ceph_pg_\(word)", .gauge, "Placement groups whose state contains \(word)") {
-                figures, text in
-                for (pool, states) in figures.groups {
+                metrics, text in
+                for (pool, states) in metrics.pgs {
                     text.add([("pool_id", "\(pool.id)")], UInt64(states.count { $0.reported?.contains(state) == true }))
                 }
             }
         }
         + [
-            ClusterMetric("ceph_pg_unknown", .gauge, "Placement groups that have not reported") { figures, text in
-                for (pool, states) in figures.groups {
+            ClusterMetric("ceph_pg_unknown", .gauge, "Placement groups that have not reported") { metrics, text in
+                for (pool, states) in metrics.pgs {
                     text.add([("pool_id", "\(pool.id)")], UInt64(states.count { $0.reported == nil }))
                 }
             }

@@ -3,10 +3,10 @@ import Protocol
 /// The samples that backup and mirror services report.
 extension ClusterMetric {
     static let ofServices: [ClusterMetric] = ServiceReport.Metric.allCases.map { metric in
-        ClusterMetric(metric.rawValue, metric.isCounter ? .counter : .gauge, metric.help) { figures, text in
+        ClusterMetric(metric.rawValue, metric.isCounter ? .counter : .gauge, metric.help) { metrics, text in
             // Each instance has its own counters. Of a gauge that several report, the smallest value is the newest.
             var values: [[String]: UInt64] = [:]
-            for report in figures.view.services.reports {
+            for report in metrics.view.services.reports {
                 for sample in report.samples where sample.metric == metric {
                     let labels = [sample.image ?? "", sample.target ?? "", metric.isCounter ? report.name : ""]
                     values[labels] = min(sample.value, values[labels] ?? .max)

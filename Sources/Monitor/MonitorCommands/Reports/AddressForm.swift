@@ -14,20 +14,20 @@ struct AddressForm {
     }
 
     /// The address at which the caller's clients reach the monitor that listens at `HOST:PORT`.
-    func monitor(_ place: String) -> String {
-        guard isOfCeph, admitsCephClients, var endpoint = Endpoint(place) else { return place }
+    func monitor(_ address: String) -> String {
+        guard isOfCeph, admitsCephClients, var endpoint = Endpoint(address) else { return address }
         endpoint.port = CephMonitorMap.port(for: endpoint.port)
         return endpoint.description
     }
 
     /// The address as in fields such as `public_addr`. An empty address stays empty.
-    func single(_ place: String, nonce: UInt32 = 0) -> String {
-        isOfCeph && !place.isEmpty ? "\(place)/\(nonce)" : place
+    func plainAddress(_ address: String, nonce: UInt32 = 0) -> String {
+        isOfCeph && !address.isEmpty ? "\(address)/\(nonce)" : address
     }
 
     /// The address with its protocol, as in text output and metadata.
-    func withProtocol(_ place: String, nonce: UInt32 = 0) -> String {
-        isOfCeph && !place.isEmpty ? "v2:\(place)/\(nonce)" : place
+    func withProtocol(_ address: String, nonce: UInt32 = 0) -> String {
+        isOfCeph && !address.isEmpty ? "v2:\(address)/\(nonce)" : address
     }
 }
 

@@ -86,7 +86,7 @@ enum CephFields {
     static let contentsOfGroup = contentsOfOne.with(zeros("num_read num_read_kb num_write num_write_kb"))
 
     /// The fields of a PG.
-    static let group = JSONFields([
+    static let pg = JSONFields([
         ("last_change", never), ("last_became_active", never), ("last_became_peered", never), ("log_start", "0'0"),
         ("ondisk_log_start", "0'0"), ("parent", "0.0"), ("last_scrub", "0'0"), ("last_deep_scrub", "0'0"),
         ("stats_invalid", false), ("dirty_stats_invalid", false), ("omap_stats_invalid", false),

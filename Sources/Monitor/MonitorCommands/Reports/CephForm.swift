@@ -1,7 +1,7 @@
 /// A command's separate output form for scripts written for Ceph, and the callers that get it.
 struct CephForm: Sendable {
     /// The callers that get this form.
-    enum Readers: Sendable {
+    enum Audience: Sendable {
         /// Programs that ask `ceph` for JSON or XML.
         case programsOfCeph
         /// Every client that calls `ceph`.
@@ -14,11 +14,11 @@ struct CephForm: Sendable {
         case all
     }
 
-    let readers: Readers
+    let readers: Audience
     /// Nil if the command's own function handles both forms.
     let handler: CommandTable.Read?
 
-    init(_ readers: Readers, _ handler: CommandTable.Read? = nil) {
+    init(_ readers: Audience, _ handler: CommandTable.Read? = nil) {
         (self.readers, self.handler) = (readers, handler)
     }
 

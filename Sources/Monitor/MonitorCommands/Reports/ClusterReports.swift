@@ -90,7 +90,7 @@ package struct PGCounts: Report, Hashable, Sendable {
 /// The reply to `pg dump`.
 package struct PGDump: Report, Hashable, Sendable {
     /// One placement group.
-    package struct Group: Codable, Hashable, Sendable {
+    package struct PG: Codable, Hashable, Sendable {
         package var pgid: String
         /// The state in Ceph's words, or `unknown`.
         package var state: String
@@ -118,7 +118,7 @@ package struct PGDump: Report, Hashable, Sendable {
     /// The map's epoch.
     package var epoch: UInt32
     /// All PGs in order.
-    package var pgStats: [Group]
+    package var pgStats: [PG]
     /// Programs for Ceph wait until this is true.
     package var pgReady: Bool?
 }

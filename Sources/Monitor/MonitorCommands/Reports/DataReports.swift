@@ -54,9 +54,9 @@ package struct DataReport: Report, Hashable, Sendable {
         recoveringBytesPerSec = data.bytesPerSecond
         recoverySecondsLeft = data.secondsLeft
         // Clamped, so that wrong counts from an OSD cannot crash the monitor.
-        func whole(_ rate: Double) -> UInt64 { UInt64(min(max(0, rate.rounded()), 1e18)) }
-        (readOpPerSec, readBytesSec) = (whole(data.reads.items), whole(data.reads.bytes))
-        (writeOpPerSec, writeBytesSec) = (whole(data.writes.items), whole(data.writes.bytes))
+        func rounded(_ rate: Double) -> UInt64 { UInt64(min(max(0, rate.rounded()), 1e18)) }
+        (readOpPerSec, readBytesSec) = (rounded(data.reads.items), rounded(data.reads.bytes))
+        (writeOpPerSec, writeBytesSec) = (rounded(data.writes.items), rounded(data.writes.bytes))
     }
 }
 

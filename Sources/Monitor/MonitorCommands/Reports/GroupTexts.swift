@@ -12,10 +12,10 @@ extension PGCounts: ReadableReport {
 
 extension PGDump: ReadableReport {
     package var text: String {
-        let rows = pgStats.map { group in
+        let rows = pgStats.map { pg in
             [
-                group.pgid, group.state, group.version, Layout.osds(group.up), Layout.osds(group.acting),
-                "\(group.actingPrimary)", group.reason ?? "",
+                pg.pgid, pg.state, pg.version, Layout.osds(pg.up), Layout.osds(pg.acting),
+                "\(pg.actingPrimary)", pg.reason ?? "",
             ]
         }
         let titles: [(String, Alignment)] = [
@@ -29,9 +29,9 @@ extension PGDump: ReadableReport {
 extension PGDump {
     /// The PGs with their contents, as `pg ls` shows them.
     package var listing: String {
-        let rows = pgStats.map { group -> [String] in
-            var row = [group.pgid]
-            if let data = group.statSum {
+        let rows = pgStats.map { pg -> [String] in
+            var row = [pg.pgid]
+            if let data = pg.statSum {
                 let numbers = [
                     data.numObjects, data.numObjectsDegraded, data.numObjectsMisplaced, data.numObjectsUnfound,
                     UInt64(data.numObjectsInconsistent),
@@ -42,11 +42,11 @@ extension PGDump {
                 row += Array(repeating: "-", count: 6)
             }
             row += [
-                group.state, group.version, Layout.osds(group.up),
-                "\(Layout.osds(group.acting))p\(group.actingPrimary)",
+                pg.state, pg.version, Layout.osds(pg.up),
+                "\(Layout.osds(pg.acting))p\(pg.actingPrimary)",
             ]
-            row.append(Layout.time(group.statSum?.lastScrubStamp ?? 0))
-            row.append(Layout.time(group.statSum?.lastDeepScrubStamp ?? 0))
+            row.append(Layout.time(pg.statSum?.lastScrubStamp ?? 0))
+            row.append(Layout.time(pg.statSum?.lastDeepScrubStamp ?? 0))
             return row
         }
         let titles: [(String, Alignment)] = [

@@ -101,11 +101,11 @@ package enum ImageOrder: Character, CaseIterable, Sendable {
 
 /// A line of a screen, without control characters, and its style.
 package struct ScreenLine: Hashable, Sendable {
-    package enum Tone: Hashable, Sendable { case plain, title, good, warning, bad }
+    package enum Style: Hashable, Sendable { case plain, title, good, warning, bad }
     package var text: String
-    package var tone: Tone
+    package var tone: Style
 
-    package init(text: String, tone: Tone = .plain) { (self.text, self.tone) = (text, tone) }
+    package init(text: String, tone: Style = .plain) { (self.text, self.tone) = (text, tone) }
 }
 
 extension Overview {
@@ -128,7 +128,7 @@ extension Overview {
         if !table.isEmpty { lines.append(ScreenLine(text: "")) }
         lines += table.enumerated().map { ScreenLine(text: String($1), tone: $0 == 0 ? .title : .plain) }
         lines.append(ScreenLine(text: ""))
-        return (lines + log).prefix(height).map { ScreenLine(text: Self.cut($0.text, to: width), tone: $0.tone) }
+        return (lines + log).prefix(height).map { ScreenLine(text: Self.truncated($0.text, to: width), tone: $0.tone) }
     }
 
     private var summary: String {
@@ -157,9 +157,9 @@ extension Overview {
                 let name = start == 0 ? Text.short(host.name) : ""
                 let row = host.osds[min(start, cells.count)..<min(start + each, cells.count)]
                 let text = row.map { Self.padded($0.cell, cell) }.joined()
-                let tone: ScreenLine.Tone =
+                let tone: ScreenLine.Style =
                     row.contains { !$0.up } ? .bad : row.contains { $0.slow != nil } ? .warning : .plain
-                return ScreenLine(text: Self.padded(Self.cut(name, to: 20), column + 2) + text, tone: tone)
+                return ScreenLine(text: Self.padded(Self.truncated(name, to: 20), column + 2) + text, tone: tone)
             }
         }
     }
@@ -177,7 +177,7 @@ extension Overview {
     }
 
     private static func line(_ line: LogReport) -> ScreenLine {
-        let tone: ScreenLine.Tone =
+        let tone: ScreenLine.Style =
             line.priority == "[ERR]" ? .bad : line.priority == "[WRN]" ? .warning : .plain
         return ScreenLine(text: "\(line.stamp)  \(Text.clean(line.message))", tone: tone)
     }
@@ -186,7 +186,7 @@ extension Overview {
         text + String(repeating: " ", count: max(0, width - Layout.width(of: text)))
     }
 
-    private static func cut(_ text: String, to width: Int) -> String {
+    private static func truncated(_ text: String, to width: Int) -> String {
         guard Layout.width(of: text) > width else { return text }
         var (cut, taken) = ("", 0)
         for character in text {
@@ -212,7 +212,7 @@ extension Overview.OSD {
 }
 
 extension HealthReport.Severity {
-    fileprivate var tone: ScreenLine.Tone {
+    fileprivate var tone: ScreenLine.Style {
         switch self {
         case .ok: .good
         case .warning: .warning

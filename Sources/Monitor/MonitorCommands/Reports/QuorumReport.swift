@@ -56,8 +56,8 @@ package struct QuorumStatus: ReadableReport, Hashable, Sendable {
 extension [MonitorReport] {
     /// All monitors in one line, as in `mon stat`.
     var line: String {
-        let places = map { "\($0.name)=\($0.addr)" }.joined(separator: ",")
-        let start = "\(count) mons at {\(places)}"
+        let addresses = map { "\($0.name)=\($0.addr)" }.joined(separator: ",")
+        let start = "\(count) mons at {\(addresses)}"
         // Monitors of earlier releases send nothing more.
         guard let leader = first(where: { $0.leads == true }), let rank = leader.rank else { return start }
         let here = filter { $0.isHere == true }

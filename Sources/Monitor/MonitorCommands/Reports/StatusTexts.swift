@@ -17,8 +17,8 @@ extension ClusterStatus: ReadableReport {
         text += "\n  services:\n    mon: \(monmap.numMons) daemons, \(monitors)\n    osd: \(osdmap.text)\n"
         if let gateways, gateways.numGateways > 0 { text += "    gateways: \(gateways.text)\n" }
         for (kind, names) in (services ?? [:]).sorted(by: { $0.key < $1.key }) {
-            let shown = names.prefix(5).joined(separator: ", ") + (names.count > 5 ? ", …" : "")
-            text += "    \(kind): \(names.count) running (\(shown))\n"
+            let formatted = names.prefix(5).joined(separator: ", ") + (names.count > 5 ? ", …" : "")
+            text += "    \(kind): \(names.count) running (\(formatted))\n"
         }
         text += "\n  data:\n    pools:   \(pgmap.numPools) pools, \(pgmap.numPgs) pgs\n"
         text += "    objects: \(pgmap.data.objects)\n    usage:   \(pgmap.usage)\n"

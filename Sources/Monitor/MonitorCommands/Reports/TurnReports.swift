@@ -1,8 +1,8 @@
 extension [MaintenanceLock] {
     package var text: String {
-        guard let turn = first else { return "no host has the turn" }
-        let daemons = turn.monitors.map { "mon.\($0)" } + turn.osds.map { "osd.\($0)" }
-        return "host \(turn.host) has the turn since \(Text.time(turn.since)): \(turn.purpose), with "
+        guard let lock = first else { return "no host has the turn" }
+        let daemons = lock.monitors.map { "mon.\($0)" } + lock.osds.map { "osd.\($0)" }
+        return "host \(lock.host) has the turn since \(Text.time(lock.since)): \(lock.purpose), with "
             + daemons.joined(separator: ", ")
     }
 }

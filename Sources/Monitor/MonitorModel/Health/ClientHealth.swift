@@ -62,7 +62,7 @@ extension ClusterView {
     }
 
     private func cause(in state: PGState, at osd: OSDID) -> String? {
-        let name = "pg \(state.id)", members = state.group.placement.members
+        let name = "pg \(state.id)", members = state.pg.placement.members
         for member in members {
             if let problem = records.diskProblem(of: member) { return "\(name) needs \(member), and \(problem)" }
         }
@@ -92,11 +92,11 @@ extension ClusterView {
         let lines = probers.map { fault, probers in
             let record = map.osds[fault.osd]
             let address = (fault.isOnClusterNetwork ? record?.clusterEndpoint : record?.endpoint).map { "\($0)" } ?? ""
-            let place = "\(fault.osd) at \(address) (\(fault.isOnClusterNetwork ? "cluster" : "public") network)"
+            let location = "\(fault.osd) at \(address) (\(fault.isOnClusterNetwork ? "cluster" : "public") network)"
             let names = probers.prefix(3).map(\.description).joined(separator: ", ")
             return fault.passesSmallPackets
-                ? "\(place) exchanges no large packets with \(names): give all hosts and switches the same MTU"
-                : "\(place) cannot be reached from \(names): check the link, and this port in the firewalls"
+                ? "\(location) exchanges no large packets with \(names): give all hosts and switches the same MTU"
+                : "\(location) cannot be reached from \(names): check the link, and this port in the firewalls"
         }
         let count = Set(probers.keys.map(\.osd)).count
         add("OSD_NETWORK_FAULT", .warning, "the network to \(count) osd(s) is faulty", count, lines.sorted())

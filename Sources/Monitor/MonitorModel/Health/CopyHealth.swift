@@ -3,13 +3,13 @@ import Wire
 
 extension ClusterView {
     func checkDuplicateOSDs(_ add: AddCheck) {
-        let found = duplicateOSDs.sorted { $0.key < $1.key }.compactMap { osd, place in
-            map.osds[osd]?.endpoint.map { (osd: osd, place: place, known: $0) }
+        let found = duplicateOSDs.sorted { $0.key < $1.key }.compactMap { osd, location in
+            map.osds[osd]?.endpoint.map { (osd: osd, place: location, known: $0) }
         }.filter { map.isUp($0.osd) && $0.place != $0.known }
         add(
             "OSD_COPY", .warning, "\(found.count) osd\(found.count == 1 ? " runs" : "s run") twice", found.count,
-            found.map { osd, place, known in
-                "\(osd) is up at \(known), and a process at \(place) has its disk, too. One of them is a copy: stop it. If the host's address has changed, wait"
+            found.map { osd, location, known in
+                "\(osd) is up at \(known), and a process at \(location) has its disk, too. One of them is a copy: stop it. If the host's address has changed, wait"
             })
     }
 

@@ -12,7 +12,7 @@ extension ClusterView {
         for pool in map.poolsInOrder {
             guard let needed = pool.erasure.map({ $0.dataShards + 1 }) else { continue }
             for state in states(of: pool) where state.isServing {
-                let keepers = state.group.placement.keepers
+                let keepers = state.pg.placement.keepers
                 let full = keepers.first { watch.reports[$0]?.statistics.isFull == true }
                 let name = "pg \(state.id) of pool '\(pool.name)'"
                 if let full {
@@ -20,7 +20,7 @@ extension ClusterView {
                 } else if keepers.count < needed {
                     let overlay = Layout.bytes(state.statistics?.counts.replicatedBytes ?? 0)
                     let reason =
-                        shortage(of: state, in: pool) ?? "\(keepers.count) of its OSDs are up, and it needs \(needed)"
+                        missingOSDsReason(of: state, in: pool) ?? "\(keepers.count) of its OSDs are up, and it needs \(needed)"
                     lines.append("\(name) has \(overlay) not encoded: \(reason)")
                 }
             }

@@ -7,19 +7,19 @@ extension ClusterView {
             let first = gateways.prefix(3).map { Text.short($0.name) }.joined(separator: ", ")
             return gateways.count > 3 ? first + " and \(gateways.count - 3) more" : first
         }
-        func place(_ gateway: (name: String, record: GatewayRecord)) -> String {
+        func location(_ gateway: (name: String, record: GatewayRecord)) -> String {
             let addresses = gateway.record.addresses.map { Text.short($0) }.joined(separator: ", ")
             return "gateway \(Text.short(gateway.name))" + (addresses.isEmpty ? "" : " at \(addresses)")
         }
         let refused = missed.filter { records.refuses($0.record) }
         add(
             "GATEWAY_REFUSED", .warning, "\(refused.count) gateways refused (key): \(names(refused))", refused.count,
-            refused.map { "\(place($0)) is refused: the key of \($0.record.entity) has changed since it was connected" }
+            refused.map { "\(location($0)) is refused: the key of \($0.record.entity) has changed since it was connected" }
         )
         let silent = missed.filter { !records.refuses($0.record) }
         add(
             "GATEWAY_DOWN", .warning, "\(silent.count) gateways down: \(names(silent))", silent.count,
-            silent.map { "\(place($0)) is silent since \(Text.time($0.record.silentSince))" })
+            silent.map { "\(location($0)) is silent since \(Text.time($0.record.silentSince))" })
         checkClients(add)
         let days = records.settings.filter { $0.name == DaemonOption.lifecycleDay.name }
             .filter { $0.value != DaemonOption.lifecycleDay.standard }
@@ -30,14 +30,14 @@ extension ClusterView {
 
     private func checkClients(_ add: AddCheck) {
         let reports = gateways.seen.filter { gateways.timeSinceReport(of: $0.key) == nil }.map(\.value.report)
-        func places(_ incidents: (GatewayReport) -> [GatewayReport.Incident]) -> [String] {
+        func locations(_ incidents: (GatewayReport) -> [GatewayReport.Incident]) -> [String] {
             reports.flatMap { report in
                 incidents(report).map {
                     "\(Text.short($0.text)) to \(Text.short($0.image)), through gateway \(Text.short(report.name))"
                 }
             }.sorted()
         }
-        let (displaced, waiting) = (places(\.displaced), places(\.waiting))
+        let (displaced, waiting) = (locations(\.displaced), locations(\.waiting))
         add(
             "CLIENT_DISPLACED", .warning, "\(displaced.count) clients try to write to images that they have lost",
             displaced.count, displaced.map { "writes fail from \($0)" })

@@ -134,8 +134,8 @@ extension ClusterView {
             "Degraded data redundancy: \(copies.isEmpty ? "" : copies + ", ")\(degraded.count) pgs degraded",
             degraded.count,
             degraded.map { state in
-                "pg \(state.id) is \(state.name), acting \(state.group.placement.actingText)"
-                    + (map.pools[state.id.pool].flatMap { shortage(of: state, in: $0) }.map { ": \($0)" } ?? "")
+                "pg \(state.id) is \(state.name), acting \(state.pg.placement.actingText)"
+                    + (map.pools[state.id.pool].flatMap { missingOSDsReason(of: state, in: $0) }.map { ": \($0)" } ?? "")
             })
         checkData(states, add)
         checkSpace(states, add)
@@ -145,9 +145,9 @@ extension ClusterView {
     }
 
     /// Why a PG would lack OSDs even if all were up, and what to do; nil if its rule finds enough.
-    func shortage(of state: PGState, in pool: Pool) -> String? {
-        guard state.group.wanted.count < Int(pool.size) else { return nil }
-        return "its rule finds \(state.group.wanted.count) of \(pool.size) OSDs, so add OSDs or hosts, or mark some in"
+    func missingOSDsReason(of state: PGState, in pool: Pool) -> String? {
+        guard state.pg.wanted.count < Int(pool.size) else { return nil }
+        return "its rule finds \(state.pg.wanted.count) of \(pool.size) OSDs, so add OSDs or hosts, or mark some in"
     }
 }
 

@@ -13,7 +13,7 @@ extension ClusterView {
         // On loopback, everything is on one machine, and administrators know that.
         var addresses: [String: [OSDID]] = [:]
         for (osd, record) in map.osdsInOrder where hosts[osd] != nil {
-            if let place = record.endpoint, !place.isLoopback { addresses[place.host, default: []].append(osd) }
+            if let location = record.endpoint, !location.isLoopback { addresses[location.host, default: []].append(osd) }
         }
         checkSharedMachines(addresses.filter { Set($0.value.map { hosts[$0]!.id }).count > 1 }, hosts, add)
         checkDuplicateHostNames(hosts, addresses, add)
@@ -24,13 +24,13 @@ extension ClusterView {
         guard !shared.isEmpty else { return }
         var machines: [OSDID: String] = [:]
         for (address, osds) in shared { for osd in osds { machines[osd] = address } }
-        var groups = 0
+        var pgs = 0
         var affected: Set<String> = []
         for pool in map.poolsInOrder where !map.crush.isOverOSDs(RuleID(pool.rule)) && !map.sharesHosts(pool) {
             for state in states(of: pool) {
-                let places = state.group.placement.up.compactMap { machines[$0] }
-                let several = places.filter { place in places.count { $0 == place } > 1 }
-                if !several.isEmpty { groups += 1 }
+                let locations = state.pg.placement.up.compactMap { machines[$0] }
+                let several = locations.filter { location in locations.count { $0 == location } > 1 }
+                if !several.isEmpty { pgs += 1 }
                 affected.formUnion(several)
             }
         }
@@ -39,20 +39,20 @@ extension ClusterView {
             return "the machine at \(address) has \(osds.joined(separator: ", "))"
         }
         add(
-            "OSD_SHARED_MACHINE", .warning, "\(groups) pgs have several copies on one machine", affected.count, lines)
+            "OSD_SHARED_MACHINE", .warning, "\(pgs) pgs have several copies on one machine", affected.count, lines)
     }
 
     /// Reports hosts that consist of several machines. Copies are never on two of them, so much of their space cannot
     /// be used.
     private func checkDuplicateHostNames(_ hosts: [OSDID: Bucket], _ addresses: [String: [OSDID]], _ add: AddCheck) {
-        var places: [String: Set<String>] = [:]
+        var locations: [String: Set<String>] = [:]
         for (address, osds) in addresses {
             for osd in osds where map.isUp(osd) {
                 guard let machine = map.osds[osd]?.machine else { continue }
-                places["\(machine) in host \(hosts[osd]?.name ?? "")", default: []].insert(address)
+                locations["\(machine) in host \(hosts[osd]?.name ?? "")", default: []].insert(address)
             }
         }
-        let several = places.filter { $0.value.count > 1 }.sorted { $0.key < $1.key }
+        let several = locations.filter { $0.value.count > 1 }.sorted { $0.key < $1.key }
         add(
             "HOST_NAME_SHARED", .warning, "\(several.count) names are used by several machines", several.count,
             several.map { Text.clean("machines called \($0.key) are at \($0.value.sorted().joined(separator: ", "))") })

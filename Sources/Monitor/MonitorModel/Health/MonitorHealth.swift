@@ -16,8 +16,8 @@ extension ClusterView {
             missing.count,
             missing.map { member in
                 guard member.copies.isEmpty else {
-                    let places = member.copies.map { "\($0)" }.joined(separator: " and ")
-                    return "mon.\(member.monitor.name) runs at \(places) and has no vote (out of quorum): stop "
+                    let addresses = member.copies.map { "\($0)" }.joined(separator: " and ")
+                    return "mon.\(member.monitor.name) runs at \(addresses) and has no vote (out of quorum): stop "
                         + "the copy"
                 }
                 return "mon.\(member.monitor.name) at \(member.monitor.endpoint) is down (out of quorum)"

@@ -65,12 +65,12 @@ extension ClusterView {
             Set((damaged + lost).map(\.id)).count,
             damaged.map { state in
                 let count = Int(state.statistics?.inconsistent ?? 0)
-                return "pg \(state.id) is \(state.name), acting \(state.group.placement.actingText), "
+                return "pg \(state.id) is \(state.name), acting \(state.pg.placement.actingText), "
                     + "\(count) \(Self.plural(count, "object")): `nacre pg list-inconsistent \(state.id)` names "
                     + "them, `nacre pg repair \(state.id)` repairs those that have a good copy"
             }
                 + lost.map {
-                    "pg \($0.id) is \($0.name), acting \($0.group.placement.actingText), and has unfound objects"
+                    "pg \($0.id) is \($0.name), acting \($0.pg.placement.actingText), and has unfound objects"
                 })
         let unfound = lost.reduce(UInt64(0)) { $0 &+ ($1.statistics?.counts.unfound ?? 0) }
         add(
@@ -87,7 +87,7 @@ extension ClusterView {
     func checkScrubs(_ states: [PGState], _ add: AddCheck) {
         var intervals: [OSDID: UInt64] = [:]
         let lines = states.compactMap { state -> String? in
-            guard let last = state.statistics?.lastDeepScrub, last > 0, let osd = state.group.placement.primary else {
+            guard let last = state.statistics?.lastDeepScrub, last > 0, let osd = state.pg.placement.primary else {
                 return nil
             }
             let interval = intervals[osd] ?? deepScrubInterval(of: osd)

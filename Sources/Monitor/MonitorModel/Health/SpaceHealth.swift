@@ -37,10 +37,10 @@ extension ClusterView {
     /// An overwrite in an erasure-coded pool needs space.
     private func refusedOverwrites(on full: [OSDID], _ states: [PGState]) -> [String] {
         guard !full.isEmpty else { return [] }
-        let affected = states.filter { $0.group.placement.keepers.contains(where: full.contains) }
-        return Dictionary(grouping: affected, by: \.id.pool).sorted { $0.key < $1.key }.compactMap { id, groups in
+        let affected = states.filter { $0.pg.placement.keepers.contains(where: full.contains) }
+        return Dictionary(grouping: affected, by: \.id.pool).sorted { $0.key < $1.key }.compactMap { id, pgs in
             map.pools[id].map {
-                "pool '\($0.name)' is erasure-coded: overwrites fail too, in \(groups.count) of its \($0.groupCount) pgs"
+                "pool '\($0.name)' is erasure-coded: overwrites fail too, in \(pgs.count) of its \($0.groupCount) pgs"
             }
         }
     }
@@ -52,7 +52,7 @@ extension ClusterView {
         }
         func line(_ state: PGState) -> String {
             // Only the primary knows which member lacks space. A small OSD stops well below the usual limit.
-            let members = state.group.placement.up.filter { $0 != .none }
+            let members = state.pg.placement.up.filter { $0 != .none }
             let most = members.map { usedShare(of: $0) }.max() ?? 0
             let fullest = members.filter { usedShare(of: $0) >= min(FullRatio.near, 0.95 * most) }
             return "pg \(state.id) is \(state.name): "
@@ -104,7 +104,7 @@ extension ClusterView {
         for state in states {
             guard let pool = map.pools[state.id.pool], let counts = state.statistics?.counts else { continue }
             let bytes = Double(pool.rawBytes(of: counts)) / Double(pool.size)
-            for osd in state.group.placement.up where bytes > 0 {
+            for osd in state.pg.placement.up where bytes > 0 {
                 counted[pool.id, default: [:]][osd, default: 0] += bytes
                 totals[osd, default: 0] += bytes
             }

@@ -8,10 +8,10 @@ extension ClusterView {
     private static let lockSilenceWarning: UInt64 = 900_000
 
     /// The daemons of a host that do not serve. Those that were removed from the cluster do not count.
-    package func missing(of turn: MaintenanceLock) -> [String] {
+    package func missing(of lock: MaintenanceLock) -> [String] {
         // An OSD that was marked out is not waited for.
-        let osds = turn.osds.filter { map.osds[OSDID($0)].map { $0.isIn && !$0.isUp } ?? false }
-        let monitors = quorum.filter { $0.isMember && !$0.isReady && turn.monitors.contains($0.monitor.name) }
+        let osds = lock.osds.filter { map.osds[OSDID($0)].map { $0.isIn && !$0.isUp } ?? false }
+        let monitors = quorum.filter { $0.isMember && !$0.isReady && lock.monitors.contains($0.monitor.name) }
         return osds.map { "osd.\($0)" } + monitors.map { "mon.\($0.monitor.name)" }
     }
 
@@ -22,20 +22,20 @@ extension ClusterView {
 
     /// Only the administrator knows whether a host is gone for good.
     func checkLock(_ add: AddCheck) {
-        guard let turn = records.maintenanceLock, lockSilence >= Self.lockSilenceWarning else { return }
-        let missing = missing(of: turn)
-        let isStuck = !missing.isEmpty || !hasReturned(turn, wasDown: false) && stopBlockers().isEmpty
+        guard let lock = records.maintenanceLock, lockSilence >= Self.lockSilenceWarning else { return }
+        let missing = missing(of: lock)
+        let isStuck = !missing.isEmpty || !hasReturned(lock, wasDown: false) && stopBlockers().isEmpty
         add(
             "HOST_TURN_SILENT", .warning,
-            "host \(turn.host) has the turn and has been silent for \(lockSilence / 60_000) minutes: no other host can be upgraded",
+            "host \(lock.host) has the turn and has been silent for \(lockSilence / 60_000) minutes: no other host can be upgraded",
             isStuck ? 1 : 0, missing.isEmpty ? ["it has not restarted"] : missing.map { "\($0) is down" })
     }
 
     /// Whether all daemons of a host serve again, after the restart that it has announced.
-    package func hasReturned(_ turn: MaintenanceLock, wasDown: Bool) -> Bool {
-        guard missing(of: turn).isEmpty else { return false }
-        guard let epoch = turn.restartsAfter else { return true }
-        let osds = turn.osds.compactMap { map.osds[OSDID($0)] }.filter(\.isIn)
+    package func hasReturned(_ lock: MaintenanceLock, wasDown: Bool) -> Bool {
+        guard missing(of: lock).isEmpty else { return false }
+        guard let epoch = lock.restartsAfter else { return true }
+        let osds = lock.osds.compactMap { map.osds[OSDID($0)] }.filter(\.isIn)
         return osds.isEmpty ? wasDown : osds.allSatisfy { $0.upFrom > Epoch(epoch) }
     }
 
@@ -49,9 +49,9 @@ extension ClusterView {
         let lines = monitors.map { "mon.\($0) is down" } + osds.map { "\($0) is down: start it, or mark it out" }
         // PGs cannot be complete while an OSD of that host is down.
         guard lines.isEmpty, osds.count == down.count else { return lines }
-        let groups = allStates.filter(\.isIncomplete)
-        guard let first = groups.first else { return [] }
-        return ["\(groups.count) placement groups are not clean, such as pg \(first.id), which is \(first.name)"]
+        let pgs = allStates.filter(\.isIncomplete)
+        guard let first = pgs.first else { return [] }
+        return ["\(pgs.count) placement groups are not clean, such as pg \(first.id), which is \(first.name)"]
     }
 }
 
@@ -61,8 +61,8 @@ extension PGState {
     fileprivate var isIncomplete: Bool {
         guard isServing, let reported else { return true }
         guard reported.isDisjoint(with: [.recovering, .backfilling, .backfillWait]) else { return true }
-        guard let copies = group.placement.copies else { return group.placement.acting.count < group.wanted.count }
-        return mayLackShards || reported.contains(.inconsistent) || group.placement.keepers.count < group.wanted.count
+        guard let copies = pg.placement.copies else { return pg.placement.acting.count < pg.wanted.count }
+        return mayLackShards || reported.contains(.inconsistent) || pg.placement.keepers.count < pg.wanted.count
             || copies.acting.count < copies.up.count
     }
 }

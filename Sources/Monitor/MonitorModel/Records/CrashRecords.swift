@@ -5,7 +5,7 @@ extension MonitorRecords {
 
     /// The reports of crashes, the oldest first.
     package var crashes: [CrashReport] {
-        under(Bytes(Self.crashPrefix)).compactMap { try? CrashReport(json: $0.value) }
+        withPrefix(Bytes(Self.crashPrefix)).compactMap { try? CrashReport(json: $0.value) }
     }
 
     package func crash(_ id: String) -> CrashReport? {

@@ -36,8 +36,8 @@ extension MonitorRecords {
 
     /// A human-readable name for an OSD's disk: its device, or else its directory.
     package func disk(of osd: OSDID) -> String {
-        guard let place = storeLocation(of: osd) else { return "disk" }
-        return Text.clean(place.device.isEmpty ? "disk under \(place.directory)" : "disk \(place.devicePath)")
+        guard let location = storeLocation(of: osd) else { return "disk" }
+        return Text.clean(location.device.isEmpty ? "disk under \(location.directory)" : "disk \(location.devicePath)")
     }
 
     /// A human-readable description of an OSD's disk fault.

@@ -40,5 +40,5 @@ extension MonitorRecords {
 
     package func diskKey(_ id: UniqueID) -> DiskKey? { self[Self.diskKey(id)].flatMap { try? DiskKey(json: $0) } }
 
-    package var diskKeys: [DiskKey] { under(Bytes("disk-key/")).compactMap { try? DiskKey(json: $0.value) } }
+    package var diskKeys: [DiskKey] { withPrefix(Bytes("disk-key/")).compactMap { try? DiskKey(json: $0.value) } }
 }

@@ -63,7 +63,7 @@ extension MonitorRecords {
 
     /// The names of all profiles, in order.
     package var erasureProfileNames: [String] {
-        Set(under(Bytes(Self.profilePrefix)).map { String($0.key) } + [ErasureProfile.defaultName]).sorted()
+        Set(withPrefix(Bytes(Self.profilePrefix)).map { String($0.key) } + [ErasureProfile.defaultName]).sorted()
     }
 }
 

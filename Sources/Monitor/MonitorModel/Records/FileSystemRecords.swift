@@ -14,7 +14,7 @@ extension MonitorRecords {
 
     /// All file systems, the oldest first.
     package var fileSystems: [FileSystemRecord] {
-        under(Bytes(Self.fileSystemPrefix)).compactMap { try? FileSystemRecord(json: $0.value) }.sorted {
+        withPrefix(Bytes(Self.fileSystemPrefix)).compactMap { try? FileSystemRecord(json: $0.value) }.sorted {
             $0.id < $1.id
         }
     }

@@ -12,7 +12,7 @@ extension MonitorRecords {
 
     /// The entities that may still use an old key.
     package var withFormerKeys: [EntityName] {
-        under(Bytes(Self.formerKeyPrefix)).compactMap { EntityName(String($0.key)) }.filter { entity($0) != nil }
+        withPrefix(Bytes(Self.formerKeyPrefix)).compactMap { EntityName(String($0.key)) }.filter { entity($0) != nil }
     }
 
     /// The old key of an entity that may not have its new one yet.

@@ -33,7 +33,7 @@ extension MonitorRecords {
 
     /// All gateways, by name.
     package var gateways: [(name: String, record: GatewayRecord)] {
-        under(Self.gatewayKeyPrefix).compactMap { entry in
+        withPrefix(Self.gatewayKeyPrefix).compactMap { entry in
             (try? GatewayRecord(decoding: entry.value)).map { (String(entry.key), $0) }
         }
     }

@@ -3,8 +3,8 @@ import Authentication
 extension MapDraft {
     /// Deletes the invitations that have expired.
     package mutating func forgetForeignClients(at seconds: UInt64) {
-        for guest in records.entities where guest.name.isInvited && !guest.isStillInvited(at: seconds) {
-            remove(guest.name)
+        for invitee in records.entities where invitee.name.isInvited && !invitee.isStillInvited(at: seconds) {
+            remove(invitee.name)
         }
     }
 }

@@ -10,7 +10,7 @@ extension MonitorRecords {
 
     /// The refused OSDs, and the epochs that they know.
     var divergedOSDs: [(osd: OSDID, epoch: String)] {
-        under(Bytes(Self.divergedPrefix)).compactMap { key, value in
+        withPrefix(Bytes(Self.divergedPrefix)).compactMap { key, value in
             Int32(String(key)).map { (OSDID($0), String(value)) }
         }
     }

@@ -7,7 +7,7 @@ extension MonitorRecords {
     package static func keptInKey(_ name: String) -> Bytes { Bytes(keptIn + name) }
 
     /// The names that were given to `osd add-noout`.
-    package var keptIn: [String] { under(Bytes(Self.keptIn)).map { String($0.key) } }
+    package var keptIn: [String] { withPrefix(Bytes(Self.keptIn)).map { String($0.key) } }
 
     /// Whether an OSD stays in while it is down.
     package func keepsIn(_ osd: OSDID, _ map: OSDMap) -> Bool {

@@ -59,7 +59,7 @@ package struct MonitorRecords: Sendable {
     package mutating func apply(_ change: RecordChange) { values[change.key] = change.value }
 
     /// The records whose keys have this prefix, in order, with the prefix removed from the keys.
-    package func under(_ prefix: Bytes) -> [(key: Bytes, value: Bytes)] {
+    package func withPrefix(_ prefix: Bytes) -> [(key: Bytes, value: Bytes)] {
         values.filter { $0.key.count >= prefix.count && $0.key[0..<prefix.count] == prefix }
             .map { ($0.key[prefix.count..<$0.key.count], $0.value) }.sorted { $0.key < $1.key }
     }

@@ -32,7 +32,7 @@ extension MonitorRecords {
 
     /// All mutes, by code.
     package var mutes: [HealthMute] {
-        under(Self.muteKeyPrefix).compactMap { try? HealthMute(String($0.key), decoding: $0.value) }
+        withPrefix(Self.muteKeyPrefix).compactMap { try? HealthMute(String($0.key), decoding: $0.value) }
     }
 
     fileprivate static func change(_ code: String, _ mute: HealthMute?) -> (Bytes, Bytes?) {

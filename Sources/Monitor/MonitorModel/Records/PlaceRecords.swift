@@ -17,9 +17,9 @@ extension MonitorRecords {
 
 extension MapDraft {
     /// Records where an OSD has its store.
-    package mutating func note(_ place: StoreLocation, of osd: OSDID) {
-        if records.storeLocation(of: osd) != place {
-            setRecord(MonitorRecords.locationKey(osd), to: Bytes("\(place.device) \(place.directory)"))
+    package mutating func setStoreLocation(_ location: StoreLocation, of osd: OSDID) {
+        if records.storeLocation(of: osd) != location {
+            setRecord(MonitorRecords.locationKey(osd), to: Bytes("\(location.device) \(location.directory)"))
         }
     }
 }
@@ -27,20 +27,20 @@ extension MapDraft {
 extension ClusterView {
     /// Where to look for an OSD, as text; empty if it is not known.
     func locationText(of osd: OSDID) -> String {
-        guard let place = records.storeLocation(of: osd) else { return "" }
+        guard let location = records.storeLocation(of: osd) else { return "" }
         let machine = map.osds[osd]?.machine.map { "on \($0) " } ?? ""
-        return Text.clean(", \(machine)in \(place.directory)" + (place.device.isEmpty ? "" : " (\(place.device))"))
+        return Text.clean(", \(machine)in \(location.directory)" + (location.device.isEmpty ? "" : " (\(location.device))"))
     }
 
     /// OSDs whose directory has the name of another OSD on the same machine, so that an administrator may remove the
     /// wrong one.
     var misnamedDirectories: [String] {
         map.osdsInOrder.compactMap { id, record in
-            guard let place = records.storeLocation(of: id), let name = place.directory.split(separator: "/").last,
+            guard let location = records.storeLocation(of: id), let name = location.directory.split(separator: "/").last,
                 name.hasPrefix("osd."), let number = Int32(name.dropFirst(4)), number != id.rawValue,
                 let machine = record.machine, map.osds[OSDID(number)]?.machine == machine
             else { return nil }
-            return Text.clean("\(id) is in \(place.directory) on \(machine), which also has osd.\(number)")
+            return Text.clean("\(id) is in \(location.directory) on \(machine), which also has osd.\(number)")
         }
     }
 }

@@ -22,7 +22,7 @@ extension MonitorRecords {
 
     /// All values of a pool whose names have this prefix, with the prefix removed.
     package func options(of pool: PoolID, under start: String = "") -> [(name: String, value: String)] {
-        under(Bytes(Self.prefix(pool) + start)).map { (String($0.key), String($0.value)) }
+        withPrefix(Bytes(Self.prefix(pool) + start)).map { (String($0.key), String($0.value)) }
     }
 }
 

@@ -23,9 +23,9 @@ package struct HostRemoval {
 
     /// Nil if the record does not describe a removal.
     fileprivate init?(_ record: Bytes?) {
-        let words = record.map { String($0).split(separator: " ", maxSplits: 2) } ?? []
-        guard words.count == 3, let since = UInt64(words[0]) else { return nil }
-        (self.since, isRenewed, host) = (since, words[1] == "renewed", String(words[2]))
+        let fields = record.map { String($0).split(separator: " ", maxSplits: 2) } ?? []
+        guard fields.count == 3, let since = UInt64(fields[0]) else { return nil }
+        (self.since, isRenewed, host) = (since, fields[1] == "renewed", String(fields[2]))
     }
 
     package var record: Bytes { Bytes("\(since) \(isRenewed ? "renewed" : "begun") \(host)") }

@@ -12,19 +12,19 @@ extension MonitorRecords {
     }
 
     package var backupTargets: [BackupTargetRecord] {
-        under(Bytes(Self.targetPrefix)).compactMap { try? BackupTargetRecord(json: $0.value) }
+        withPrefix(Bytes(Self.targetPrefix)).compactMap { try? BackupTargetRecord(json: $0.value) }
     }
 
     package var backupSchedules: [BackupScheduleRecord] {
-        under(Bytes(Self.schedulePrefix)).compactMap { try? BackupScheduleRecord(json: $0.value) }
+        withPrefix(Bytes(Self.schedulePrefix)).compactMap { try? BackupScheduleRecord(json: $0.value) }
     }
 
     /// The services that have work in this cluster.
     package var neededServices: [ServiceReport.Service] {
         ServiceReport.Service.allCases.filter { service in
             switch service {
-            case .backup: !under(Bytes(Self.schedulePrefix)).isEmpty
-            case .mirror: !under(Bytes("mirror-link/")).isEmpty
+            case .backup: !withPrefix(Bytes(Self.schedulePrefix)).isEmpty
+            case .mirror: !withPrefix(Bytes("mirror-link/")).isEmpty
             case .mds: !fileSystems.isEmpty
             }
         }
@@ -33,7 +33,7 @@ extension MonitorRecords {
     /// The keys of what this cluster knows as the witness of others.
     package var witnessKeys: [Bytes] {
         let prefix = "mirror-witness/"
-        return under(Bytes(prefix)).map { Bytes(Array(prefix.utf8) + $0.key.array) }
+        return withPrefix(Bytes(prefix)).map { Bytes(Array(prefix.utf8) + $0.key.array) }
     }
 }
 

@@ -58,7 +58,7 @@ extension MonitorRecords {
 
     /// All settings, by name and target.
     package var settings: [Setting] {
-        under(Self.settingKeyPrefix).compactMap { key, value in
+        withPrefix(Self.settingKeyPrefix).compactMap { key, value in
             // Some names of options have slashes.
             let key = String(key)
             guard let slash = key.lastIndex(of: "/") else { return nil }

@@ -19,21 +19,21 @@ struct SnapshotNamespaces {
 
     init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        let places = try reader.versioned("snapshots", supported: 1) { r, _ throws(WireError) in
+        let locations = try reader.versioned("snapshots", supported: 1) { r, _ throws(WireError) in
             try r.readArray(atMost: Int(Self.snapshotIDsPerRecord)) { r throws(WireError) in
                 (Name(try r.readString(atMost: MapLimits.name)), try SnapIntervals(from: &r))
             }
         }
-        for (namespace, snaps) in places { snapshots[namespace] = snaps }
+        for (namespace, snaps) in locations { snapshots[namespace] = snaps }
     }
 
     var encoded: Bytes? {
         if snapshots.isEmpty { return nil }
         return .encoding { writer in
             writer.versioned(1) { w in
-                w.writeArray(snapshots.sorted { $0.key.text < $1.key.text }) { w, place in
-                    w.writeString(place.key.text)
-                    place.value.encode(into: &w)
+                w.writeArray(snapshots.sorted { $0.key.text < $1.key.text }) { w, location in
+                    w.writeString(location.key.text)
+                    location.value.encode(into: &w)
                 }
             }
         }
@@ -66,17 +66,17 @@ extension MonitorRecords {
 extension MapDraft {
     /// Records the namespace of a snapshot, or removes that if `namespace` is nil. If there is no space for it, it is
     /// not recorded.
-    package mutating func note(_ snap: SnapID, of pool: PoolID, in namespace: Name?) {
+    package mutating func setNamespace(_ snap: SnapID, of pool: PoolID, in namespace: Name?) {
         let isNoted = (namespace?.utf8.count ?? 0) <= MapLimits.name && records.count < MonitorBounds.records / 2
-        var places = records.snapshotNamespaces(around: snap, of: pool)
-        let before = places[snap]
-        places[snap] = isNoted ? namespace : nil
-        if places[snap] != before { setRecord(SnapshotNamespaces.key(snap, of: pool), to: places.encoded) }
+        var locations = records.snapshotNamespaces(around: snap, of: pool)
+        let before = locations[snap]
+        locations[snap] = isNoted ? namespace : nil
+        if locations[snap] != before { setRecord(SnapshotNamespaces.key(snap, of: pool), to: locations.encoded) }
     }
 
     /// Removes all records of a pool.
     mutating func forgetSnapshots(of pool: PoolID) {
         let prefix = Bytes("snapshots/\(pool)/")
-        for (block, _) in records.under(prefix) { setRecord(Bytes("snapshots/\(pool)/\(String(block))"), to: nil) }
+        for (block, _) in records.withPrefix(prefix) { setRecord(Bytes("snapshots/\(pool)/\(String(block))"), to: nil) }
     }
 }

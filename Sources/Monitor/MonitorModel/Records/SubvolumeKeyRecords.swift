@@ -37,7 +37,7 @@ extension MonitorRecords {
     }
 
     package var subvolumeKeys: [SubvolumeKey] {
-        under(Bytes(Self.subvolumeKeyPrefix)).compactMap { try? SubvolumeKey(json: $0.value) }
+        withPrefix(Bytes(Self.subvolumeKeyPrefix)).compactMap { try? SubvolumeKey(json: $0.value) }
     }
 }
 

@@ -26,7 +26,7 @@ extension MonitorRecords {
 
 extension MapDraft {
     /// Records the time if the state of an OSD differs from the previous map.
-    package mutating func note(changesSince before: OSDMap, at seconds: UInt64) {
+    package mutating func recordTime(changesSince before: OSDMap, at seconds: UInt64) {
         for change in MonitorRecords.OSDChange.allCases {
             // This happens with every epoch, and there may be thousands of OSDs.
             guard

@@ -11,7 +11,7 @@ struct AuthCommand: AsyncParsableCommand {
             `allow rwx pool=vms`, `profile rbd pool=vms` or `profile rbd-read-only pool=images`. Commas separate \
             several grants.
             """,
-        subcommands: ClusterCommands.below("auth") + [Enable.self, Disable.self])
+        subcommands: ClusterCommands.subcommands("auth") + [Enable.self, Disable.self])
 
     struct Enable: AsyncParsableCommand {
         static let configuration = CommandConfiguration(

@@ -17,21 +17,21 @@ extension CommandPrefix {
 }
 
 /// A command group whose subcommands are all handled by the monitors.
-struct Family<Name: CommandPrefix>: AsyncParsableCommand {
+struct MonitorCommandGroup<Name: CommandPrefix>: AsyncParsableCommand {
     static var configuration: CommandConfiguration {
         CommandConfiguration(
             commandName: Name.words.split(separator: " ").last.map(String.init), abstract: Name.help,
-            shouldDisplay: Name.isShown, subcommands: ClusterCommands.below(Name.words) + Name.families)
+            shouldDisplay: Name.isShown, subcommands: ClusterCommands.subcommands(Name.words) + Name.families)
     }
 }
 
 /// The command groups that exist for scripts written for Ceph.
 enum CephCommandGroups {
     static let all: [any ParsableCommand.Type] = [
-        Family<Gateways>.self, Family<Keys>.self, Family<Nodes>.self, Family<Manager>.self, Family<Balancer>.self,
-        Family<Crashes>.self,
-        Family<Devices>.self, Family<Services>.self,
-        Family<Telemetry>.self, TellCommand.self,
+        MonitorCommandGroup<Gateways>.self, MonitorCommandGroup<Keys>.self, MonitorCommandGroup<Nodes>.self, MonitorCommandGroup<Manager>.self, MonitorCommandGroup<Balancer>.self,
+        MonitorCommandGroup<Crashes>.self,
+        MonitorCommandGroup<Devices>.self, MonitorCommandGroup<Services>.self,
+        MonitorCommandGroup<Telemetry>.self, TellCommand.self,
     ]
 
     enum Gateways: CommandPrefix {
@@ -45,7 +45,7 @@ enum CephCommandGroups {
     }
     enum Manager: CommandPrefix {
         static let (words, help) = ("mgr", "For scripts written for Ceph: the monitors do a manager's work.")
-        static var families: [any ParsableCommand.Type] { [Family<Modules>.self] }
+        static var families: [any ParsableCommand.Type] { [MonitorCommandGroup<Modules>.self] }
     }
     enum Modules: CommandPrefix {
         static let (words, help) = ("mgr module", "Show the manager modules whose work the monitors do.")

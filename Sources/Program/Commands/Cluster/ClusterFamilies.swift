@@ -5,12 +5,12 @@ import MonitorCommands
 struct BlocklistCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "blocklist", abstract: "Make OSDs refuse all requests of some clients.",
-        subcommands: ClusterCommands.below("osd blocklist") + [RangeCommand.self], aliases: ["blacklist"])
+        subcommands: ClusterCommands.subcommands("osd blocklist") + [RangeCommand.self], aliases: ["blacklist"])
 
     struct RangeCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "range", abstract: "Make OSDs refuse all clients in a range of addresses.",
-            subcommands: ClusterCommands.below("osd blocklist range"))
+            subcommands: ClusterCommands.subcommands("osd blocklist range"))
     }
 }
 
@@ -20,18 +20,18 @@ struct CRUSHCommand: AsyncParsableCommand {
         commandName: "crush", abstract: "Show and change the hierarchy of OSDs and the rules.",
         discussion:
             "A location is given as TYPE=NAME, such as `root=default host=pearl`; missing buckets are created.",
-        subcommands: ClusterCommands.below("osd crush") + [ClassCommand.self, RuleCommand.self])
+        subcommands: ClusterCommands.subcommands("osd crush") + [ClassCommand.self, RuleCommand.self])
 
     struct ClassCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "class", abstract: "Show the classes of OSDs.",
-            subcommands: ClusterCommands.below("osd crush class"))
+            subcommands: ClusterCommands.subcommands("osd crush class"))
     }
 
     struct RuleCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rule", abstract: "Show, create and remove rules.",
-            subcommands: ClusterCommands.below("osd crush rule"))
+            subcommands: ClusterCommands.subcommands("osd crush rule"))
     }
 }
 
@@ -39,7 +39,7 @@ struct CRUSHCommand: AsyncParsableCommand {
 struct PoolCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "pool", abstract: "Create, show, change and delete pools.",
-        subcommands: ClusterCommands.below("osd pool") + [
+        subcommands: ClusterCommands.subcommands("osd pool") + [
             Application.self, BulkScrubCommand<Shallow, OfPool>.self, BulkScrubCommand<Deep, OfPool>.self,
             BulkScrubCommand<Repairing, OfPool>.self,
         ])
@@ -47,7 +47,7 @@ struct PoolCommand: AsyncParsableCommand {
     struct Application: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "application", abstract: "Show and set what pools are for.",
-            subcommands: ClusterCommands.below("osd pool application"))
+            subcommands: ClusterCommands.subcommands("osd pool application"))
     }
 }
 
@@ -55,13 +55,13 @@ struct PoolCommand: AsyncParsableCommand {
 struct SettingsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "config", abstract: "Set options of daemons and clients while they run.",
-        subcommands: ClusterCommands.below("config"))
+        subcommands: ClusterCommands.subcommands("config"))
 }
 
 /// `nacre log …`.
 struct LogCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "log", abstract: "Show what has happened in the cluster, or write a line there.",
-        discussion: "`nacre log TEXT` writes a line.", subcommands: ClusterCommands.below("log"),
-        defaultSubcommand: ClusterCommands.below("log").first { $0.configuration.commandName == "write" })
+        discussion: "`nacre log TEXT` writes a line.", subcommands: ClusterCommands.subcommands("log"),
+        defaultSubcommand: ClusterCommands.subcommands("log").first { $0.configuration.commandName == "write" })
 }

@@ -16,8 +16,8 @@ struct CrashInfoCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await clientOptions.administrate { administration in
-            let answer: CephReport = try await administration.report(CrashCommands.Info.entry.words, crash.arguments)
-            var report = try CrashReport(json: Bytes(answer.json))
+            let reply: CephReport = try await administration.report(CrashCommands.Info.entry.words, crash.arguments)
+            var report = try CrashReport(json: Bytes(reply.json))
             let named = Symbols(ofBuild: report.buildId)?.resolve(report.backtrace)
             report.backtrace = named ?? report.backtrace
             clientOptions.output.show(report) { String($0.json(pretty: true)) }
@@ -46,14 +46,14 @@ private struct Symbols {
     /// The frames, each followed by the calls that were inlined there. Nil if no name is known.
     func resolve(_ frames: [String]) -> [String]? {
         let offsets = frames.map { $0.hasPrefix(Self.module) ? String($0.dropFirst(Self.module.count)) : "0x0" }
-        let words = ["addr2line", "--addresses", "--functions", "--inlines", "--basenames", "-e", path]
-        guard let end = Subprocess.run(words, includesStderr: false, input: offsets.joined(separator: "\n") + "\n"),
+        let arguments = ["addr2line", "--addresses", "--functions", "--inlines", "--basenames", "-e", path]
+        guard let end = Subprocess.run(arguments, includesStderr: false, input: offsets.joined(separator: "\n") + "\n"),
             end.status == 0
         else { return nil }
         // After each address come two lines for each call: the function, and its place.
-        let answers = end.text.split(separator: "\n").split { $0.hasPrefix("0x") }.map(Array.init)
-        guard answers.count == frames.count, answers.contains(where: { $0[0] != "??" }) else { return nil }
-        return zip(frames, answers).flatMap { frame, lines in
+        let replies = end.text.split(separator: "\n").split { $0.hasPrefix("0x") }.map(Array.init)
+        guard replies.count == frames.count, replies.contains(where: { $0[0] != "??" }) else { return nil }
+        return zip(frames, replies).flatMap { frame, lines in
             guard frame.hasPrefix(Self.module), lines[0] != "??" else { return [frame] }
             return stride(from: 1, to: lines.count, by: 2).map {
                 "\(frame) \(Self.demangled(String(lines[$0 - 1]))) at \(lines[$0])"

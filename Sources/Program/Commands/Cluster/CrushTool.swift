@@ -106,9 +106,9 @@ struct CrushTool: Sendable {
                 }
                 return try CRUSHMap(file: bytes)
             }
-        case .layers(let devices, let words):
+        case .layers(let devices, let arguments):
             do throws(CRUSHError) {
-                let map = try CRUSHMap.layered(devices: devices, try Self.layers(words))
+                let map = try CRUSHMap.layered(devices: devices, try Self.layers(arguments))
                 if map.roots.count > 1 {
                     printError(
                         "The rule takes the first of \(map.roots.count) roots; "
@@ -130,19 +130,19 @@ struct CrushTool: Sendable {
         }
     }
 
-    private static func layers(_ words: [String]) throws(CRUSHError) -> [CRUSHMap.Layer] {
-        guard words.count % 3 == 0 else {
-            throw CRUSHError("layers are given by three words each, NAME KIND SIZE: '\(words.joined(separator: " "))'")
+    private static func layers(_ arguments: [String]) throws(CRUSHError) -> [CRUSHMap.Layer] {
+        guard arguments.count % 3 == 0 else {
+            throw CRUSHError("layers are given by three words each, NAME KIND SIZE: '\(arguments.joined(separator: " "))'")
         }
         var layers: [CRUSHMap.Layer] = []
-        for start in stride(from: 0, to: words.count, by: 3) {
-            guard let kind = Bucket.Kind.allCases.first(where: { $0.description == words[start + 1] }) else {
-                throw CRUSHError("unknown kind of bucket '\(words[start + 1])'")
+        for start in stride(from: 0, to: arguments.count, by: 3) {
+            guard let kind = Bucket.Kind.allCases.first(where: { $0.description == arguments[start + 1] }) else {
+                throw CRUSHError("unknown kind of bucket '\(arguments[start + 1])'")
             }
-            guard let size = Int(words[start + 2]), size >= 0 else {
-                throw CRUSHError("layer '\(words[start])': '\(words[start + 2])' is not a size")
+            guard let size = Int(arguments[start + 2]), size >= 0 else {
+                throw CRUSHError("layer '\(arguments[start])': '\(arguments[start + 2])' is not a size")
             }
-            layers.append(CRUSHMap.Layer(name: words[start], kind: kind, size: size))
+            layers.append(CRUSHMap.Layer(name: arguments[start], kind: kind, size: size))
         }
         return layers
     }
@@ -190,13 +190,13 @@ struct CrushTool: Sendable {
     }
 
     private func crushLocation(in map: CRUSHMap) throws(CRUSHError) -> [TypeID: String] {
-        var place: [TypeID: String] = [:]
+        var site: [TypeID: String] = [:]
         for (type, name) in location {
-            if let other = place.updateValue(name, forKey: try Self.type(type, of: map)), other != name {
+            if let other = site.updateValue(name, forKey: try Self.type(type, of: map)), other != name {
                 throw CRUSHError("--loc names two buckets of type '\(type)': '\(other)' and '\(name)'")
             }
         }
-        return place
+        return site
     }
 
     private static func type(_ name: String, of map: CRUSHMap) throws(CRUSHError) -> TypeID {

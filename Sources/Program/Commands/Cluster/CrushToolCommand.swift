@@ -68,9 +68,9 @@ struct CrushToolCommand: ParsableCommand {
 }
 
 /// Splits the words of an option that takes pairs.
-private func pairs(_ words: [String], _ usage: String) throws(CommandError) -> [(String, String)] {
-    guard words.count % 2 == 0 else { throw CommandError(errno: EINVAL, "crushtool: \(usage)") }
-    return stride(from: 0, to: words.count, by: 2).map { (words[$0], words[$0 + 1]) }
+private func pairs(_ arguments: [String], _ usage: String) throws(CommandError) -> [(String, String)] {
+    guard arguments.count % 2 == 0 else { throw CommandError(errno: EINVAL, "crushtool: \(usage)") }
+    return stride(from: 0, to: arguments.count, by: 2).map { (arguments[$0], arguments[$0 + 1]) }
 }
 
 /// The changes that `nacre crushtool` supports.
@@ -107,38 +107,38 @@ struct CrushChangeOptions: ParsableArguments {
     /// The changes in the order in which Ceph's tool makes them.
     func list() throws(CommandError) -> [CrushTool.Change] {
         var list: [CrushTool.Change] = []
-        if let words = try words(reweightItem, "--reweight-item NAME WEIGHT", 2) {
-            list.append(.reweightItem(words[0], weight: words[1]))
+        if let arguments = try words(reweightItem, "--reweight-item NAME WEIGHT", 2) {
+            list.append(.reweightItem(arguments[0], weight: arguments[1]))
         }
         if let removeItem { list.append(.removeItem(removeItem)) }
-        if let words = try words(addItem, "--add-item ID WEIGHT NAME", 3) {
-            guard let id = Int32(words[0]) else {
-                throw CommandError(errno: EINVAL, "crushtool: --add-item: '\(words[0])' is not a number of a device")
+        if let arguments = try words(addItem, "--add-item ID WEIGHT NAME", 3) {
+            guard let id = Int32(arguments[0]) else {
+                throw CommandError(errno: EINVAL, "crushtool: --add-item: '\(arguments[0])' is not a number of a device")
             }
-            list.append(.addItem(id, weight: words[1], name: words[2]))
+            list.append(.addItem(id, weight: arguments[1], name: arguments[2]))
         }
-        if let words = try words(addBucket, "--add-bucket NAME TYPE", 2) {
-            list.append(.addBucket(words[0], type: words[1]))
+        if let arguments = try words(addBucket, "--add-bucket NAME TYPE", 2) {
+            list.append(.addBucket(arguments[0], type: arguments[1]))
         }
         if let move { list.append(.move(move)) }
-        if let words = try words(createSimpleRule, "--create-simple-rule NAME ROOT TYPE MODE", 4) {
-            guard ["firstn", "indep"].contains(words[3]) else {
-                throw CommandError(errno: EINVAL, "crushtool: the mode '\(words[3])' is neither firstn nor indep")
+        if let arguments = try words(createSimpleRule, "--create-simple-rule NAME ROOT TYPE MODE", 4) {
+            guard ["firstn", "indep"].contains(arguments[3]) else {
+                throw CommandError(errno: EINVAL, "crushtool: the mode '\(arguments[3])' is neither firstn nor indep")
             }
-            list.append(.createRule(words[0], root: words[1], type: words[2], indep: words[3] == "indep"))
+            list.append(.createRule(arguments[0], root: arguments[1], type: arguments[2], indep: arguments[3] == "indep"))
         }
-        if let words = try words(createReplicatedRule, "--create-replicated-rule NAME ROOT TYPE", 3) {
-            list.append(.createRule(words[0], root: words[1], type: words[2], indep: false))
+        if let arguments = try words(createReplicatedRule, "--create-replicated-rule NAME ROOT TYPE", 3) {
+            list.append(.createRule(arguments[0], root: arguments[1], type: arguments[2], indep: false))
         }
         if let removeRule { list.append(.removeRule(removeRule)) }
         if reweight { list.append(.reweight) }
         return list
     }
 
-    private func words(_ words: [String], _ usage: String, _ count: Int) throws(CommandError) -> [String]? {
-        if words.isEmpty { return nil }
-        guard words.count == count else { throw CommandError(errno: EINVAL, "crushtool: \(usage)") }
-        return words
+    private func words(_ arguments: [String], _ usage: String, _ count: Int) throws(CommandError) -> [String]? {
+        if arguments.isEmpty { return nil }
+        guard arguments.count == count else { throw CommandError(errno: EINVAL, "crushtool: \(usage)") }
+        return arguments
     }
 }
 

@@ -8,7 +8,7 @@ import Wire
 /// `nacre pg ls`: lists PGs with their statistics.
 extension Administration {
     /// The monitor's dump of all PGs.
-    func groups() async throws(CommandError) -> PGDump { try await report("pg dump") }
+    func pgs() async throws(CommandError) -> PGDump { try await report("pg dump") }
 
     /// Lists PGs with their statistics, optionally only those of one pool or in certain states.
     func groupList(
@@ -23,11 +23,11 @@ extension Administration {
             var arguments = ["states": states.joined(separator: " ")]
             (arguments["poolstr"], arguments["ids"], arguments["primary"]) = (pool?.text, osd, "\(isPrimary)")
             // Monitors of earlier releases do not know this command.
-            if let answer: CephReport = try? await report("pg ls", arguments) {
-                return output.show(text: output.text(answer, as: XMLNames("report")))
+            if let reply: CephReport = try? await report("pg ls", arguments) {
+                return output.show(text: output.text(reply, as: XMLNames("report")))
             }
         }
-        var dump = try await groups()
+        var dump = try await pgs()
         if let osd {
             guard let number = Int32(osd.hasPrefix("osd.") ? String(osd.dropFirst(4)) : osd) else {
                 throw CommandError(errno: EINVAL, "'\(osd)' is not an OSD: give a number or osd.NUMBER", isUsage: true)
@@ -39,7 +39,7 @@ extension Administration {
             dump.pgStats.removeAll { !$0.pgid.hasPrefix("\(numbers).") }
         }
         let filter = PGFilter(states)
-        dump.pgStats.removeAll { !filter.admits($0.state, inPool: Int64($0.pgid.prefix { $0 != "." })) }
+        dump.pgStats.removeAll { !filter.matches($0.state, inPool: Int64($0.pgid.prefix { $0 != "." })) }
         output.show(dump) { $0.listing }
     }
 
@@ -66,7 +66,7 @@ extension Administration {
     func listInconsistentGroups(of rados: RadosAdministration) async throws(CommandError) {
         // This reports a missing pool in the same way as all commands of `rados`.
         let pool = try await rados.openPool().id
-        let found = try await groups().pgStats.filter {
+        let found = try await pgs().pgStats.filter {
             $0.pgid.hasPrefix("\(pool.rawValue).") && $0.state.split(separator: "+").contains("inconsistent")
         }
         output.asStructured.show(found.map(\.pgid)) { _ in "" }

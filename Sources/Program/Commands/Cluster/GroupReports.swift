@@ -116,11 +116,11 @@ struct UnfoundReport: Report {
         /// What is affected, in the terms of the image if there is one.
         var loss: String? {
             guard let extents = imageExtents ?? unreadable else { return nil }
-            let shown = extents.prefix(8).map { "\($0.offset) to \($0.offset + $0.length - 1)" }
-            let more = extents.count > shown.count ? " and \(extents.count - shown.count) more ranges" : ""
+            let formatted = extents.prefix(8).map { "\($0.offset) to \($0.offset + $0.length - 1)" }
+            let more = extents.count > formatted.count ? " and \(extents.count - formatted.count) more ranges" : ""
             let version = snap == "head" ? "" : " (in snapshots up to ID \(snap))"
             return
-                "\(image.map { "image \($0)" } ?? "object \(name)")\(version): bytes \(shown.joined(separator: ", "))\(more)"
+                "\(image.map { "image \($0)" } ?? "object \(name)")\(version): bytes \(formatted.joined(separator: ", "))\(more)"
         }
     }
 
@@ -203,9 +203,9 @@ struct UnfoundOutcome: Report {
     }
 
     /// Adds the result of one step.
-    mutating func add(_ answer: UnfoundAnswer) -> UnfoundCounts {
+    mutating func add(_ reply: UnfoundAnswer) -> UnfoundCounts {
         func names(_ osds: [OSDID]) -> String { osds.map(\.description).joined(separator: ", ") }
-        switch answer {
+        switch reply {
         case .done(let counts):
             removed += Int(counts.removed)
             reverted += Int(counts.reverted)

@@ -12,7 +12,7 @@ struct HostCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "host", abstract: "Show, drain and remove hosts.",
         discussion: "`nacre auth invite` shows the command with which another host joins.",
-        subcommands: ClusterCommands.below("host") + [Drain.self, Remove.self])
+        subcommands: ClusterCommands.subcommands("host") + [Drain.self, Remove.self])
 
     struct Drain: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -127,7 +127,7 @@ struct HostRemovalSteps: Sendable {
         }
         for line in report.waiting where printed.insert(line).inserted { output.printMessage("waits for \(line)") }
         guard report.waiting.isEmpty else {
-            guard .now < end else { throw unfinished(report.waiting.joined(separator: ", ")) }
+            guard .now < end else { throw unfinishedError(report.waiting.joined(separator: ", ")) }
             return true
         }
         output.printMessage("host \(host) is removed")
@@ -144,7 +144,7 @@ struct HostRemovalSteps: Sendable {
         hasStarted && [ETIMEDOUT, EACCES, EAGAIN].contains(error.errno) && .now < end
     }
 
-    private func unfinished(_ what: String) -> CommandError {
+    private func unfinishedError(_ what: String) -> CommandError {
         CommandError(
             errno: EAGAIN,
             "host \(host) is locked out, and its removal still waits for: \(what). `nacre host rm \(host)` finishes it")

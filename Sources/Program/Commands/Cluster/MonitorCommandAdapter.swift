@@ -9,7 +9,7 @@ struct MonitorCommandAdapter<Command: ClusterCommand>: AsyncParsableCommand {
         let entry = Command.entry
         return CommandConfiguration(
             commandName: entry.name, abstract: entry.help, discussion: entry.discussion, shouldDisplay: entry.isShown,
-            subcommands: ClusterCommands.families.contains(entry.words) ? ClusterCommands.below(entry.words) : [],
+            subcommands: ClusterCommands.families.contains(entry.words) ? ClusterCommands.subcommands(entry.words) : [],
             aliases: entry.aliases)
     }
 
@@ -45,13 +45,13 @@ struct MonitorCommandAdapter<Command: ClusterCommand>: AsyncParsableCommand {
 
 extension ClusterCommands {
     /// The word sequences that have subcommands.
-    fileprivate static let families = Set(all.map { $0.entry.family })
+    fileprivate static let families = Set(all.map { $0.entry.group })
 
-    /// The direct subcommands of `family`.
-    package static func below(_ family: String) -> [any ParsableCommand.Type] {
-        func asked<Command: ClusterCommand>(_ command: Command.Type) -> any ParsableCommand.Type {
+    /// The direct subcommands of `group`.
+    package static func subcommands(_ group: String) -> [any ParsableCommand.Type] {
+        func adapter<Command: ClusterCommand>(_ command: Command.Type) -> any ParsableCommand.Type {
             MonitorCommandAdapter<Command>.self
         }
-        return all.filter { $0.entry.family == family }.map { asked($0) }
+        return all.filter { $0.entry.group == group }.map { adapter($0) }
     }
 }

@@ -42,18 +42,18 @@ struct PGActions: Sendable {
 
     /// Schedules a scrub or repair of a PG. It starts as soon as the OSDs have capacity for it.
     func order(_ order: Order, _ name: String) async throws(CommandError) {
-        let group = try await resolve(name)
-        _ = try await send(group, order.command)
-        output.printMessage("pg \(group.id) is instructed to \(order.rawValue) by its primary osd.\(group.primary)")
+        let pg = try await resolve(name)
+        _ = try await send(pg, order.command)
+        output.printMessage("pg \(pg.id) is instructed to \(order.rawValue) by its primary osd.\(pg.primary)")
     }
 
     /// Schedules a scrub or repair of all PGs of a pool, or of all PGs whose primary is an OSD. The name `all` selects
     /// every OSD.
     func orderAll(_ order: Order, of name: String, isPool: Bool) async throws(CommandError) {
-        let dump = try await Administration(monitor: connection, output: output).groups()
+        let dump = try await Administration(monitor: connection, output: output).pgs()
         let pools: [Pool]
         do throws(RADOSError) { pools = try await connection.cluster.pools() } catch { throw CommandError(error) }
-        let isSelected: (PGDump.Group) -> Bool
+        let isSelected: (PGDump.PG) -> Bool
         if isPool {
             guard let pool = pools.first(where: { $0.name == Name(name) }) else {
                 throw CommandError(errno: ENOENT, "pool '\(name)' does not exist: `osd pool ls` lists those that do")
@@ -70,8 +70,8 @@ struct PGActions: Sendable {
         var count = 0
         for state in dump.pgStats where isSelected(state) && state.actingPrimary >= 0 {
             guard let id = PGID(state.pgid), let pool = pools.first(where: { $0.id == id.pool }) else { continue }
-            let group = Group(id: id, pool: pool.name, primary: state.actingPrimary, epoch: dump.epoch)
-            _ = try await send(group, order.command)
+            let pg = PG(id: id, pool: pool.name, primary: state.actingPrimary, epoch: dump.epoch)
+            _ = try await send(pg, order.command)
             count += 1
         }
         output.printMessage("\(count) pgs are instructed to \(order.rawValue)")
@@ -87,57 +87,57 @@ struct PGActions: Sendable {
 
     /// Shows the state of a PG, as its primary knows it.
     func query(_ name: String) async throws(CommandError) {
-        let group = try await resolve(name)
-        let answer = try await send(group, .query)
+        let pg = try await resolve(name)
+        let reply = try await send(pg, .query)
         do throws(WireError) {
             let output = Calling.current.program.isOfCeph ? output.asStructured : output
-            output.show(PGQuery(try PGReport(decoding: answer), sets: group.erasureSets)) { $0.text }
+            output.show(PGQuery(try PGReport(decoding: reply), sets: pg.erasureSets)) { $0.text }
         } catch {
-            throw unreadable(group, error)
+            throw unreadable(pg, error)
         }
     }
 
     /// Lists the inconsistent objects of a PG, with the errors of each copy.
     func listInconsistent(_ name: String) async throws(CommandError) {
-        let group = try await resolve(name)
+        let pg = try await resolve(name)
         var found: [InconsistentObject] = []
         var hasMore = true
         while hasMore, found.count < ScrubLimits.inconsistent {
-            let answer = try await send(group, .listInconsistent(after: found.last?.object))
+            let reply = try await send(pg, .listInconsistent(after: found.last?.object))
             do throws(WireError) {
-                let part = try InconsistencyListing(decoding: answer)
+                let part = try InconsistencyListing(decoding: reply)
                 found += part.objects
                 hasMore = part.hasMore && !part.objects.isEmpty
             } catch {
-                throw unreadable(group, error)
+                throw unreadable(pg, error)
             }
         }
-        let report = InconsistencyReport(found, primary: group.primary, epoch: group.epoch)
-        output.show(report) { $0.inconsistents.isEmpty ? "No inconsistent objects in pg \(group.id)\n" : $0.text }
+        let report = InconsistencyReport(found, primary: pg.primary, epoch: pg.epoch)
+        output.show(report) { $0.inconsistents.isEmpty ? "No inconsistent objects in pg \(pg.id)\n" : $0.text }
     }
 
     /// Lists the unfound objects of a PG, with the OSDs that may still have them.
     func listUnfound(_ name: String) async throws(CommandError) {
-        let group = try await resolve(name)
-        output.show(try await unfound(in: group)) {
-            $0.objects.isEmpty ? "No unfound objects in pg \(group.id)\n" : $0.text
+        let pg = try await resolve(name)
+        output.show(try await unfound(in: pg)) {
+            $0.objects.isEmpty ? "No unfound objects in pg \(pg.id)\n" : $0.text
         }
     }
 
-    private func unfound(in group: Group) async throws(CommandError) -> UnfoundReport {
+    private func unfound(in pg: PG) async throws(CommandError) -> UnfoundReport {
         var found: [UnfoundObject] = []
         var hasMore = true
         while hasMore, found.count < PGLimits.missingObjects {
-            let answer = try await send(group, .listUnfound(after: found.last?.object))
+            let reply = try await send(pg, .listUnfound(after: found.last?.object))
             do throws(WireError) {
-                let part = try UnfoundListing(decoding: answer)
+                let part = try UnfoundListing(decoding: reply)
                 found += part.objects
                 hasMore = part.hasMore && !part.objects.isEmpty
             } catch {
-                throw unreadable(group, error)
+                throw unreadable(pg, error)
             }
         }
-        var report = UnfoundReport(found, epoch: group.epoch)
+        var report = UnfoundReport(found, epoch: pg.epoch)
         let images = await ImageOwners.find(of: found.map(\.object), in: connection.cluster)
         for (index, unfound) in found.enumerated() {
             guard let image = images[unfound.object] else { continue }
@@ -171,27 +171,27 @@ struct PGActions: Sendable {
 
     /// Marks the unfound objects of a PG as lost, in batches. Throws if an OSD that is down may still have them.
     func giveUpUnfound(_ name: String, _ remedy: Remedy, isConfirmed: Bool) async throws(CommandError) {
-        let group = try await resolve(name)
-        var done = UnfoundOutcome(pgid: group.id.description, decision: remedy.rawValue)
-        let objects = try await searchedUnfound(in: group)
-        if remedy == .delete, !isConfirmed { try await refuseToRemoveReadableData(of: objects, in: group) }
+        let pg = try await resolve(name)
+        var done = UnfoundOutcome(pgid: pg.id.description, decision: remedy.rawValue)
+        let objects = try await searchedUnfound(in: pg)
+        if remedy == .delete, !isConfirmed { try await refuseToRemoveReadableData(of: objects, in: pg) }
         done.noteLosses(in: objects)
         func show() { output.show(done) { $0.text } }
         var attempt = 0
         while true {
-            let answer = try await send(group, .giveUpUnfound(remedy.decision))
+            let reply = try await send(pg, .giveUpUnfound(remedy.decision))
             let counts: UnfoundCounts
             do throws(WireError) {
-                counts = try done.add(UnfoundAnswer(decoding: answer))
+                counts = try done.add(UnfoundAnswer(decoding: reply))
             } catch {
-                throw unreadable(group, error)
+                throw unreadable(pg, error)
             }
             if let refusal = done.refusal {
                 if done.removed + done.reverted > 0 { show() }
                 throw CommandError(errno: EBUSY, refusal)
             }
             guard counts.left > 0 else {
-                done.noteWholeLosses(in: objects, except: done.kept > 0 ? try await unfound(in: group).objects : [])
+                done.noteWholeLosses(in: objects, except: done.kept > 0 ? try await unfound(in: pg).objects : [])
                 return show()
             }
             attempt = counts.removed + counts.reverted == 0 ? attempt + 1 : 0
@@ -200,25 +200,25 @@ struct PGActions: Sendable {
                 if done.removed + done.reverted > 0 { show() }
                 throw CommandError(
                     errno: EBUSY,
-                    "pg \(group.id): \(counts.left) unfound objects are in use or being searched for again: try again")
+                    "pg \(pg.id): \(counts.left) unfound objects are in use or being searched for again: try again")
             }
             try? await Task.sleep(for: .milliseconds(500))
-            done.noteLosses(in: try await unfound(in: group).objects)
+            done.noteLosses(in: try await unfound(in: pg).objects)
         }
     }
 
     /// The unfound objects, once the primary knows their unreadable blocks. No block may be given up without being named.
-    private func searchedUnfound(in group: Group) async throws(CommandError) -> [UnfoundReport.Object] {
+    private func searchedUnfound(in pg: PG) async throws(CommandError) -> [UnfoundReport.Object] {
         for _ in 0..<Self.maxAttempts {
-            let objects = try await unfound(in: group).objects
+            let objects = try await unfound(in: pg).objects
             guard objects.contains(where: { $0.searching && $0.mightHave.isEmpty }) else { return objects }
             try? await Task.sleep(for: .milliseconds(500))
         }
-        throw CommandError(errno: EBUSY, "pg \(group.id) is still searching for readable blocks: try again later")
+        throw CommandError(errno: EBUSY, "pg \(pg.id) is still searching for readable blocks: try again later")
     }
 
     /// Throws if `delete` would remove an object as a whole although an older version or a part of it may be readable.
-    private func refuseToRemoveReadableData(of objects: [UnfoundReport.Object], in group: Group)
+    private func refuseToRemoveReadableData(of objects: [UnfoundReport.Object], in pg: PG)
         async throws(CommandError)
     {
         // The primary refuses by itself while an OSD that is down may have an object.
@@ -227,13 +227,13 @@ struct PGActions: Sendable {
         if let first = outdated.first {
             throw CommandError(
                 errno: EPERM,
-                "pg \(group.id): \(outdated.count) objects, such as \(first.loss ?? first.name), have an older version, "
+                "pg \(pg.id): \(outdated.count) objects, such as \(first.loss ?? first.name), have an older version, "
                     + "and `delete` would remove all of their data: use `revert`, or add --yes-i-really-mean-it")
         }
         let salvages = try await connection.map().supports(.lostBlocks)
         let affected = objects.filter { object in
-            guard salvages else { return object.damaged || group.erasureSets != nil }
-            return object.damagedOsd.map { $0 != group.primary } ?? false
+            guard salvages else { return object.damaged || pg.erasureSets != nil }
+            return object.damagedOsd.map { $0 != pg.primary } ?? false
         }
         guard let first = affected.first else { return }
         let remedy =
@@ -242,11 +242,11 @@ struct PGActions: Sendable {
             : "raise the cluster to level \(ClusterFeature.lostBlocks.level.rawValue)"
         throw CommandError(
             errno: EPERM,
-            "pg \(group.id): \(affected.count) objects, such as \(first.name), may be partly readable, and `delete` would "
+            "pg \(pg.id): \(affected.count) objects, such as \(first.name), may be partly readable, and `delete` would "
                 + "remove all of their data: \(remedy) to lose only the bad blocks, or add --yes-i-really-mean-it")
     }
 
-    private struct Group {
+    private struct PG {
         var id: PGID
         var pool: Name
         var primary: Int32
@@ -256,13 +256,13 @@ struct PGActions: Sendable {
     }
 
     /// The PG with this name, which must have a primary.
-    private func resolve(_ name: String) async throws(CommandError) -> Group {
+    private func resolve(_ name: String) async throws(CommandError) -> PG {
         guard let id = PGID(name) else {
             throw CommandError(
                 errno: EINVAL, "'\(name.prefix(80))' is no placement group: give POOL-ID.NUMBER, such as 1.2f")
         }
         let administration = Administration(monitor: connection, output: output)
-        let dump = try await administration.groups()
+        let dump = try await administration.pgs()
         guard let state = dump.pgStats.first(where: { $0.pgid == id.description }) else {
             throw CommandError(errno: ENOENT, "pg \(id) does not exist: `nacre pg ls` lists those that do")
         }
@@ -274,27 +274,27 @@ struct PGActions: Sendable {
         guard let pool = pools.first(where: { $0.id == id.pool }) else {
             throw CommandError(errno: ENOENT, "pool \(id.pool) does not exist: `nacre pool ls` lists those that do")
         }
-        return Group(
+        return PG(
             id: id, pool: pool.name, primary: state.actingPrimary, epoch: dump.epoch,
             erasureSets: pool.erasure == nil ? nil : (state.up, state.acting))
     }
 
     /// Sends a command to the PG's primary, and returns the reply. Throws ETIMEDOUT if there is none.
-    private func send(_ group: Group, _ command: PGCommand) async throws(CommandError) -> Bytes {
+    private func send(_ pg: PG, _ command: PGCommand) async throws(CommandError) -> Bytes {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let first = loop.makePromise(of: Bytes.self)
         let limit = loop.scheduleTask(in: .seconds(Self.answerSeconds)) {
             first.fail(
                 CommandError(
                     errno: ETIMEDOUT,
-                    "osd.\(group.primary), the primary of pg \(group.id), does not answer: see `nacre health detail`"))
+                    "osd.\(pg.primary), the primary of pg \(pg.id), does not answer: see `nacre health detail`"))
         }
         defer { limit.cancel() }
         let cluster = connection.cluster
         Task {
             do {
-                let pool = try await cluster.pool(named: group.pool)
-                first.succeed(try await pool.administer(command, group: group.id.seed))
+                let pool = try await cluster.pool(named: pg.pool)
+                first.succeed(try await pool.administer(command, group: pg.id.seed))
             } catch {
                 first.fail(error)
             }
@@ -306,11 +306,11 @@ struct PGActions: Sendable {
         }
     }
 
-    private func unreadable(_ group: Group, _ error: WireError) -> CommandError {
+    private func unreadable(_ pg: PG, _ error: WireError) -> CommandError {
         CommandError(
             errno: EPROTO,
             """
-            the answer of osd.\(group.primary) cannot be read: \(error): does it run the same version as this program?
+            the answer of osd.\(pg.primary) cannot be read: \(error): does it run the same version as this program?
             """)
     }
 }

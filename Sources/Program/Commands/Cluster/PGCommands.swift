@@ -6,7 +6,7 @@ import Wire
 struct PlacementGroupCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "pg", abstract: "Show, scrub and repair placement groups.",
-        subcommands: ClusterCommands.below("pg") + [
+        subcommands: ClusterCommands.subcommands("pg") + [
             List.self, ListByPool.self, ListByOSD.self, ListByPrimary.self, Query.self, Scrub.self, DeepScrub.self,
             Repair.self, ListInconsistent.self,
             ListUnfound.self, GiveUpUnfound.self,

@@ -27,9 +27,9 @@ package enum PoolDeletion {
 
     /// Monitors of earlier releases do not check, so the client does.
     static func check(
-        _ words: String, _ arguments: [String: String], _ monitor: any CommandAnswering
+        _ command: String, _ arguments: [String: String], _ monitor: any CommandAnswering
     ) async throws(CommandError) {
-        guard let pool = PoolInspection.pool(words, arguments), let connection = monitor as? ClusterConnection,
+        guard let pool = PoolInspection.pool(command, arguments), let connection = monitor as? ClusterConnection,
             try await !connection.map().supports(.poolDeletionChecks),
             let veto = await refusal(to: pool, in: connection.cluster)
         else { return }

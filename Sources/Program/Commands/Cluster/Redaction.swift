@@ -42,13 +42,13 @@ package enum Redaction {
     }
 
     private static func withoutCredentials(_ line: ArraySlice<UInt8>) -> [UInt8] {
-        let words = line.split(separator: 0x20, omittingEmptySubsequences: false).map { word -> [UInt8] in
-            guard let end = word.lastIndex(of: UInt8(ascii: "@")),
-                let colon = word[..<end].indices.first(where: { word[$0...].starts(with: "://".utf8) })
-            else { return Array(word) }
-            return word[..<(colon + 3)] + removed + word[end...]
+        let fields = line.split(separator: 0x20, omittingEmptySubsequences: false).map { token -> [UInt8] in
+            guard let end = token.lastIndex(of: UInt8(ascii: "@")),
+                let colon = token[..<end].indices.first(where: { token[$0...].starts(with: "://".utf8) })
+            else { return Array(token) }
+            return token[..<(colon + 3)] + removed + token[end...]
         }
-        return Array(words.joined(separator: [0x20]))
+        return Array(fields.joined(separator: [0x20]))
     }
 
     private static func lengthThroughSecretName(_ line: ArraySlice<UInt8>) -> Int? {
@@ -65,11 +65,11 @@ package enum Redaction {
     private static func withoutKeys(_ line: ArraySlice<UInt8>) -> [UInt8] {
         var (result, rest) = ([UInt8](), line)
         while !rest.isEmpty {
-            let word = rest.prefix(while: isBase64)
+            let token = rest.prefix(while: isBase64)
             // An escape stays whole, with the four digits that follow `\u`.
-            let after = rest.dropFirst(word.count)
+            let after = rest.dropFirst(token.count)
             let gap = after.starts(with: #"\u"#.utf8) ? 6 : after.first == UInt8(ascii: "\\") ? 2 : 1
-            result += looksLikeKey(word) ? removed[...] : word
+            result += looksLikeKey(token) ? removed[...] : token
             result += after.prefix(gap)
             rest = after.dropFirst(gap)
         }
@@ -82,12 +82,12 @@ package enum Redaction {
 
     /// The keys of disks are hexadecimal. Other keys are Base64, which has capitals, unlike most paths. The long symbols of
     /// backtraces stay.
-    private static func looksLikeKey(_ word: ArraySlice<UInt8>) -> Bool {
+    private static func looksLikeKey(_ token: ArraySlice<UInt8>) -> Bool {
         // The keys of clients begin like this, and a message may have cut one off.
-        if word.count >= 16, word.starts(with: "AQ".utf8) { return true }
-        guard word.count >= keyLength else { return false }
-        if word.allSatisfy({ isxdigit(Int32($0)) != 0 }) { return true }
-        let isSymbol = word.count > 64 && word.first == UInt8(ascii: "s")
-        return !isSymbol && word.contains { isupper(Int32($0)) != 0 }
+        if token.count >= 16, token.starts(with: "AQ".utf8) { return true }
+        guard token.count >= keyLength else { return false }
+        if token.allSatisfy({ isxdigit(Int32($0)) != 0 }) { return true }
+        let isSymbol = token.count > 64 && token.first == UInt8(ascii: "s")
+        return !isSymbol && token.contains { isupper(Int32($0)) != 0 }
     }
 }

@@ -26,8 +26,8 @@ struct RepairReport: Report, Hashable, Sendable {
         case .recreate: mustRecreate = true
         case .fetchObject:
             guard let object = finding.object else { return }
-            let group = finding.group ?? "?"
-            if objectsToFetch[group]?.contains(object) != true { objectsToFetch[group, default: []].append(object) }
+            let pg = finding.group ?? "?"
+            if objectsToFetch[pg]?.contains(object) != true { objectsToFetch[pg, default: []].append(object) }
         case .nextStart, .leaveIt: break
         }
     }
@@ -35,8 +35,8 @@ struct RepairReport: Report, Hashable, Sendable {
     var text: String {
         guard findings > 0 else { return "nothing to repair\n" }
         var text = ""
-        for (group, objects) in objectsToFetch.sorted(by: { $0.key < $1.key }) {
-            text += "PG \(group): \(objects.count) objects to fetch from other members\n"
+        for (pg, objects) in objectsToFetch.sorted(by: { $0.key < $1.key }) {
+            text += "PG \(pg): \(objects.count) objects to fetch from other members\n"
         }
         if mustRecreate { text += "recreate this OSD: some of the damage cannot be repaired in place\n" }
         return text

@@ -9,7 +9,7 @@ struct StoreCommand: AsyncParsableCommand {
         subcommands: [Fsck.self, RepairReportCommand.self, Export.self, Import.self, Stat.self])
 
     /// The output format.
-    struct Form: ParsableArguments {
+    struct FormatOptions: ParsableArguments {
         @Argument(help: ArgumentHelp("The directory of the store.", valueName: "dir"))
         var directory: String
         @Option(name: .shortAndLong, help: "The form of the result.")
@@ -32,20 +32,20 @@ struct StoreCommand: AsyncParsableCommand {
                 Shows a line for each error, and exits with 1 if there is any. Replays the journal, as the next start \
                 of the OSD would, and changes nothing else.
                 """)
-        @OptionGroup var form: Form
+        @OptionGroup var format: FormatOptions
         @Flag(help: "Check the metadata only, not the data.")
         var quick = false
-        func run() throws { try form.tools.check(directory: form.directory, isQuick: quick) }
+        func run() throws { try format.tools.check(directory: format.directory, isQuick: quick) }
     }
 
     struct RepairReportCommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "repair-report", abstract: "Check, and show how to repair each error.",
             discussion: "Changes nothing except what fsck does. Exits with 1 if there is any error.")
-        @OptionGroup var form: Form
+        @OptionGroup var format: FormatOptions
         @Flag(help: "Check the metadata only, not the data.")
         var quick = false
-        func run() throws { try form.tools.repairReport(directory: form.directory, isQuick: quick) }
+        func run() throws { try format.tools.repairReport(directory: format.directory, isQuick: quick) }
     }
 
     struct Export: ParsableCommand {
@@ -58,12 +58,12 @@ struct StoreCommand: AsyncParsableCommand {
                 file also contains the shards of erasure-coded PGs. If the store has shards of a PG but no copy, \
                 --pgid takes all shards that the PG could have with any pg_num.
                 """)
-        @OptionGroup var form: Form
+        @OptionGroup var format: FormatOptions
         @Option(help: ArgumentHelp("Only this PG, as 3.1f.", valueName: "pgid"))
         var pgid: String?
         @Option(help: ArgumentHelp("The file to make; - is standard output.", valueName: "path"))
         var file = "-"
-        func run() throws { try form.tools.export(directory: form.directory, only: pgid, to: file) }
+        func run() throws { try format.tools.export(directory: format.directory, only: pgid, to: file) }
     }
 
     struct Import: ParsableCommand {
@@ -74,16 +74,16 @@ struct StoreCommand: AsyncParsableCommand {
                 The store must belong to the same cluster. It must not contain any of these PGs, or a PG that has got \
                 their objects by a change of pg_num. The whole file is checked before anything is written.
                 """)
-        @OptionGroup var form: Form
+        @OptionGroup var format: FormatOptions
         @Option(help: ArgumentHelp("The file to read; - is standard input, which must be a file.", valueName: "path"))
         var file = "-"
-        func run() throws { try form.tools.importGroups(directory: form.directory, from: file) }
+        func run() throws { try format.tools.importGroups(directory: format.directory, from: file) }
     }
 
     struct Stat: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "stat", abstract: "Show which OSD a store belongs to, and what it contains.")
-        @OptionGroup var form: Form
-        func run() throws { try form.tools.stat(directory: form.directory) }
+        @OptionGroup var format: FormatOptions
+        func run() throws { try format.tools.stat(directory: format.directory) }
     }
 }

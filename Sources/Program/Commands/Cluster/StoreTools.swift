@@ -81,11 +81,11 @@ struct StoreTools {
     /// Exports the store's PGs, or the one that `only` names, to the file `path` or to standard output (`-`). The file
     /// appears only when it is complete.
     func export(directory: String, only: String?, to path: String) throws(CommandError) {
-        let group = try only.map { text throws(CommandError) in try Self.group(text) }
+        let pg = try only.map { text throws(CommandError) in try Self.pg(text) }
         let file = try ExportFile(path)
         let summary: TransferSummary
         do throws(StoreError) {
-            summary = try StoreDirectory(directory, holdsStore: true).export(only: group) { bytes throws(StoreError) in
+            summary = try StoreDirectory(directory, holdsStore: true).export(only: pg) { bytes throws(StoreError) in
                 try file.write(bytes)
             }
             try file.finish()
@@ -110,11 +110,11 @@ struct StoreTools {
         output.show(summary) { Self.text(of: $0, "imported") }
     }
 
-    private static func group(_ text: String) throws(CommandError) -> PGID {
-        guard let group = PGID(text) else {
+    private static func pg(_ text: String) throws(CommandError) -> PGID {
+        guard let pg = PGID(text) else {
             throw CommandError(errno: EINVAL, "'\(text)' is no placement group: say POOL.SEED, as 3.1f")
         }
-        return group
+        return pg
     }
 
     private static func text(of summary: TransferSummary, _ verb: String) -> String {

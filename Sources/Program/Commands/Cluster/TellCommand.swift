@@ -21,12 +21,12 @@ struct TellCommand: AsyncParsableCommand {
         guard let who = rest.popFirst() else { throw ValidationError("name a daemon") }
         // All words after the daemon's name arrive here, including the output format.
         var asked: [String] = []
-        while let word = rest.popFirst() {
-            let parts = word.split(separator: "=", maxSplits: 1).map(String.init)
+        while let argument = rest.popFirst() {
+            let parts = argument.split(separator: "=", maxSplits: 1).map(String.init)
             guard ["-f", "--format"].contains(parts.first), !asked.contains("injectargs"),
                 let name = parts.count == 2 ? parts[1] : rest.popFirst()
             else {
-                asked.append(word)
+                asked.append(argument)
                 continue
             }
             guard let format = OutputForm(rawValue: name) else { throw ValidationError("unknown format '\(name)'") }
@@ -46,22 +46,22 @@ extension Administration {
         case "injectargs":
             let options = try Self.options(words.dropFirst())
             // Query first, so that no options are set for a daemon that does not exist.
-            let answer = try await answer(of: name, "injectargs")
+            let reply = try await reply(of: name, "injectargs")
             for (option, value) in options { try await set(option, to: value, for: name) }
-            output.show(text: answer)
+            output.show(text: reply)
         case "config" where words.count == 4 && words[1] == "set":
-            let answer = try await answer(of: name, "config set")
+            let reply = try await reply(of: name, "config set")
             try await set(words[2], to: words[3], for: name)
-            output.show(text: answer)
-        default: output.show(text: try await answer(of: name, words.joined(separator: " ")))
+            output.show(text: reply)
+        default: output.show(text: try await reply(of: name, words.joined(separator: " ")))
         }
     }
 
-    private func answer(of name: String, _ words: String) async throws(CommandError) -> String {
+    private func reply(of name: String, _ words: String) async throws(CommandError) -> String {
         var arguments = ["who": name, "args": words]
         if Calling.current.program.isOfCeph { arguments["form"] = Calling.current.program.rawValue }
-        let answer: CephReport = try await report("tell", arguments)
-        return output.text(answer, as: XMLNames("report"))
+        let reply: CephReport = try await report("tell", arguments)
+        return output.text(reply, as: XMLNames("report"))
     }
 
     private func set(_ option: String, to value: String, for name: String) async throws(CommandError) {
@@ -85,13 +85,13 @@ extension Administration {
     package static func options(_ words: ArraySlice<String>) throws(CommandError) -> [(name: String, value: String)] {
         var found: [(name: String, value: String)] = []
         var rest = words.flatMap { $0.split(whereSeparator: \.isWhitespace).map(String.init) }[...]
-        while let word = rest.popFirst() {
-            guard word.hasPrefix("--") else {
-                throw CommandError(errno: EINVAL, "'\(word)' is not an option: give --OPTION VALUE", isUsage: true)
+        while let argument = rest.popFirst() {
+            guard argument.hasPrefix("--") else {
+                throw CommandError(errno: EINVAL, "'\(argument)' is not an option: give --OPTION VALUE", isUsage: true)
             }
-            let parts = word.dropFirst(2).split(separator: "=", maxSplits: 1).map(String.init)
+            let parts = argument.dropFirst(2).split(separator: "=", maxSplits: 1).map(String.init)
             guard let name = parts.first, let value = parts.count == 2 ? parts[1] : rest.popFirst() else {
-                throw CommandError(errno: EINVAL, "the value of \(word) is missing", isUsage: true)
+                throw CommandError(errno: EINVAL, "the value of \(argument) is missing", isUsage: true)
             }
             found.append((name, value))
         }

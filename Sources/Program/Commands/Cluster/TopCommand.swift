@@ -44,7 +44,7 @@ extension Administration {
                         + [ScreenLine(text: String(help.prefix(max(1, size.width - 1))), tone: .title)])
                 guard let key = screen.key(within: left) else { break }
                 if ["q", "Q", "\u{3}", "\u{4}"].contains(key) { return }
-                if let chosen = ImageOrder(rawValue: key) { order = chosen }
+                if let selected = ImageOrder(rawValue: key) { order = selected }
                 left = Self.refreshMilliseconds - Int32((ContinuousClock.now - now) / .milliseconds(1))
             }
         }

@@ -14,10 +14,10 @@ struct UpgradeCommand: AsyncParsableCommand {
             """)
     @Flag(help: "Show what would be restarted.") var dryRun = false
     @Flag(help: "Also give each daemon a service of its own, if this host does not have that yet.") var services = false
-    @OptionGroup var turn: MaintenanceLockOptions
+    @OptionGroup var lockOptions: MaintenanceLockOptions
 
     func run() async throws {
-        try await turn.administrate("upgrade") { own, output in
+        try await lockOptions.administrate("upgrade") { own, output in
             if services { try await ServiceMigration(lock: own, output: output).run(isDryRun: dryRun) }
             let upgrade = HostUpgrade(LocalServices(), own, output: output)
             guard !dryRun else { return try upgrade.show() }
@@ -32,7 +32,7 @@ struct TurnCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "turn", abstract: "Stop daemons of one host at a time.",
         discussion: "`nacre turn -- reboot` restarts this host when it is its turn.",
-        subcommands: [Run.self] + ClusterCommands.below("turn"), defaultSubcommand: Run.self)
+        subcommands: [Run.self] + ClusterCommands.subcommands("turn"), defaultSubcommand: Run.self)
 
     struct Run: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -40,12 +40,12 @@ struct TurnCommand: AsyncParsableCommand {
             discussion: """
                 The next host has its turn when all daemons of this host serve again. The exit status is that of the command.
                 """)
-        @OptionGroup var turn: MaintenanceLockOptions
+        @OptionGroup var lockOptions: MaintenanceLockOptions
         @Argument(parsing: .postTerminator, help: "The command, such as `reboot`.") var command: [String]
 
         func run() async throws {
             var status: Int32 = 0
-            try await turn.administrate(command[0]) { own, output in
+            try await lockOptions.administrate(command[0]) { own, output in
                 status = try await LockedCommand(LocalServices(), own, output: output).run(command)
             }
             if status != 0 { Glibc.exit(status) }

@@ -324,14 +324,14 @@ extension RadosAdministration {
         do {
             let record = try await record(for: plan, pool)
             let (isShown, write) = (output.format == .plain, write)
-            let shown: @Sendable (String) -> Void = { if isShown { write($0) } }
+            let printLine: @Sendable (String) -> Void = { if isShown { write($0) } }
             if plan.mode == .write {
-                shown(
+                printLine(
                     "Maintaining \(plan.concurrency) concurrent writes of \(plan.blockSize) bytes to objects of size "
                         + "\(plan.objectSize) for up to \(plan.seconds) seconds or 0 objects\n")
-                shown("Object prefix: \(record.prefix)\n")
+                printLine("Object prefix: \(record.prefix)\n")
             }
-            let run = try await pool.loop.submit { BenchDriver(plan, record, pool, show: shown) }.get()
+            let run = try await pool.loop.submit { BenchDriver(plan, record, pool, show: printLine) }.get()
             try await pool.loop.flatSubmit { run.run() }.get()
             // The run has ended, so its result does not change any more.
             let (report, made) = (run.report, run.record)
@@ -339,7 +339,7 @@ extension RadosAdministration {
             guard plan.mode == .write else { return }
             if plan.isCleaned {
                 try await clean(made, pool)
-                shown("Removed \(made.objects) objects\n")
+                printLine("Removed \(made.objects) objects\n")
             } else {
                 try await pool.perform([.writeFull(data: made.encoded)], on: ObjectName(plan.runName))
             }

@@ -14,7 +14,7 @@ struct RadosCommand: AsyncParsableCommand {
             Notify.self, Bench.self, CleanUp.self, Touch.self, Copy.self, ListSnapshots.self, ListPools.self, Lock.self,
             Export.self, Import.self, Purge.self, ListPoolSnapshots.self, Hint.self, ListInconsistentGroups.self,
             ListInconsistentObjects.self, Call.self,
-        ] + ClusterCommands.below("rados"))
+        ] + ClusterCommands.subcommands("rados"))
 }
 
 /// The pool that a command operates on.

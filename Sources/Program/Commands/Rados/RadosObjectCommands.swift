@@ -132,10 +132,10 @@ extension RadosCommand {
             let destination = RadosAdministration(
                 cluster: rados.cluster, pool: targetPool ?? rados.poolName, namespace: rados.namespace,
                 output: rados.output, write: rados.write)
-            let place = try await destination.openPool()
+            let location = try await destination.openPool()
             let name = copy ?? object
             let source = try await rados.openPool()
-            guard name != object || place.id != source.id else {
+            guard name != object || location.id != source.id else {
                 throw CommandError(
                     errno: EINVAL, "\(rados.poolName)/\(object) would be its own copy: give another name")
             }
@@ -155,15 +155,15 @@ extension RadosCommand {
                         ).first ?? .empty
                     let step: ObjectOperation =
                         offset == 0 ? .writeFull(data: data) : .write(offset: offset, data: data)
-                    if offset == 0 || !data.isEmpty { try await place.perform([step], on: to) }
+                    if offset == 0 || !data.isEmpty { try await location.perform([step], on: to) }
                     offset += UInt64(data.count)
                     if data.count < RadosAdministration.part { break }
                 }
                 var steps: [ObjectOperation] = [.clearOmap]
                 steps += attributes.map { .setAttribute(name: $0.name, value: $0.value) }
-                try await place.perform(steps, on: to)
+                try await location.perform(steps, on: to)
                 for part in RadosAdministration.batches(entries) {
-                    try await place.perform([.setOmap(entries: part)], on: to)
+                    try await location.perform([.setOmap(entries: part)], on: to)
                 }
             }
         }
@@ -188,7 +188,7 @@ extension RadosCommand {
         @Argument(help: "The object.") var object: String
         @OptionGroup var options: PoolOptions
 
-        private struct Answer: Report {
+        private struct Reply: Report {
             var pool: Name
             var name: String
             var size: UInt64
@@ -200,10 +200,10 @@ extension RadosCommand {
             let status = try await rados.run("stat-ing", object) { pool, name in
                 try ObjectStatus(decoding: try await pool.perform([.stat], on: name).first ?? .empty)
             }
-            let answer = Answer(
+            let reply = Reply(
                 pool: rados.poolName, name: object, size: status.size,
                 mtime: TimeText.local(nanoseconds: status.modified), version: status.version.description)
-            rados.output.show(answer) { "\($0.pool)/\($0.name) mtime \($0.mtime), size \($0.size)" }
+            rados.output.show(reply) { "\($0.pool)/\($0.name) mtime \($0.mtime), size \($0.size)" }
         }
     }
 

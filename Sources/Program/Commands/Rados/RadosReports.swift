@@ -29,9 +29,9 @@ package enum TimeText {
     package static func local(nanoseconds: UInt64) -> String {
         var (time, parts) = (time_t(clamping: nanoseconds / 1_000_000_000), tm())
         localtime_r(&time, &parts)
-        func format(_ form: String) -> String {
+        func format(_ fileFormat: String) -> String {
             var buffer = [CChar](repeating: 0, count: 64)
-            strftime(&buffer, 64, form, &parts)
+            strftime(&buffer, 64, fileFormat, &parts)
             return String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
         }
         let micros = String(nanoseconds % 1_000_000_000 / 1000)

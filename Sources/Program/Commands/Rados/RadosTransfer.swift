@@ -172,12 +172,12 @@ extension RadosAdministration {
                             [.setAttribute(name: attribute.name, value: attribute.value)], on: name)
                     }
                 case .data(let data):
-                    guard let place = current else { throw WireError("data belongs to no object") }
-                    try await pool.perform([.write(offset: place.offset, data: data)], on: place.name)
+                    guard let location = current else { throw WireError("data belongs to no object") }
+                    try await pool.perform([.write(offset: location.offset, data: data)], on: location.name)
                     current?.offset += UInt64(data.count)
                 case .entries(let entries):
-                    guard let place = current else { throw WireError("entries belong to no object") }
-                    try await pool.perform([.setOmap(entries: entries)], on: place.name)
+                    guard let location = current else { throw WireError("entries belong to no object") }
+                    try await pool.perform([.setOmap(entries: entries)], on: location.name)
                 case .end(let count):
                     return output.printMessage("\(count) objects are imported to pool '\(poolName)'")
                 }

@@ -85,11 +85,11 @@ extension RadosCommand {
             let result = try await rados.run("calling notify on", object) {
                 try await $0.notify($1, Bytes(message))
             }
-            for answer in result.answers {
+            for reply in result.answers {
                 let line =
-                    "reply client.\(String(answer.client, radix: 16)) cookie \(answer.cookie) : "
-                    + "\(answer.payload.count) bytes\n"
-                rados.write(line + (answer.payload.isEmpty ? "" : HexDump.lines(answer.payload)))
+                    "reply client.\(String(reply.client, radix: 16)) cookie \(reply.cookie) : "
+                    + "\(reply.payload.count) bytes\n"
+                rados.write(line + (reply.payload.isEmpty ? "" : HexDump.lines(reply.payload)))
             }
             for watcher in result.missed {
                 rados.write("timeout client.\(String(watcher.client, radix: 16)) cookie \(watcher.cookie)\n")

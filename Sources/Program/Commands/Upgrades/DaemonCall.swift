@@ -11,10 +11,10 @@ package struct DaemonCall: Hashable, Sendable {
     package var part: HostPart?
 
     /// Parses the words of a command line, with the program's path first. Nil for any other process.
-    package init?(_ words: [String]) {
-        guard words.count > 1, words[0].split(separator: "/").last?.hasPrefix("nacre") == true else { return nil }
-        var options = words.dropFirst(2)
-        let hasServe = ["s3", "backup", "mirror"].contains(words[1])
+    package init?(_ arguments: [String]) {
+        guard arguments.count > 1, arguments[0].split(separator: "/").last?.hasPrefix("nacre") == true else { return nil }
+        var options = arguments.dropFirst(2)
+        let hasServe = ["s3", "backup", "mirror"].contains(arguments[1])
         if options.first == "run" || hasServe && options.first == "serve" {
             options.removeFirst()
         } else if hasServe {
@@ -26,15 +26,15 @@ package struct DaemonCall: Hashable, Sendable {
             }
             return options.first { $0.hasPrefix(option + "=") }.map { String($0.dropFirst(option.count + 1)) }
         }
-        command = "nacre \(words[1])" + (hasServe ? " serve" : "")
-        switch words[1] {
+        command = "nacre \(arguments[1])" + (hasServe ? " serve" : "")
+        switch arguments[1] {
         case "nbd", "s3", "backup", "mirror": kind = .gateway
         case "up", "mon", "osd":
             guard let directory = value(of: "--data"),
                 options.allSatisfy({ !["--setup", "--prepare", "--start-services"].contains($0) })
             else { return nil }
             self.directory = directory
-            kind = words[1] == "up" ? .host : words[1] == "mon" ? .monitor : .osd
+            kind = arguments[1] == "up" ? .host : arguments[1] == "mon" ? .monitor : .osd
             if kind == .monitor { name = value(of: "--name") ?? "a" }
             part = value(of: "--only").flatMap(HostPart.init)
             switch part {

@@ -112,7 +112,7 @@ package enum HostUnits {
         if access("/run/systemd/system", F_OK) == 0 { try systemctl("daemon-reload") }
     }
 
-    package static func systemctl(_ words: String...) throws(CommandError) {
-        try Subprocess.require(["systemctl"] + words, from: "systemd")
+    package static func systemctl(_ arguments: String...) throws(CommandError) {
+        try Subprocess.require(["systemctl"] + arguments, from: "systemd")
     }
 }

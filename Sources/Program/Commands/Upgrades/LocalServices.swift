@@ -129,9 +129,9 @@ package struct LocalServices: HostServices {
             var absences = 0
             for _ in 0..<LocalServices.stoppingSeconds * 10 {
                 // During exec, a process briefly has neither an executable nor arguments.
-                let words = LocalServices.text("\(proc)/cmdline")
-                if isNew, !words.isEmpty { return }
-                absences = words.isEmpty ? absences + 1 : 0
+                let fields = LocalServices.text("\(proc)/cmdline")
+                if isNew, !fields.isEmpty { return }
+                absences = fields.isEmpty ? absences + 1 : 0
                 guard absences < LocalServices.checksUntilExited else {
                     throw CommandError(errno: EIO, "\(name) has ended, and does not start again: see its log")
                 }
@@ -143,9 +143,9 @@ package struct LocalServices: HostServices {
         /// Whether the process handles the restart signal. Earlier releases would simply exit.
         private var handlesRestartSignal: Bool {
             LocalServices.text("\(proc)/status").split(whereSeparator: \.isNewline).contains { line in
-                let words = line.split(whereSeparator: \.isWhitespace)
-                guard words.count == 2, ["SigIgn:", "SigCgt:"].contains(words[0]) else { return false }
-                return UInt64(words[1], radix: 16).map { $0 >> UInt64(LocalServices.renewal - 1) & 1 == 1 } ?? false
+                let fields = line.split(whereSeparator: \.isWhitespace)
+                guard fields.count == 2, ["SigIgn:", "SigCgt:"].contains(fields[0]) else { return false }
+                return UInt64(fields[1], radix: 16).map { $0 >> UInt64(LocalServices.renewal - 1) & 1 == 1 } ?? false
             }
         }
     }

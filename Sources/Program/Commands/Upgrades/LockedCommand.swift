@@ -15,11 +15,11 @@ package struct LockedCommand: Sendable {
 
     /// Runs the command, and waits until all daemons serve again. Returns its exit status. If the host is about to
     /// reboot, returns at once: the monitors release the lock when the host is back.
-    package func run(_ words: [String]) async throws(CommandError) -> Int32 {
+    package func run(_ arguments: [String]) async throws(CommandError) -> Int32 {
         let all = try services.daemons()
         if !all.isEmpty { try await lock.wait(toStop: all, of: all, called: "this host") }
         let status = try await lock.keep(all, restarts: true) { () async throws(CommandError) -> Int32? in
-            await waiting { Self.run(words) }
+            await waiting { Self.run(arguments) }
         }
         if let status, Self.isHostStopping {
             // From now on, only the reboot counts, and not the daemons that the command has already restarted.
@@ -28,7 +28,7 @@ package struct LockedCommand: Sendable {
             return status
         }
         try await lock.end(try services.daemons().union(all))
-        guard let status else { throw CommandError(errno: ENOENT, "'\(words[0])' cannot be started: is it installed?") }
+        guard let status else { throw CommandError(errno: ENOENT, "'\(arguments[0])' cannot be started: is it installed?") }
         return status
     }
 
@@ -39,11 +39,11 @@ package struct LockedCommand: Sendable {
     }
 
     /// Runs a program with the input and output of this process; nil if it cannot be started.
-    private static func run(_ words: [String]) -> Int32? {
-        var arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) } + [nil]
+    private static func run(_ positionals: [String]) -> Int32? {
+        var arguments: [UnsafeMutablePointer<CChar>?] = positionals.map { strdup($0) } + [nil]
         defer { for argument in arguments { free(argument) } }
         var child: pid_t = 0
-        guard posix_spawnp(&child, words[0], nil, nil, &arguments, environ) == 0 else { return nil }
+        guard posix_spawnp(&child, positionals[0], nil, nil, &arguments, environ) == 0 else { return nil }
         var status: Int32 = 0
         while waitpid(child, &status, 0) < 0, errno == EINTR {}
         return status & 0x7f == 0 ? status >> 8 & 0xff : 128 + status & 0x7f

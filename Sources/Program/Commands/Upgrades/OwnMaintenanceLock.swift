@@ -53,8 +53,8 @@ package struct OwnMaintenanceLock: Sendable {
         if restarts { arguments["restarts"] = "true" }
         if stopping { arguments["stopping"] = "true" }
         do throws(CommandError) {
-            let answer: MaintenanceLockReport = try await administration.report("turn take", arguments)
-            return answer.isGranted ? .granted(blockers: answer.waiting) : .waits(answer.waiting)
+            let reply: MaintenanceLockReport = try await administration.report("turn take", arguments)
+            return reply.isGranted ? .granted(blockers: reply.waiting) : .waits(reply.waiting)
         } catch {
             if Self.isTransient(error) { return .silent(error) }
             guard error.errno == EINVAL, error.description.contains("knows no command") else { throw error }

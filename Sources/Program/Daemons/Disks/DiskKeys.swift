@@ -30,15 +30,15 @@ package enum DiskKeys: Sendable {
         try await ask("disk key create", ["id": "\(id)", "origin": "\(HostName.current) \(device)"])
     }
 
-    private func ask(_ words: String, _ arguments: [String: String]) async throws(CommandError) -> String {
+    private func ask(_ command: String, _ arguments: [String: String]) async throws(CommandError) -> String {
         guard case .monitors(let monitors, let key) = self else {
             throw CommandError(errno: ENOKEY, "its disk is encrypted, and only the monitors have its key")
         }
-        let answer: DiskKey = try await ClusterConnection.with(monitors: monitors, key: key) {
+        let reply: DiskKey = try await ClusterConnection.with(monitors: monitors, key: key) {
             connection throws(CommandError) in
-            try await connection.silent.report(words, arguments)
+            try await connection.silent.report(command, arguments)
         }
-        guard let key = answer.key else { throw CommandError(errno: EPROTO, "the monitor has sent no key") }
+        guard let key = reply.key else { throw CommandError(errno: EPROTO, "the monitor has sent no key") }
         return key
     }
 }

@@ -48,10 +48,10 @@ extension DriveReport {
     /// Asks a drive. The report is empty if smartctl is missing, or the drive does not support it.
     init(of device: String) {
         // The exit status also encodes findings, so only the output counts.
-        let words = [
+        let arguments = [
             "timeout", "60", "smartctl", "--json", "--info", "--health", "--attributes", "--log=error", device,
         ]
-        self.init(smartctl: Subprocess.run(words, includesStderr: false, textLimit: 1 << 20)?.text ?? "")
+        self.init(smartctl: Subprocess.run(arguments, includesStderr: false, textLimit: 1 << 20)?.text ?? "")
     }
 
     package init(smartctl json: String) {

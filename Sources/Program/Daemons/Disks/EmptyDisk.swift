@@ -159,8 +159,8 @@ struct EmptyDisk {
     }
 
     private func zero(_ range: Range<UInt64>) throws(CommandError) {
-        let place = ["--offset", "\(range.lowerBound)", "--length", "\(range.count)"]
-        try Subprocess.require(["blkdiscard", "--force", "--zeroout"] + place + [path], from: "util-linux")
+        let extent = ["--offset", "\(range.lowerBound)", "--length", "\(range.count)"]
+        try Subprocess.require(["blkdiscard", "--force", "--zeroout"] + extent + [path], from: "util-linux")
     }
 
     /// Creates a file system with this id, unless it exists. An earlier attempt can only have been interrupted on a new
@@ -205,11 +205,11 @@ struct EmptyDisk {
         guard stat(directory, &owner) == 0 else { throw failure("cannot be given to the owner of \(directory)") }
         guard let size else { throw failure("cannot be opened") }
         // An OSD has few files, and needs no blocks that are reserved for root.
-        let words = [
+        let arguments = [
             "mkfs.ext4", "-q", "-F", "-U", id.description, "-m", "0", "-i", "262144", "-E",
             "root_owner=\(owner.st_uid):\(owner.st_gid)", path, "\((size - Self.tail) >> 10)k",
         ]
-        try Subprocess.require(words, from: "e2fsprogs")
+        try Subprocess.require(arguments, from: "e2fsprogs")
     }
 
     /// The size of its ext4 file system; nil if it has none.

@@ -70,7 +70,7 @@ struct EncryptedDisk {
         try Subprocess.require(["cryptsetup", "--version"], from: "cryptsetup-bin")
     }
 
-    private static func cryptsetup(_ words: [String], key: String) throws(CommandError) {
-        try Subprocess.require(["cryptsetup", "--key-file", "-"] + words, from: "cryptsetup-bin", input: key)
+    private static func cryptsetup(_ arguments: [String], key: String) throws(CommandError) {
+        try Subprocess.require(["cryptsetup", "--key-file", "-"] + arguments, from: "cryptsetup-bin", input: key)
     }
 }

@@ -347,8 +347,8 @@ extension Administration {
     /// The cluster's setting. If it cannot be read, the monitors still refuse an OSD that breaks it.
     var encryptsNewDisks: Bool {
         get async {
-            let answer: Bare<String>? = try? await report("config get", ["who": "mon", "key": "osd_encrypt_disks"])
-            return answer?.value == "true"
+            let reply: Bare<String>? = try? await report("config get", ["who": "mon", "key": "osd_encrypt_disks"])
+            return reply?.value == "true"
         }
     }
 }

@@ -115,9 +115,9 @@ package enum MountPoints {
         var names = path.split(separator: "/")
         let root = path.hasPrefix("/") ? "/" : "./"
         while true {
-            if let place = realpath(root + names.joined(separator: "/"), nil) {
-                defer { free(place) }
-                let found = String(cString: place)
+            if let directory = realpath(root + names.joined(separator: "/"), nil) {
+                defer { free(directory) }
+                let found = String(cString: directory)
                 return rest.isEmpty ? found : (found == "/" ? "" : found) + "/" + rest.joined(separator: "/")
             }
             guard let last = names.popLast() else { return path }

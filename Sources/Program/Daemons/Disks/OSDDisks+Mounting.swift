@@ -62,7 +62,7 @@ extension OSDDisks {
         }
         try await blocking { [key] () throws(CommandError) in
             // The OSDs of a shared disk start at the same time.
-            try FileLock.holding("/run/nacre-disk-\(id).lock") { () throws(CommandError) in
+            try FileLock.withLock("/run/nacre-disk-\(id).lock") { () throws(CommandError) in
                 if DiskMount.isMounted(location) { return }
                 // The directory is created after the file system.
                 let isNew = access(location, F_OK) != 0

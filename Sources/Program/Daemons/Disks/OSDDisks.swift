@@ -80,16 +80,16 @@ package struct OSDDisks: Sendable {
     }
 
     private static func disk(_ line: Substring) -> (osd: String, disk: Disk)? {
-        let words = line.split(separator: " ", maxSplits: 2)
-        guard words.count == 3 else { return nil }
-        let osd = String(words[0]), rest = String(words[2])
-        switch words[1] {
+        let fields = line.split(separator: " ", maxSplits: 2)
+        guard fields.count == 3 else { return nil }
+        let osd = String(fields[0]), rest = String(fields[2])
+        switch fields[1] {
         case "mounted": return (osd, Disk(path: rest, kind: .mounted))
         case "directory": return (osd, Disk(path: rest, kind: .directory))
         case "device", "encrypted":
             let parts = rest.split(separator: " ", maxSplits: 1)
             guard parts.count == 2, let id = UniqueID(String(parts[0])) else { return nil }
-            return (osd, Disk(path: String(parts[1]), kind: words[1] == "device" ? .device(id) : .encrypted(id)))
+            return (osd, Disk(path: String(parts[1]), kind: fields[1] == "device" ? .device(id) : .encrypted(id)))
         default: return nil
         }
     }

@@ -13,7 +13,7 @@ extension FurtherServices {
         let cluster = try await RunningDaemon.connect(to: monitors, key, logger, as: "mds")
         do {
             let given = configuration.listen.flatMap { ["0.0.0.0", "::"].contains($0.host) ? nil : $0 }
-            guard let host = given?.host ?? monitors.lazy.compactMap(LocalAddress.towards).first
+            guard let host = given?.host ?? monitors.lazy.compactMap(LocalAddress.sourceAddress).first
             else {
                 throw CommandError(errno: EADDRNOTAVAIL, "this host has no address towards the monitors: give --listen")
             }

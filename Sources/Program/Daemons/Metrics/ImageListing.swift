@@ -44,11 +44,11 @@ struct ImageListing: Report, Sendable {
     }
 
     private mutating func add(_ place: Images, in spec: PoolSpec) async throws {
-        let names = try await place.list(), shown = Array(names.prefix(Self.limit - images.count))
-        if shown.count < names.count {
-            problems.append("\(names.count - shown.count) images of '\(spec)' are not listed")
+        let names = try await place.list(), formatted = Array(names.prefix(Self.limit - images.count))
+        if formatted.count < names.count {
+            problems.append("\(names.count - formatted.count) images of '\(spec)' are not listed")
         }
-        for (name, result) in zip(shown, await place.infos(shown)) {
+        for (name, result) in zip(formatted, await place.infos(formatted)) {
             switch result {
             case .success(let info):
                 let snapshots = info.header.snapshots.filter { !$0.isHidden && !$0.isTemporary }

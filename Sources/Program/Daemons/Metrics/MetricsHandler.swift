@@ -13,13 +13,13 @@ final class MetricsHandler: ChannelInboundHandler {
     private let answer: @Sendable (MetricsRequest) async -> MetricsResponse
     private var head: HTTPRequestHead?
 
-    init(answer: @escaping @Sendable (MetricsRequest) async -> MetricsResponse) { self.answer = answer }
+    init(reply: @escaping @Sendable (MetricsRequest) async -> MetricsResponse) { self.answer = reply }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         switch unwrapInboundIn(data) {
         case .head(let head): self.head = head
         case .body: break
-        case .end: if let head { answer(head, context) }
+        case .end: if let head { respond(head, context) }
         }
     }
 
@@ -33,7 +33,7 @@ final class MetricsHandler: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 
-    private func answer(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
+    private func respond(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         guard head.method == .GET || head.method == .HEAD else {
             return send(MetricsResponse(.methodNotAllowed, "only GET is answered here"), to: head, context)
         }
@@ -48,15 +48,15 @@ final class MetricsHandler: ChannelInboundHandler {
         }
     }
 
-    private func send(_ answer: MetricsResponse, to head: HTTPRequestHead, _ context: ChannelHandlerContext) {
+    private func send(_ reply: MetricsResponse, to head: HTTPRequestHead, _ context: ChannelHandlerContext) {
         guard context.channel.isActive else { return }
-        let text = answer.body
-        var response = HTTPResponseHead(version: head.version, status: answer.status)
-        response.headers.add(name: "Content-Type", value: answer.type)
+        let text = reply.body
+        var response = HTTPResponseHead(version: head.version, status: reply.status)
+        response.headers.add(name: "Content-Type", value: reply.type)
         response.headers.add(name: "Content-Length", value: "\(text.count)")
         response.headers.add(name: "X-Content-Type-Options", value: "nosniff")
         response.headers.add(name: "Cache-Control", value: "no-store")
-        for (name, value) in answer.headers { response.headers.add(name: name, value: value) }
+        for (name, value) in reply.headers { response.headers.add(name: name, value: value) }
         if !head.isKeepAlive { response.headers.add(name: "Connection", value: "close") }
         context.write(wrapOutboundOut(.head(response)), promise: nil)
         if head.method != .HEAD {

@@ -39,9 +39,9 @@ package struct MetricsRequest: Sendable {
         guard let text = authorization, text.lowercased().hasPrefix("basic "),
             let data = Data(base64Encoded: String(text.dropFirst(6)))
         else { return nil }
-        let words = String(decoding: data, as: UTF8.self).split(separator: ":", maxSplits: 1).map(String.init)
-        guard words.count == 2, let secret = Secret(text: words[1]) else { return nil }
-        let name = words[0].contains(".") ? words[0] : "client.\(words[0])"
+        let fields = String(decoding: data, as: UTF8.self).split(separator: ":", maxSplits: 1).map(String.init)
+        guard fields.count == 2, let secret = Secret(text: fields[1]) else { return nil }
+        let name = fields[0].contains(".") ? fields[0] : "client.\(fields[0])"
         return EntityName(name).map { Keyring.Entry(name: $0, secret: secret) }
     }
 }

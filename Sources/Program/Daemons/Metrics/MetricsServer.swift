@@ -47,7 +47,7 @@ package actor MetricsServer {
     private static let pause: Duration = .seconds(5)
 
     /// A server that starts listening when the first daemon is added.
-    package init(_ place: ListenAddress) { self.listenAddress = place }
+    package init(_ address: ListenAddress) { self.listenAddress = address }
 
     /// Adds the metrics of a running daemon.
     func add(_ source: MetricsSource?) {
@@ -69,9 +69,9 @@ package actor MetricsServer {
         case .nowhere: wanted = nil
         case .at(let endpoint): wanted = endpoint
         case .asSet(let port):
-            var reach: String?
-            for source in sources where reach == nil { reach = await source.reach() }
-            wanted = reach == "none" ? nil : Endpoint(host: reach == "all" ? "::" : "127.0.0.1", port: port)
+            var listenScope: String?
+            for source in sources where listenScope == nil { listenScope = await source.reach() }
+            wanted = listenScope == "none" ? nil : Endpoint(host: listenScope == "all" ? "::" : "127.0.0.1", port: port)
         }
         guard wanted != open?.endpoint else { return }
         if let open { try? await open.channel.close() }
@@ -106,7 +106,7 @@ package actor MetricsServer {
                     try pipeline.addHandler(IdleStateHandler(allTimeout: MetricsHandler.idleTimeout))
                     try pipeline.addHandler(
                         MetricsHandler { [weak self] request in
-                            await self?.answer(request)
+                            await self?.respond(request)
                                 ?? MetricsResponse(.serviceUnavailable, "this daemon is stopping")
                         })
                 }
@@ -118,7 +118,7 @@ package actor MetricsServer {
         }
     }
 
-    private func answer(_ request: MetricsRequest) async -> MetricsResponse {
+    private func respond(_ request: MetricsRequest) async -> MetricsResponse {
         switch request.path {
         case "/metrics": return MetricsResponse(await text(), type: "text/plain; version=0.0.4; charset=utf-8")
         case "/", "/overview.json":
@@ -126,7 +126,7 @@ package actor MetricsServer {
             let monitors = sources.flatMap(\.monitors)
             let overview = await overviewFetcher.overview(as: request.key, from: monitors)
             // Browsers prompt for a key only when they load the page itself.
-            return request.path == "/" && overview.status != .unauthorized ? StatusPage.answer : overview
+            return request.path == "/" && overview.status != .unauthorized ? StatusPage.reply : overview
         case "/images.json":
             if let denial = request.denial(on: HostName.current) { return MetricsResponse(.forbidden, denial) }
             return await overviewFetcher.images(as: request.key, from: sources.flatMap(\.monitors))

@@ -24,25 +24,25 @@ package struct MetricsSource: Sendable {
 
     /// A monitor's metrics. Only the leader reports on the cluster, so that nothing is counted twice.
     init(_ monitor: MonitorDaemon, at endpoint: Endpoint) {
-        let place = endpoint.isEverywhere ? Endpoint(host: "127.0.0.1", port: endpoint.port) : endpoint
+        let location = endpoint.isEverywhere ? Endpoint(host: "127.0.0.1", port: endpoint.port) : endpoint
         self.init(
-            text: { await monitor.metrics() }, reach: { await monitor.setting(.metrics) }, monitors: [place])
+            text: { await monitor.metrics() }, reach: { await monitor.setting(.metrics) }, monitors: [location])
     }
 
     /// A gateway's metrics: the I/O on its open images.
     init(_ cluster: Cluster, _ use: GatewayUse, of monitors: [Endpoint]) {
-        let follower = Follower()
-        cluster.followClientSettings(for: follower)
+        let subscriber = Subscriber()
+        cluster.followClientSettings(for: subscriber)
         self.init(
             text: { ImageMetrics.text(await use.statistics()) },
             reach: {
                 let settings = await cluster.clientSettings()
-                return withExtendedLifetime(follower) { settings?.given(.metrics) ?? DaemonOption.metrics.standard }
+                return withExtendedLifetime(subscriber) { settings?.given(.metrics) ?? DaemonOption.metrics.standard }
             }, monitors: monitors)
     }
 
     /// The settings are followed while this object exists.
-    private final class Follower: Sendable {}
+    private final class Subscriber: Sendable {}
 }
 
 /// The metrics of gateways for each image. Names, labels and units are those of Ceph.
@@ -61,7 +61,7 @@ package enum ImageMetrics {
     /// The text for open images, some of which may be listed more than once.
     package static func text(_ images: [(spec: ImageSpec, statistics: ImageStatistics)]) -> Bytes {
         struct Key: Hashable {
-            var place: PoolSpec
+            var location: PoolSpec
             var image: Name
         }
         var sums: [Key: ImageStatistics] = [:]

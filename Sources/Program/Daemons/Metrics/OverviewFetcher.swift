@@ -99,10 +99,10 @@ actor OverviewFetcher {
 extension MetricsResponse {
     /// Makes the browser prompt for a name and a key.
     fileprivate static var unauthorized: MetricsResponse {
-        var answer = MetricsResponse(
+        var reply = MetricsResponse(
             .unauthorized, "the cluster needs a key with mon 'allow r': its name is the user, and the key the password")
-        answer.headers = [("WWW-Authenticate", "Basic realm=\"nacre\", charset=\"UTF-8\"")]
-        return answer
+        reply.headers = [("WWW-Authenticate", "Basic realm=\"nacre\", charset=\"UTF-8\"")]
+        return reply
     }
 }
 

@@ -8,7 +8,7 @@ import Wire
 /// User-defined names are inserted as text, never as HTML. The content security policy has the checksums of the script
 /// and the style, so the browser runs no other script.
 enum StatusPage {
-    static let answer = MetricsResponse(
+    static let reply = MetricsResponse(
         Bytes(
             "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\"><title>Nacre</title>"
                 + "<meta name=\"viewport\" content=\"width=device-width\"><style>\(style)</style></head>"

@@ -38,7 +38,7 @@ struct HostMonitor {
             guard var configuration = try await configuration(listen, others, key) else { return nil }
             configuration.join = others
             let (daemon, place) = try await RunningDaemon.monitorServing(configuration)
-            serving(isAlone ? daemon : surviving(daemon))
+            serving(isAlone ? daemon : toleratingFailure(daemon))
             return (configuration.name, place.endpoint)
         } catch {
             guard !others.isEmpty, !isAlone else { throw error }
@@ -104,7 +104,7 @@ struct HostMonitor {
     }
 
     /// If the monitor fails, the host's OSDs continue, as long as other monitors can vote.
-    private func surviving(_ monitor: RunningDaemon) -> RunningDaemon {
+    private func toleratingFailure(_ monitor: RunningDaemon) -> RunningDaemon {
         RunningDaemon(
             ready: monitor.ready,
             failed: { [directory] in

@@ -59,7 +59,7 @@ extension Up {
 
     /// The jobs that keep the host's files up to date. They end before the connection, and nothing waits for a request that
     /// has no quorum.
-    func upkeep(through cluster: Cluster, _ clusterContext: ClusterContext) -> RunningDaemon {
+    func maintenanceJobs(through cluster: Cluster, _ clusterContext: ClusterContext) -> RunningDaemon {
         let tasks = [Task { await keepMonitors(of: cluster) }, Task { await keepKeys(of: cluster, clusterContext) }]
         return RunningDaemon(ready: nil, failed: { nil }, stop: { for task in tasks { task.cancel() } })
     }
@@ -80,16 +80,16 @@ extension Up {
 
     private static func waitUntilNeeded(_ service: ServiceReport.Service, _ cluster: Cluster) async throws(CommandError)
     {
-        let words = ServiceReport.neededCommand.split(separator: " ").map(String.init)
+        let command = ServiceReport.neededCommand.split(separator: " ").map(String.init)
         while true {
             // Without a quorum the answer takes long. A cancelled task does not wait for it, so the host stops at once.
-            let (answers, sink) = AsyncThrowingStream.makeStream(of: CommandReply.self)
+            let (replies, sink) = AsyncThrowingStream.makeStream(of: CommandReply.self)
             Task {
-                do { sink.yield(try await cluster.command(words)) } catch { sink.finish(throwing: error) }
+                do { sink.yield(try await cluster.command(command)) } catch { sink.finish(throwing: error) }
             }
-            let answer: CommandReply?
-            do { answer = try await answers.first { _ in true } } catch { throw CommandError(error) }
-            guard let reply = answer else { throw .interrupted }
+            let response: CommandReply?
+            do { response = try await replies.first { _ in true } } catch { throw CommandError(error) }
+            guard let reply = response else { throw .interrupted }
             // Monitors of earlier releases refuse the command.
             if (try? [String](json: reply.output))?.contains(service.rawValue) == true { return }
             do { try await Task.sleep(for: servicePeriod) } catch { throw .interrupted }

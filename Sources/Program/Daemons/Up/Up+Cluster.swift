@@ -33,22 +33,22 @@ extension Up {
         -> ClusterContext
     {
         var member = try Membership(in: directory)
-        var guest: Guest?
+        var joiningHost: JoiningHost?
         if let token {
-            guard plan.monitor == nil || member?.guest != nil else {
+            guard plan.monitor == nil || member?.invitee != nil else {
                 throw CommandError(
                     errno: EEXIST, "the directory \(directory) has a cluster of its own: join with another directory")
             }
-            guest = try await Guest(token: token, in: directory)
+            joiningHost = try await JoiningHost(token: token, in: directory)
             member = try Membership(in: directory)
         }
         guard let member, !member.isSingleHost else { return try await begin(plan, serving) }
         var clusterContext = try await rejoin(as: member, plan, serving)
-        if guest == nil { guest = try Guest(unfinishedIn: directory) }
-        if let guest {
+        if joiningHost == nil { joiningHost = try JoiningHost(unfinishedIn: directory) }
+        if let joiningHost {
             clusterContext.settled = { [clusterContext] () async throws(CommandError) in
                 do throws(CommandError) {
-                    try await guest.end(monitors: clusterContext.monitors, key: clusterContext.key)
+                    try await joiningHost.end(monitors: clusterContext.monitors, key: clusterContext.key)
                 } catch {
                     DaemonLog.logger("up").warning("the token stays valid for the rest of its hour: \(error)")
                 }
@@ -117,12 +117,12 @@ extension Up {
         if !isOpen, Membership.key(in: directory).entry != nil { warnOfLoopback(listen) }
         let makesKeys = isOpen && plan.isNew
         if makesKeys { try await makeKeys(monitorDirectory) }
-        let (monitor, place) = try await RunningDaemon.monitorServing(
+        let (monitor, address) = try await RunningDaemon.monitorServing(
             MonitorConfiguration(directory: monitorDirectory, listen: listen))
         serving(monitor)
         var clusterContext = ClusterContext(
-            monitors: [place.endpoint], key: ownKey, host: isOpen ? listen.host : "127.0.0.1")
-        var member = Membership(monitors: clusterContext.monitors, cluster: place.cluster)
+            monitors: [address.endpoint], key: ownKey, host: isOpen ? listen.host : "127.0.0.1")
+        var member = Membership(monitors: clusterContext.monitors, cluster: address.cluster)
         let previous = try Membership(in: directory)
         (member.clusterNetwork, member.ports) = (previous?.clusterNetwork, previous?.ports)
         member.known = plan.known
@@ -133,7 +133,7 @@ extension Up {
             return clusterContext
         }
         clusterContext.isOfSeveral = true
-        (member.monitor, member.osds) = (.at(place.endpoint), plan.osds)
+        (member.monitor, member.osds) = (.at(address.endpoint), plan.osds)
         try member.save(in: directory)
         if makesKeys {
             clusterContext.settled = { [clusterContext] () async throws(CommandError) in
@@ -189,13 +189,13 @@ extension Up {
 
     /// Enables authentication in a new cluster before any other host can reach it. This is idempotent.
     private func makeKeys(_ monitorDirectory: String) async throws(CommandError) {
-        let (monitor, place) = try await RunningDaemon.monitorServing(
+        let (monitor, address) = try await RunningDaemon.monitorServing(
             MonitorConfiguration(directory: monitorDirectory, listen: Endpoint(host: "127.0.0.1", port: 0)))
         let result: Result<Void, CommandError>
         do throws(CommandError) {
             let path = "\(directory)/\(Membership.keyring)"
             // The key exists already if an earlier attempt was interrupted here.
-            let clusterContext = ClusterContext(monitors: [place.endpoint], key: ownKey, host: place.endpoint.host)
+            let clusterContext = ClusterContext(monitors: [address.endpoint], key: ownKey, host: address.endpoint.host)
             try await Self.clientOptions(clusterContext) { administration throws(CommandError) in
                 try await administration.enableAuthentication(keyring: path, cluster: nil)
             }
@@ -244,17 +244,17 @@ extension Up {
         let monitor = HostMonitor(
             directory: directory, name: plan.monitor, host: host, isWanted: monitorListen != nil,
             isAlone: plan.isOfMonitor)
-        let place = try await monitor.start(member, ownKey, serving)
+        let endpoint = try await monitor.start(member, ownKey, serving)
         var clusterContext = ClusterContext(monitors: member.monitors, key: ownKey, host: host, isOfSeveral: true)
-        if let (name, place) = place {
-            clusterContext.monitors.removeAll { $0 == place }
+        if let (name, endpoint) = endpoint {
+            clusterContext.monitors.removeAll { $0 == endpoint }
             // A new monitor must learn everything first, so it comes last.
-            clusterContext.monitors.insert(place, at: plan.monitor == nil ? clusterContext.monitors.count : 0)
+            clusterContext.monitors.insert(endpoint, at: plan.monitor == nil ? clusterContext.monitors.count : 0)
             member.known.monitor = name
-            if monitorListen?.isLoopback != true { member.monitor = .at(place) }
+            if monitorListen?.isLoopback != true { member.monitor = .at(endpoint) }
             try Membership.change(in: directory) { stored in
                 stored.known.monitor = name
-                if monitorListen?.isLoopback != true { stored.monitor = .at(place) }
+                if monitorListen?.isLoopback != true { stored.monitor = .at(endpoint) }
             }
         }
         return clusterContext
@@ -265,11 +265,11 @@ extension Up {
         var isWaiting = false
         while true {
             let missing: String
-            if case .at(let place) = member.monitor {
-                if LocalAddress.isBindable(place.host) { return place.host }
-                missing = "its address \(place.host): if that has changed, start it with --mon-listen ADDRESS"
+            if case .at(let endpoint) = member.monitor {
+                if LocalAddress.isBindable(endpoint.host) { return endpoint.host }
+                missing = "its address \(endpoint.host): if that has changed, start it with --mon-listen ADDRESS"
             } else {
-                if let host = member.monitors.lazy.compactMap(LocalAddress.towards).first { return host }
+                if let host = member.monitors.lazy.compactMap(LocalAddress.sourceAddress).first { return host }
                 missing =
                     "a route to a monitor: they are at \(member.monitors.map(\.description).joined(separator: ", "))"
             }
@@ -284,7 +284,7 @@ extension Up {
     func keepMonitors(of cluster: Cluster) async {
         await cluster.jobs.run("addresses of monitors", every: Self.refreshPeriod) {
             let monitors = try await cluster.map().monitors
-            try Membership.change(in: directory) { $0.follow(monitors) }
+            try Membership.change(in: directory) { $0.updateMonitors(monitors) }
         }
     }
 

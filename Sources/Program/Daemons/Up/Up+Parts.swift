@@ -33,7 +33,7 @@ extension Up {
             let (server, cluster) = try await startNBD(clusterContext)
             serving(server)
             guard let cluster else { return }
-            serving(upkeep(through: cluster, clusterContext))
+            serving(maintenanceJobs(through: cluster, clusterContext))
         case .service(let service):
             let clusterContext = try await existingCluster(member)
             serving(.background(ready: "\(service.rawValue) \(Self.machine)") { await run(service, clusterContext) })

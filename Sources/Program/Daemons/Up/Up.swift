@@ -135,7 +135,7 @@ package struct Up: Sendable {
             for service in ServiceReport.Service.allCases {
                 serving(.background(ready: nil) { await run(service, clusterContext, askingThrough: cluster) })
             }
-            serving(upkeep(through: cluster, clusterContext))
+            serving(maintenanceJobs(through: cluster, clusterContext))
         }
     }
 

@@ -39,7 +39,7 @@ final class CephCaller {
     /// Sends a message, and returns those that the client gets.
     func send(_ kind: CephMessage.Kind, _ body: (inout ByteWriter) -> Void) throws -> [CephMessage] {
         tid += 1
-        _ = peers.follow(world.map, nil)
+        _ = peers.advance(world.map, nil)
         let message = CephMessage(kind, tid: tid, front: .encoding(body))
         return try perform(try peers.received(message, from: session, leads: true))
     }
@@ -67,7 +67,7 @@ final class CephCaller {
     /// The messages that the client gets when the monitor sees the current records.
     func followRecords() throws -> [CephMessage] {
         let records = world.core.records
-        return try perform(peers.follow(records, after: records.all))
+        return try perform(peers.advance(records, after: records.all))
     }
 
     /// Sends a command to the monitor. With `isTell`, it has the format for a single daemon.
@@ -92,7 +92,7 @@ final class CephCaller {
             case .forward(let request, _):
                 let words = request.words.joined(separator: " ")
                 let reply = try world.command(inner, request.number, words, request.arguments)
-                let next = try peers.answered(reply, on: session, leads: true)
+                let next = try peers.handleReply(reply, on: session, leads: true)
                 messages += try perform(next)
             }
         }

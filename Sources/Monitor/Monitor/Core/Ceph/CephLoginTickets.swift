@@ -40,8 +40,8 @@ package struct CephLoginTickets {
         let expected = signatures(entity, number)
         var reader = ByteReader(ticket)
         guard (try? reader.readU64()) == number else { return false }
-        while let shown = try? reader.readRaw(Self.size) {
-            if expected.contains(where: { $0.isSameSecret(as: shown) }) { return true }
+        while let claimed = try? reader.readRaw(Self.size) {
+            if expected.contains(where: { $0.isSameSecret(as: claimed) }) { return true }
         }
         return false
     }

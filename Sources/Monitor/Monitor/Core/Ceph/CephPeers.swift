@@ -108,7 +108,7 @@ package struct CephPeers {
     }
 
     /// A client's unanswered commands, in order. They are resent when the leader changes or becomes reachable again.
-    func unanswered(_ session: SessionID) -> [CommandRequest] {
+    func pendingCommands(_ session: SessionID) -> [CommandRequest] {
         clients[session]?.pendingRequests.sorted { $0.key < $1.key }.map(\.value.request) ?? []
     }
 
@@ -121,14 +121,14 @@ package struct CephPeers {
     // MARK: Settings
 
     /// Switches to the new records after these changes.
-    package mutating func follow(_ next: MonitorRecords, after changes: [RecordChange]) -> [Action] {
+    package mutating func advance(_ next: MonitorRecords, after changes: [RecordChange]) -> [Action] {
         records = next
         let hasOtherFileSystems = changes.contains { MonitorRecords.isFileSystem($0.key) }
         guard hasOtherFileSystems || changes.contains(where: { MonitorRecords.isSetting($0.key) }) else { return [] }
         if hasOtherFileSystems { fileSystems = next.fileSystems }
         settings = CephClientSettings(next)
-        let followers = clients.filter { $0.value.settings != nil }.keys.sorted()
-        return followers.flatMap { sendSettings($0, ifChanged: true) }
+        let subscribers = clients.filter { $0.value.settings != nil }.keys.sorted()
+        return subscribers.flatMap { sendSettings($0, ifChanged: true) }
     }
 
     private mutating func sendSettings(_ session: SessionID, ifChanged: Bool) -> [Action] {
@@ -142,7 +142,7 @@ package struct CephPeers {
     // MARK: Maps
 
     /// Switches to a newly committed epoch.
-    package mutating func follow(_ next: OSDMap, _ increment: OSDMap.Increment?) -> [Action] {
+    package mutating func advance(_ next: OSDMap, _ increment: OSDMap.Increment?) -> [Action] {
         guard next.epoch > map.epoch else { return [] }
         if next.monitors != map.monitors { monitorsSince = next.epoch }
         map = next
@@ -192,8 +192,8 @@ package struct CephPeers {
 
     private func fileSystems(for session: SessionID) -> CephFileSystems {
         let capabilities = clients[session]?.client.authenticatedPeer.map(records.capabilities)
-        let shown = fileSystems.filter { capabilities?.shows(fileSystem: $0.name) ?? true }
-        return CephFileSystems(all: shown, epoch: map.epoch, cluster: map.cluster)
+        let visible = fileSystems.filter { capabilities?.isVisible(fileSystem: $0.name) ?? true }
+        return CephFileSystems(all: visible, epoch: map.epoch, cluster: map.cluster)
     }
 
     /// This monitor's rank in the monitor map that clients get.
@@ -201,9 +201,9 @@ package struct CephPeers {
 
     /// The monitor map for a client. It lists this monitor under the address that the client connected to.
     private func monitorMap(for session: SessionID, tid: UInt64 = 0) -> CephMessage {
-        let places =
+        let addresses =
             map.monitors.isEmpty ? [(identity.name, identity.endpoint)] : map.monitors.map { ($0.name, $0.endpoint) }
-        let monitors = places.compactMap { name, endpoint in
+        let monitors = addresses.compactMap { name, endpoint in
             let dialed = name == identity.name ? clients[session]?.client.dialed : nil
             return (dialed ?? CephAddress(endpoint)).map { (name: name, address: $0) }
         }
@@ -227,8 +227,8 @@ package struct CephPeers {
             if !isAllowed { log.remove(session) }
         }
         guard !log.sessions.isEmpty else { return [] }
-        return log.pendingUpdates(records.log(.cluster)).map { news in
-            .send(CephMonitorAnswer.log(news.lines, version: news.version, of: map.cluster), news.session)
+        return log.pendingUpdates(records.log(.cluster)).map { event in
+            .send(CephMonitorAnswer.log(event.lines, version: event.version, of: map.cluster), event.session)
         }
     }
 
@@ -258,8 +258,8 @@ package struct CephPeers {
         case .changePool(let change): return try changePool(change, tid, session)
         case .command(let text, let input, let isReported):
             if CephCommand.words(of: text) == "get_command_descriptions" {
-                let answer = Self.answer(text, isReported, 0, "", CephSignature.descriptions, tid)
-                return [.send(answer, session)]
+                let reply = Self.respond(text, isReported, 0, "", CephSignature.descriptions, tid)
+                return [.send(reply, session)]
             }
             let daemon = isReported ? "mon.\(identity.name)" : nil
             return try forwardCommand(text, to: daemon, isReported: isReported, tid, session, input: input)
@@ -292,10 +292,10 @@ package struct CephPeers {
         do throws(CephCommandError) {
             if let daemon { command = try CephCommand(text, to: daemon) } else { command = try CephCommand(text) }
         } catch {
-            return [.send(Self.answer(text, isReported, Errno.invalid, error.description, .empty, tid), session)]
+            return [.send(Self.respond(text, isReported, Errno.invalid, error.description, .empty, tid), session)]
         }
-        let question = RequestKind.command(text, command, isReported: isReported)
-        return try forward(question, tid, session, command.words, command.arguments, input: input)
+        let query = RequestKind.command(text, command, isReported: isReported)
+        return try forward(query, tid, session, command.words, command.arguments, input: input)
     }
 
     private mutating func changePool(
@@ -330,21 +330,21 @@ package struct CephPeers {
     }
 
     private mutating func forward(
-        _ question: RequestKind, _ tid: UInt64, _ session: SessionID, _ words: [String],
+        _ query: RequestKind, _ tid: UInt64, _ session: SessionID, _ words: [String],
         _ arguments: [String: String] = [:], input: Bytes = .empty
     ) throws(WireError) -> [Action] {
         guard let client = clients[session], client.pendingRequests.count < Self.requestLimit else {
             throw WireError("more than \(Self.requestLimit) commands at a time")
         }
-        let number = question.number(tid)
+        let number = query.number(tid)
         let request = CommandRequest(number: number, words: words, arguments: arguments, input: input)
-        clients[session]?.pendingRequests[number] = PendingRequest(kind: question, tid: tid, request: request)
+        clients[session]?.pendingRequests[number] = PendingRequest(kind: query, tid: tid, request: request)
         return [.forward(request, session)]
     }
 
     // MARK: Replies
 
-    private static func answer(
+    private static func respond(
         _ text: String, _ isReported: Bool, _ errno: Int32, _ message: String, _ output: Bytes, _ tid: UInt64
     ) -> CephMessage {
         guard !isReported else { return CephManager.answer(errno, message, output: output, tid: tid) }
@@ -352,40 +352,40 @@ package struct CephPeers {
     }
 
     /// Handles the leader's reply.
-    package mutating func answered(_ reply: CommandReply, on session: SessionID, leads: Bool) throws(WireError)
+    package mutating func handleReply(_ reply: CommandReply, on session: SessionID, leads: Bool) throws(WireError)
         -> [Action]
     {
         guard let asked = clients[session]?.pendingRequests.removeValue(forKey: reply.number) else { return [] }
         let tid = asked.tid
-        let answer: CephMessage
+        let response: CephMessage
         switch asked.kind {
         case .command(let text, let command, let isReported):
             let (message, output) = command.answer(to: reply)
-            answer = Self.answer(text, isReported, reply.errno, message, output, tid)
+            response = Self.respond(text, isReported, reply.errno, message, output, tid)
         case .version(let handle):
-            answer = CephMonitorAnswer.version(UInt64(try reply.epoch.rawValue), handle: handle, tid: tid)
+            response = CephMonitorAnswer.version(UInt64(try reply.epoch.rawValue), handle: handle, tid: tid)
         case .space(let pool):
             // The reply has no error field. Ceph does not reply to a client without permission either.
             guard reply.errno == 0 else { return [] }
-            answer = try SpaceReport(json: reply.output).message(for: pool, of: map.cluster, tid: tid)
+            response = try SpaceReport(json: reply.output).message(for: pool, of: map.cluster, tid: tid)
         case .ping:
             let health = reply.errno == 0 ? JSONText(json: String(reply.output)) : nil
-            answer = CephMonitorAnswer.ping(Bytes((["name": identity.name, "health": health] as JSONFields).json))
+            response = CephMonitorAnswer.ping(Bytes((["name": identity.name, "health": health] as JSONFields).json))
         case .poolStatistics(let names):
             guard reply.errno == 0 else { return [] }
             let pools = try SpaceReport(json: reply.output).pools.filter { names.contains($0.name) }
-            answer = CephPoolStatistics.message(pools.map { $0.forCeph(map) }, of: map.cluster, tid: tid)
+            response = CephPoolStatistics.message(pools.map { $0.forCeph(map) }, of: map.cluster, tid: tid)
         case .pool:
             let snap = UInt64(String(reply.output)).map { SnapID($0) }
             guard reply.errno == 0, !leads, mayRead(session) else {
                 let errno = reply.errno == Errno.accessDenied ? Errno.notPermitted : reply.errno
-                answer = poolAnswer(errno, epoch: map.epoch, snap: snap, tid: tid)
+                response = poolAnswer(errno, epoch: map.epoch, snap: snap, tid: tid)
                 break
             }
             return try forward(.poolEpoch(snap), tid, session, Self.epochCommand)
-        case .poolEpoch(let snap): answer = poolAnswer(0, epoch: try reply.epoch, snap: snap, tid: tid)
+        case .poolEpoch(let snap): response = poolAnswer(0, epoch: try reply.epoch, snap: snap, tid: tid)
         }
-        return [.send(answer, session)]
+        return [.send(response, session)]
     }
 }
 
