@@ -1,5 +1,6 @@
 import Glibc
 import Synchronization
+import Tasks
 
 /// A space reserve: a preallocated file that shrinks when a write finds the file system full.
 ///
@@ -49,7 +50,8 @@ package final class Ballast: Sendable {
     /// Waits briefly until this much space is available, as expected after files were removed. A child process that was
     /// just forked keeps those files open until it calls exec. After that, any store may claim their space.
     func wait(for bytes: Int) {
-        for _ in 0..<50 where available.map({ $0 < bytes }) ?? false { usleep(2000) }
+        let poller = Poller(every: .milliseconds(2), timeout: .milliseconds(200))
+while let available, available < bytes, poller.nextBlocking() {}
     }
 
     private var free: Int? {

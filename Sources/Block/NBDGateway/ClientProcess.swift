@@ -1,4 +1,5 @@
 import Glibc
+import Tasks
 
 /// The local process that uses an export through a connection. Once it has exited, no client can reconnect with a stale
 /// cache.
@@ -129,8 +130,8 @@ actor ClientProcesses {
     /// Nil for an unknown process.
     private var found: [String: ClientProcess?] = [:]
 
-    /// How many times a process that has closed its files is polled for its exit, and the pause between polls.
-    private static let maxExitPolls = 15
+    /// How long to wait for the exit of a process that has closed its files.
+    private static let exitTimeout = Duration.milliseconds(300)
     private static let exitPollInterval = Duration.milliseconds(20)
 
     func joined(_ client: String) {
@@ -140,11 +141,11 @@ actor ClientProcesses {
 
     /// True when no client is left that could come back.
     func haveEnded() async -> Bool {
-        for _ in 0..<Self.maxExitPolls {
+        let poller = Poller(every: Self.exitPollInterval, timeout: Self.exitTimeout)
+repeat {
             guard found.values.allSatisfy({ $0 != nil }) else { return false }
             if found.values.allSatisfy({ $0?.hasEnded == true }) { return true }
-            try? await Task.sleep(for: Self.exitPollInterval)
-        }
+            } while await poller.next()
         return false
     }
 }

@@ -24,10 +24,7 @@ public struct BlockedAddress: Hashable, Comparable, Sendable, CustomStringConver
 
     /// Whether the entry applies to clients at an address.
     public func contains(_ other: NumericAddress) -> Bool {
-        guard let prefix else { return other == address }
-        let free = address.bitCount - Int(prefix)
-        return other.bitCount == address.bitCount && (other.high ^ address.high) >> max(0, free - 64) == 0
-            && (other.low ^ address.low) >> free == 0
+        IPNetwork(address, length: prefix.map { Int($0) }).contains(other)
     }
 
     /// Such as `10.0.9.9` or `10.0.9.0/24`.

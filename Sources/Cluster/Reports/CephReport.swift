@@ -1,3 +1,4 @@
+import JSONTree
 import Wire
 
 /// A reply whose text and JSON are both made by the monitor. It is used by commands that exist only for Ceph's scripts,

@@ -1,3 +1,4 @@
+import JSONTree
 import Wire
 
 /// A value that can be part of the JSON of a `CephReport`.
@@ -37,20 +38,12 @@ package struct JSONFields: JSONPart, ExpressibleByDictionaryLiteral {
     /// The fields between the braces of an object. Their names must not contain escapes.
     private static func parts(of json: [UInt8]) -> [(name: String, json: String)] {
         var (parts, start, colon) = ([(name: String, json: String)](), 0, 0)
-        var (depth, isString, isEscaped) = (0, false, false)
+        var scanner = JSONScanner()
         func text(_ range: Range<Int>) -> String { String(decoding: json[range], as: UTF8.self) }
         for (index, byte) in json.enumerated() {
-            if isString {
-                if byte == UInt8(ascii: "\""), !isEscaped { isString = false }
-                isEscaped = byte == UInt8(ascii: "\\") && !isEscaped
-                continue
-            }
-            switch byte {
-            case UInt8(ascii: "\""): isString = true
-            case UInt8(ascii: "{"), UInt8(ascii: "["): depth += 1
-            case UInt8(ascii: "}"), UInt8(ascii: "]"): depth -= 1
-            case UInt8(ascii: ":") where depth == 0 && colon <= start: colon = index
-            case UInt8(ascii: ",") where depth == 0:
+            switch scanner.scan(byte) {
+            case .colon where scanner.depth == 0 && colon <= start: colon = index
+            case .comma where scanner.depth == 0:
                 parts.append((text(start + 1..<colon - 1), text(colon + 1..<index)))
                 start = index + 1
             default: break

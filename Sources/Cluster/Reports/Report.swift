@@ -1,4 +1,5 @@
 import FoundationEssentials
+import JSONTree
 import Wire
 
 /// The reply to a command, as JSON. The fields have the names that administrators' scripts know, in snake case.

@@ -1,3 +1,4 @@
+import JSONTree
 import Wire
 
 /// The XML names of a result and its rows, as in `rbd`. JSON has no such names.
@@ -17,7 +18,7 @@ package struct XMLText {
 
     package static func of(_ json: Bytes, _ names: XMLNames, isPretty: Bool) -> String {
         var writer = XMLText(isPretty: isPretty)
-        writer.write(JSONValue(json), names.root, row: names.row, depth: 0)
+        writer.write(JSONValue(output: json), names.root, row: names.row, depth: 0)
         return writer.text
     }
 
@@ -28,14 +29,13 @@ package struct XMLText {
         let end = isPretty ? "\n" : ""
         let element = Self.element(name)
         switch value {
-        case .null: text += "\(indent)<\(element)></\(element)>\(end)"
-        case .text(let scalar), .literal(let scalar):
-            text += "\(indent)<\(element)>\(Self.escaped(scalar))</\(element)>\(end)"
+        case .null, .text, .flag, .number, .largeNumber, .decimal:
+            text += "\(indent)<\(element)>\(Self.escaped(value.scalar ?? ""))</\(element)>\(end)"
         case .list(let values):
             text += "\(indent)<\(element)>\(end)"
             for value in values { write(value, Self.row(value, row), row: "row", depth: depth + 1) }
             text += "\(indent)</\(element)>\(end)"
-        case .fields(let fields):
+        case .object(let fields):
             text += "\(indent)<\(element)>\(end)"
             for (key, value) in fields.sorted(by: { $0.key < $1.key }) {
                 write(value, key, row: String(key.dropLast()), depth: depth + 1)
@@ -46,7 +46,7 @@ package struct XMLText {
 
     /// In `rbd ls -l`, the rows of snapshots are named `snapshot`.
     private static func row(_ value: JSONValue, _ name: String) -> String {
-        guard name == "image or snapshot", case .fields(let fields) = value else { return name }
+        guard name == "image or snapshot", case .object(let fields) = value else { return name }
         return fields["snapshot"] == nil ? "image" : "snapshot"
     }
 

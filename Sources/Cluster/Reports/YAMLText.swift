@@ -1,3 +1,4 @@
+import JSONTree
 import Wire
 
 /// A result as YAML, with the same fields as its JSON, sorted by name.
@@ -5,24 +6,23 @@ package enum YAMLText {
     /// Words that YAML 1.1 does not read as text.
     private static let keywords: Set<String> = ["true", "false", "null", "yes", "no", "on", "off", "y", "n"]
 
-    package static func of(_ json: Bytes) -> String { lines(JSONValue(json)).map { $0 + "\n" }.joined() }
+    package static func of(_ json: Bytes) -> String { lines(JSONValue(output: json)).map { $0 + "\n" }.joined() }
 
     private static func lines(_ value: JSONValue) -> [String] {
         switch value {
-        case .null: ["null"]
         case .text(let text): [quoted(text)]
-        case .literal(let text): [literal(text)]
+        case .null, .flag, .number, .largeNumber, .decimal: [literal(value.scalar ?? "null")]
         case .list(let values) where values.isEmpty: ["[]"]
-        case .fields(let fields) where fields.isEmpty: ["{}"]
+        case .object(let fields) where fields.isEmpty: ["{}"]
         case .list(let values): values.flatMap { lines($0).enumerated().map { ($0 == 0 ? "- " : "  ") + $1 } }
-        case .fields(let fields): fields.sorted { $0.key < $1.key }.flatMap { lines($0.value, named: quoted($0.key)) }
+        case .object(let fields): fields.sorted { $0.key < $1.key }.flatMap { lines($0.value, named: quoted($0.key)) }
         }
     }
 
     private static func lines(_ value: JSONValue, named key: String) -> [String] {
         switch value {
         case .list(let values) where !values.isEmpty: ["\(key):"] + lines(value)
-        case .fields(let fields) where !fields.isEmpty: ["\(key):"] + lines(value).map { "  " + $0 }
+        case .object(let fields) where !fields.isEmpty: ["\(key):"] + lines(value).map { "  " + $0 }
         default: lines(value).map { "\(key): \($0)" }
         }
     }

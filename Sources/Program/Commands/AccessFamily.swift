@@ -2,6 +2,7 @@ import Authentication
 import CommandSupport
 import Glibc
 import MonitorCommands
+import Tasks
 import Wire
 
 /// `auth enable` and `auth disable`.
@@ -14,8 +15,8 @@ extension Administration {
     /// repeated.
     package func enableAuthentication(keyring path: String?, cluster: String?) async throws(CommandError) {
         var report: AccessReport = try await report("auth prepare")
-        for _ in 0..<(Self.keyWaitSeconds * 5) where !report.waiting.isEmpty {
-            do { try await Task.sleep(for: .milliseconds(200)) } catch { throw .interrupted }
+        let poller = Poller(every: .milliseconds(200), timeout: .seconds(Self.keyWaitSeconds))
+while !report.waiting.isEmpty, try await poller.wait() {
             report = try await self.report("auth prepare")
         }
         guard report.waiting.isEmpty else {

@@ -3,6 +3,7 @@ import ClusterMap
 import CommandSupport
 import Glibc
 import MonitorCommands
+import Tasks
 import Wire
 
 /// A host that has joined with a token, but has not yet revoked the invitation. Until then, all steps can be repeated
@@ -75,16 +76,9 @@ package struct JoiningHost: Sendable {
 
     /// Revokes the token, once the host is running.
     package func end(monitors: [Endpoint], key: KeyChoice) async throws(CommandError) {
-        let end = ContinuousClock.now + .seconds(Self.timeLimit)
-        while true {
-            do throws(CommandError) {
-                try await revoke(monitors, key)
-                return try Membership.change(in: directory) { $0.isInvited = false }
-            } catch {
-                guard error.errno == ETIMEDOUT, ContinuousClock.now < end else { throw error }
-            }
-            do { try await Task.sleep(for: .milliseconds(500)) } catch { throw .interrupted }
-        }
+        let poller = Poller(every: .milliseconds(500), timeout: .seconds(Self.timeLimit))
+try await poller.retry(on: ETIMEDOUT) { try await revoke(monitors, key) }
+try Membership.change(in: directory) { $0.isInvited = false }
     }
 
     private func revoke(_ monitors: [Endpoint], _ key: KeyChoice) async throws(CommandError) {

@@ -4,6 +4,7 @@ import ImageMirroring
 import Logging
 import RADOS
 import Reports
+import Tasks
 import Wire
 
 extension RunningDaemon {
@@ -30,21 +31,12 @@ extension RunningDaemon {
 
     /// A daemon that consists of a task, which is cancelled to stop it.
     static func background(ready: String?, _ body: @escaping @Sendable () async -> Void) -> RunningDaemon {
-        let (end, ending) = AsyncStream.makeStream(of: Void.self)
-        let task = Task {
-            await body()
-            ending.finish()
-        }
+        let task = Task { await body() }
         return RunningDaemon(
             ready: ready, failed: { nil },
             stop: {
                 task.cancel()
-                let timer = Task {
-                    try await Task.sleep(for: backgroundTimeout)
-                    ending.finish()
-                }
-                for await _ in end {}
-                timer.cancel()
+                _ = try? await withTimeout(backgroundTimeout, then: .abandon) { await task.value }
             })
     }
 }

@@ -5,6 +5,7 @@ import NIOCore
 import Protocol
 import RADOS
 import Synchronization
+import Tasks
 import Wire
 
 /// Reports this gateway and its clients to the monitors, periodically and after each change.
@@ -47,7 +48,7 @@ package final class GatewayReporter: Sendable {
             await use?.fillReport(&report)
             isKnown.store(true, ordering: .relaxed)
             if await send(report, Self.requestTimeout) { use?.reported(report) }
-            do { try await Task.sleep(for: Self.pause) } catch { return }
+            guard await Poller(every: Self.pause).next() else { return }
         }
     }
 

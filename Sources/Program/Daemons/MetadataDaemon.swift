@@ -1,6 +1,7 @@
 import ClusterMap
 import CommandSupport
 import Logging
+import Tasks
 
 /// The name, address and cache of a metadata server.
 package struct MetadataServerConfiguration: Sendable {
@@ -24,7 +25,7 @@ extension RunningDaemon {
         let first = try await FurtherServices.startMetadataServer(configuration, monitors: monitors, key: key, logger)
         return background(ready: "mds \(configuration.name)") {
             await first()
-            while (try? await Task.sleep(for: .seconds(1))) != nil {
+            while await Poller(every: .seconds(1)).next() {
                 do throws(CommandError) {
                     try await FurtherServices.startMetadataServer(configuration, monitors: monitors, key: key, logger)()
                 } catch {

@@ -9,6 +9,7 @@ import NIOCore
 import NIOPosix
 import Protocol
 import RADOS
+import Tasks
 import VirtioBlock
 import Wire
 
@@ -226,16 +227,16 @@ extension RunningDaemon {
     ) async throws(CommandError) -> Cluster {
         let name = ClientName.own(kind)
         CrashReporter.use(monitors) { key.again?() ?? key.entry }
-        let end = ContinuousClock.now + .seconds(30)
+        let poller = Poller(every: .seconds(1), timeout: .seconds(30))
         while true {
             do throws(RADOSError) {
                 return try await Cluster.connect(
                     monitors: monitors, name: name, key: key.entry, keyAgain: key.again, logger: logger)
             } catch {
-                guard error.errno == ETIMEDOUT, ContinuousClock.now < end else { throw key.failure(error) }
+                guard error.errno == ETIMEDOUT, !poller.isExpired else { throw key.failure(error) }
                 logger.warning("waits for monitors: \(error)")
             }
-            do { try await Task.sleep(for: .seconds(1)) } catch { throw CommandError(error) }
+            try await poller.wait()
         }
     }
 

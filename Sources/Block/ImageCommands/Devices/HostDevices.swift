@@ -2,6 +2,7 @@ import CommandSupport
 import Glibc
 import KernelMapping
 import RBD
+import Tasks
 
 /// The block devices of this host that are images.
 struct HostDevices {
@@ -52,7 +53,8 @@ struct HostDevices {
             // If this fails, for example without root privileges, the device supervisor does it within a second.
             if (try? DeviceMapper.resizeToImage(device)) != nil { continue }
             guard machine != nil else { continue }
-            for _ in 0..<100 where table.device(device.number)?.size != size { usleep(50_000) }
+            let poller = Poller(every: .milliseconds(50), timeout: .seconds(5))
+while table.device(device.number)?.size != size, poller.nextBlocking() {}
         }
         try machine?.resize(disk(identity), to: size)
     }

@@ -1,4 +1,5 @@
 import Glibc
+import Tasks
 
 /// Maps images that a gateway exports to devices of the kernel.
 package struct DeviceMapper {
@@ -168,7 +169,8 @@ package struct DeviceMapper {
         }
         // A process that is just probing the device keeps it, and its names, for a moment longer.
         let table = DeviceTable()
-        for _ in 0..<50 where table.isInUse(device.number) { usleep(20_000) }
+        let poller = Poller(every: .milliseconds(20), timeout: .seconds(1))
+while table.isInUse(device.number), poller.nextBlocking() {}
         table.announce(device.number)
     }
 

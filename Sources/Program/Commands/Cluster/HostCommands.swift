@@ -5,6 +5,7 @@ import Glibc
 import MonitorCommands
 import RADOS
 import Reports
+import Tasks
 import Wire
 
 /// `nacre host …`.
@@ -47,7 +48,7 @@ struct HostCommand: AsyncParsableCommand {
                                 : "\(now.pgs) placement groups still need host \(host)")
                     }
                     last = now.pgs
-                    do { try await Task.sleep(for: .seconds(1)) } catch { throw CommandError.interrupted }
+                    try await Poller(every: .seconds(1)).wait()
                 }
                 clientOptions.output.printMessage(
                     "host \(host) has no data. `nacre host rm \(host)` removes it, `nacre host drain \(host) --undo` gives it data again"
@@ -81,7 +82,7 @@ struct HostCommand: AsyncParsableCommand {
                 } catch let error as CommandError {
                     guard steps.isTransient(error) else { throw error }
                 }
-                if isUnfinished { try await Task.sleep(for: .seconds(1)) }
+                if isUnfinished { try await Poller(every: .seconds(1)).wait() }
             }
         }
     }

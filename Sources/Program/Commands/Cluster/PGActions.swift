@@ -6,6 +6,7 @@ import NIOPosix
 import Protocol
 import RADOS
 import RBD
+import Tasks
 import Wire
 
 /// Commands that are sent to the primary of a placement group, such as `nacre pg scrub`.
@@ -202,7 +203,7 @@ struct PGActions: Sendable {
                     errno: EBUSY,
                     "pg \(pg.id): \(counts.left) unfound objects are in use or being searched for again: try again")
             }
-            try? await Task.sleep(for: .milliseconds(500))
+            try await Poller(every: .milliseconds(500)).wait()
             done.noteLosses(in: try await unfound(in: pg).objects)
         }
     }
@@ -212,7 +213,7 @@ struct PGActions: Sendable {
         for _ in 0..<Self.maxAttempts {
             let objects = try await unfound(in: pg).objects
             guard objects.contains(where: { $0.searching && $0.mightHave.isEmpty }) else { return objects }
-            try? await Task.sleep(for: .milliseconds(500))
+            try await Poller(every: .milliseconds(500)).wait()
         }
         throw CommandError(errno: EBUSY, "pg \(pg.id) is still searching for readable blocks: try again later")
     }

@@ -5,6 +5,7 @@ import Glibc
 import MonitorCommands
 import RADOS
 import RBD
+import Tasks
 import Wire
 
 /// Checks whether images still need a pool. Monitors do this as clients of their cluster before they delete one.
@@ -37,22 +38,14 @@ package enum PoolDeletion {
     }
 
     private static func refusal(to pool: Name, in cluster: Cluster) async -> CommandFailure? {
-        // Requests to an inactive PG cannot be cancelled.
-        let (results, result) = AsyncStream.makeStream(of: CommandFailure?.self)
-        let timer = Task {
-            try await Task.sleep(for: timeout)
-            result.yield(
-                usageUnknownFailure(pool, CommandError(errno: ETIMEDOUT, "some placement groups do not answer")))
-        }
-        defer { timer.cancel() }
-        Task {
-            do { result.yield(inUseFailure(pool, by: try await cluster.uses(ofPool: pool, lookingInside: true))) } catch
-            {
-                result.yield(usageUnknownFailure(pool, CommandError(error)))
-            }
-        }
-        return await results.first { _ in true } ?? nil
-    }
+do {
+let uses = try await withTimeout(timeout, then: .abandon) { try await cluster.uses(ofPool: pool, lookingInside: true) }
+guard let uses else { throw CommandError(errno: ETIMEDOUT, "some placement groups do not answer") }
+return inUseFailure(pool, by: uses)
+} catch {
+return usageUnknownFailure(pool, CommandError(error))
+}
+}
 
     private static func inUseFailure(_ pool: Name, by uses: [String]) -> CommandFailure? {
         guard !uses.isEmpty else { return nil }

@@ -1,5 +1,6 @@
 import CommandSupport
 import Glibc
+import JSONTree
 import Protocol
 import RADOS
 import Reports

@@ -3,6 +3,7 @@ import CommandSupport
 import Glibc
 import MonitorCommands
 import RADOS
+import Tasks
 
 /// `nacre upgrade`.
 struct UpgradeCommand: AsyncParsableCommand {
@@ -64,7 +65,7 @@ struct MaintenanceLockOptions: ParsableArguments {
             let own = OwnMaintenanceLock(
                 host: HostName.current, purpose: purpose, administration: asked, isForced: yesIReallyMeanIt
             ) { () throws(CommandError) in
-                do { try await Task.sleep(for: .seconds(1)) } catch { throw CommandError(error) }
+                try await Poller(every: .seconds(1)).wait()
             }
             try await body(own, clientOptions.output)
         }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import CommandSupport
 import MonitorCommands
+import Tasks
 import Wire
 
 /// `nacre -w`.
@@ -17,8 +18,7 @@ struct WatchCommand: AsyncParsableCommand {
             let status: ClusterStatus = try await monitor.report("status")
             clientOptions.output.show(status) { $0.text }
             var last = try await Self.newest(monitor).last?.seq
-            while true {
-                do { try await Task.sleep(for: .seconds(1)) } catch { throw CommandError(error) }
+            while try await Poller(every: .seconds(1)).wait() {
                 for line in try await Self.newest(monitor) where last.map({ line.seq > $0 }) ?? true {
                     clientOptions.output.show(line) { $0.text }
                     last = line.seq

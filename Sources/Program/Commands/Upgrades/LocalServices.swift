@@ -1,6 +1,7 @@
 import CommandSupport
 import Glibc
 import ObjectStore
+import Tasks
 import Wire
 
 /// The processes of this host, as the kernel lists them. systemd restarts its own services. Any other process executes
@@ -127,7 +128,8 @@ package struct LocalServices: HostServices {
                 throw CommandError(errno: errno, "\(name) cannot be signaled: \(String(cString: strerror(errno)))")
             }
             var absences = 0
-            for _ in 0..<LocalServices.stoppingSeconds * 10 {
+            let poller = Poller(every: .milliseconds(100), timeout: .seconds(LocalServices.stoppingSeconds))
+repeat {
                 // During exec, a process briefly has neither an executable nor arguments.
                 let fields = LocalServices.text("\(proc)/cmdline")
                 if isNew, !fields.isEmpty { return }
@@ -135,8 +137,7 @@ package struct LocalServices: HostServices {
                 guard absences < LocalServices.checksUntilExited else {
                     throw CommandError(errno: EIO, "\(name) has ended, and does not start again: see its log")
                 }
-                usleep(100_000)
-            }
+                } while poller.nextBlocking()
             throw CommandError(errno: ETIMEDOUT, "\(name) does not restart: see its log")
         }
 

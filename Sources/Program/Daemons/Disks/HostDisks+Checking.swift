@@ -5,6 +5,7 @@ import Glibc
 import Monitor
 import OSD
 import Reports
+import Tasks
 import Wire
 
 extension HostDisks {
@@ -62,14 +63,13 @@ extension HostDisks {
         }
         guard let before = try await capacity(of: osd), before > 0 else { return }
         try fileSystem.grow(marking: kind.isEncrypted ? nil : id)
-        let deadline = ContinuousClock.now + Self.growthTimeout
-        while .now < deadline {
+        let poller = Poller(every: .seconds(1), timeout: Self.growthTimeout)
+        repeat {
             // A report may be from the middle of the resizing, so it only shows that the OSD grows with its disk.
             if let after = try await capacity(of: osd), after > before + (64 << 20) {
                 return try await scaleWeight(of: osd, by: Double(newSize) / Double(oldSize), size: newSize)
             }
-            try await pause()
-        }
+        } while try await poller.wait()
         printMessage("\(raw.path) has grown, but \(osd) was created with a fixed --capacity")
     }
 

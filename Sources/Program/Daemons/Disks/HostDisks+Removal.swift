@@ -4,6 +4,7 @@ import Commands
 import Glibc
 import RADOS
 import Reports
+import Tasks
 import Wire
 
 extension HostDisks {
@@ -67,7 +68,7 @@ extension HostDisks {
             } catch {
                 // The OSD may not be marked down yet, or another one has failed meanwhile.
                 guard [EBUSY, EAGAIN].contains(error.errno) else { throw error }
-                try await pause()
+                try await Poller(every: .seconds(1)).wait()
                 try await waitUntilDrained(disk)
             }
         }
@@ -123,7 +124,7 @@ extension HostDisks {
                 // This may take hours, during which the monitors may lose their quorum.
                 guard [ETIMEDOUT, EAGAIN].contains(error.errno) else { throw error }
             }
-            try await pause()
+            try await Poller(every: .seconds(1)).wait()
         }
     }
 

@@ -6,6 +6,7 @@ import Monitor
 import ObjectStore
 import RADOS
 import Reports
+import Tasks
 import Wire
 
 /// The disks of this host, as `nacre disk` changes them while the other daemons run. Each command can be repeated after
@@ -76,12 +77,8 @@ package struct HostDisks: Sendable {
         while true {
             let map = try await connection.map()
             if map.epoch.rawValue >= newest.epoch { return map }
-            try await pause(.milliseconds(50))
+            try await Poller(every: .milliseconds(50)).wait()
         }
-    }
-
-    func pause(_ duration: Duration = .seconds(1)) async throws(CommandError) {
-        do { try await Task.sleep(for: duration) } catch { throw .interrupted }
     }
 
     // MARK: What the host has
@@ -185,7 +182,7 @@ package struct HostDisks: Sendable {
     /// Mounts the disks of an OSD's service, and retries until the timeout. Controllers, multipath and LVM may provide a
     /// disk late, and the monitors may have no quorum yet.
     package static func open(_ id: OSDID, keys: DiskKeys, timeout: Duration) async throws(CommandError) {
-        let directory = HostUnits.directory, deadline = ContinuousClock.now + timeout
+        let directory = HostUnits.directory, poller = Poller(every: .seconds(1), timeout: timeout)
         let name: String
         if let member = try Membership(in: directory) {
             guard let known = member.known.name(of: id) else {
@@ -202,9 +199,8 @@ package struct HostDisks: Sendable {
         }
         while true {
             do throws(CommandError) { return try await OSDDisks(in: directory).attach(name, keys: keys) } catch {
-                guard .now < deadline else { throw CommandError(errno: error.errno, "\(id): \(error)") }
+                guard try await poller.wait() else { throw CommandError(errno: error.errno, "\(id): \(error)") }
             }
-            do { try await Task.sleep(for: .seconds(1)) } catch { throw .interrupted }
         }
     }
 

@@ -6,6 +6,7 @@ import NIOHTTP1
 import NIOPosix
 import Protocol
 import RADOS
+import Tasks
 import Wire
 
 /// The HTTP server for the status page, and for the Prometheus metrics of all daemons in a process. Nothing depends on
@@ -55,10 +56,8 @@ package actor MetricsServer {
         sources.append(source)
         guard updateTask == nil else { return }
         updateTask = Task { [weak self] in
-            while !Task.isCancelled {
-                await self?.updateListener()
-                do { try await Task.sleep(for: Self.pause) } catch { return }
-            }
+            guard !Task.isCancelled else { return }
+repeat { await self?.updateListener() } while await Poller(every: Self.pause).next()
         }
     }
 

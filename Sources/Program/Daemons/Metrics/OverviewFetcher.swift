@@ -3,6 +3,7 @@ import ClusterMap
 import Protocol
 import RADOS
 import Reports
+import Tasks
 import Wire
 
 /// Fetches the overview from the monitors for viewers of the status page. It uses each viewer's key, if keys are
@@ -85,8 +86,7 @@ actor OverviewFetcher {
 
     /// Closes idle connections.
     private func sweep() async {
-        while !viewers.isEmpty {
-            do { try await Task.sleep(for: Self.idleTimeout) } catch { break }
+        while !viewers.isEmpty, await Poller(every: Self.idleTimeout).next() {
             for (key, visit) in viewers where visit.last + Self.idleTimeout < .now {
                 viewers[key] = nil
                 await visit.cluster.shutdown()

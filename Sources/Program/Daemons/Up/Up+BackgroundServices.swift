@@ -7,6 +7,7 @@ import MonitorCommands
 import Protocol
 import RADOS
 import Reports
+import Tasks
 
 /// The metadata server, and the backup and mirror services of a host. Each starts, and gets its key, only when the cluster has work for it. So
 /// nothing is stored for it until the cluster has the format level of that work.
@@ -22,7 +23,7 @@ extension Up {
         let logger = DaemonLog.logger(service.rawValue), name = Self.entity(of: service)
         // A service that ended would be started again.
         while service == .mds, !hasMetadataServer {
-            guard (try? await Task.sleep(for: .seconds(3600))) != nil else { return }
+            guard await Poller(every: .seconds(3600)).next() else { return }
         }
         var (isNeeded, isRefused) = (false, false)
         repeat {
@@ -54,7 +55,7 @@ extension Up {
                 isRefused = error.errno == EACCES && !isRefused
                 if !Task.isCancelled { logger.warning("the \(service.rawValue) service waits: \(error.description)") }
             }
-        } while (try? await Task.sleep(for: Self.servicePeriod)) != nil
+        } while await Poller(every: Self.servicePeriod).next()
     }
 
     /// The jobs that keep the host's files up to date. They end before the connection, and nothing waits for a request that
@@ -92,7 +93,7 @@ extension Up {
             guard let reply = response else { throw .interrupted }
             // Monitors of earlier releases refuse the command.
             if (try? [String](json: reply.output))?.contains(service.rawValue) == true { return }
-            do { try await Task.sleep(for: servicePeriod) } catch { throw .interrupted }
+            try await Poller(every: servicePeriod).wait()
         }
     }
 }

@@ -6,6 +6,7 @@ import Glibc
 import Logging
 import Monitor
 import RADOS
+import Tasks
 import Wire
 
 /// What the daemons of this host need to know about their cluster.
@@ -275,7 +276,7 @@ extension Up {
             }
             if !isWaiting { DaemonLog.logger("up").warning("this host waits for \(missing)") }
             isWaiting = true
-            do { try await Task.sleep(for: .seconds(1)) } catch { throw CommandError(error) }
+            try await Poller(every: .seconds(1)).wait()
         }
     }
 

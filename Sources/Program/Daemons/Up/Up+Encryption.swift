@@ -2,6 +2,7 @@ import CommandSupport
 import Commands
 import Glibc
 import Logging
+import Tasks
 
 /// The encrypted disks of `nacre up`.
 extension Up {
@@ -45,14 +46,12 @@ extension Up {
 
     /// Mounts the disk of an OSD. An encrypted one waits until the monitors have a quorum.
     func attach(_ name: String, _ plan: Plan, _ clusterContext: ClusterContext) async throws(CommandError) {
-        while true {
-            do throws(CommandError) { return try await plan.disks.attach(name, keys: clusterContext.diskKeys) } catch {
-                guard [ETIMEDOUT, EAGAIN].contains(error.errno) else { throw error }
-                DaemonLog.logger("up").warning(
-                    "\(directory)/\(name) waits for the key of its disk: \(error.description)")
-            }
-            do { try await Task.sleep(for: .seconds(1)) } catch { throw CommandError(error) }
-        }
+        func log(_ error: CommandError) {
+DaemonLog.logger("up").warning("\(directory)/\(name) waits for the key of its disk: \(error.description)")
+}
+try await Poller(every: .seconds(1)).retry(on: ETIMEDOUT, EAGAIN, log: log) {
+try await plan.disks.attach(name, keys: clusterContext.diskKeys)
+}
     }
 }
 

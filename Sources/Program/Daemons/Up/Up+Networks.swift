@@ -4,6 +4,7 @@ import Commands
 import Glibc
 import Logging
 import OSD
+import Tasks
 
 /// The network for replication, and the ports of OSDs. Later starts remember both.
 extension Up {
@@ -32,15 +33,10 @@ extension Up {
         configuration.listen = Endpoint(host: configuration.listen.host, port: range?.lowerBound ?? 0)
         configuration.lastPort = range?.upperBound
         guard let network = member?.clusterNetwork else { return }
-        while true {
-            do throws(CommandError) {
-                let host = try HostAddresses.address(in: network, option: "--cluster-network")
-                return configuration.clusterListen = Endpoint(host: host, port: range?.lowerBound ?? 0)
-            } catch {
-                guard error.errno == EADDRNOTAVAIL else { throw error }
-                DaemonLog.logger("up").warning("the OSDs wait: \(error.description)")
-            }
-            do { try await Task.sleep(for: .seconds(1)) } catch { throw CommandError(error) }
-        }
+        func log(_ error: CommandError) { DaemonLog.logger("up").warning("the OSDs wait: \(error.description)") }
+let host = try await Poller(every: .seconds(1)).retry(on: EADDRNOTAVAIL, log: log) {
+try HostAddresses.address(in: network, option: "--cluster-network")
+}
+configuration.clusterListen = Endpoint(host: host, port: range?.lowerBound ?? 0)
     }
 }

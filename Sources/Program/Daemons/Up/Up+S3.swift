@@ -2,6 +2,7 @@ import CommandSupport
 import Commands
 import Glibc
 import Logging
+import Tasks
 import Wire
 
 extension Up {
@@ -19,7 +20,7 @@ extension Up {
                 DaemonLog.logger("up").error("cannot serve S3 yet, retrying: \(failure.description)")
                 var next = failure
                 while next.description == failure.description {
-                    do { try await Task.sleep(for: Self.s3Period) } catch { return }
+                    guard await Poller(every: Self.s3Period).next() else { return }
                     guard let again = await tryS3(s3, clusterContext, serving, isRefused: next.errno == EACCES) else {
                         return
                     }

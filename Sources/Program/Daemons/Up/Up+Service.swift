@@ -4,6 +4,7 @@ import Commands
 import Glibc
 import Logging
 import OSD
+import Tasks
 
 /// `nacre up` as a service that does not run as root. The steps that require root run beforehand: once when the host is
 /// set up, and at each start for its disks.
@@ -28,28 +29,17 @@ extension Up {
         let disks = try OSDDisks(in: directory)
         var uptime = timespec()
         clock_gettime(CLOCK_BOOTTIME, &uptime)
-        let deadline = ContinuousClock.now + (uptime.tv_sec < bootSeconds ? lateDiskTimeout : .zero)
+        // systemd does not wait for disks that a controller, multipath or LVM provides late.
+let poller = Poller(every: .milliseconds(500), timeout: uptime.tv_sec < bootSeconds ? lateDiskTimeout : .zero)
         await withTaskGroup { group in
             for (name, disk) in disks.disks {
                 guard case .device = disk.kind else { continue }
                 group.addTask {
-                    do throws(CommandError) { try await attach(name, of: disks, until: deadline) } catch {
+                    do throws(CommandError) { try await poller.retry(on: ENODEV) { try await disks.attach(name) } } catch {
                         DaemonLog.logger("up").error("\(directory)/\(name): \(error.description)")
                     }
                 }
             }
-        }
-    }
-
-    /// Retries until the deadline: systemd does not wait for disks that a controller, multipath or LVM provides late.
-    private static func attach(
-        _ name: String, of disks: OSDDisks, until deadline: ContinuousClock.Instant
-    ) async throws(CommandError) {
-        while true {
-            do throws(CommandError) { return try await disks.attach(name) } catch {
-                guard error.errno == ENODEV, .now < deadline else { throw error }
-            }
-            do { try await Task.sleep(for: .milliseconds(500)) } catch { throw CommandError(error) }
         }
     }
 

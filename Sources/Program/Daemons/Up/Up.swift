@@ -10,6 +10,7 @@ import OSD
 import ObjectClass
 import RADOS
 import Reports
+import Tasks
 import Wire
 
 /// Runs the daemons of one host, or one of them, in one directory: a monitor (or the address of a remote one), OSDs, an
@@ -162,7 +163,7 @@ package struct Up: Sendable {
                 guard clusterContext.isOfSeveral, isRefused || error.errno == ETIMEDOUT else { throw error }
                 DaemonLog.logger("up").warning("the NBD server waits for monitors: \(error.description)")
             }
-            do { try await Task.sleep(for: .seconds(1)) } catch { throw CommandError(error) }
+            try await Poller(every: .seconds(1)).wait()
         }
     }
 
