@@ -87,7 +87,7 @@ public final class TLSContext: @unchecked Sendable {
     }
 }
 
-/// The limits of encrypted connections, in one place.
+/// The limits of encrypted connections.
 public enum TLSLimits {
     /// The maximum size in bytes of an initiator's label: a name or a ticket.
     public static let labelBytes = 8192

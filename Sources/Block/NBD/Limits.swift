@@ -1,4 +1,4 @@
-/// All limits of the NBD server in one place. Those that come from the protocol name their section of `doc/proto.md`.
+/// All limits of the NBD server. Those that come from the protocol name their section of `doc/proto.md`.
 /// Their relations are checked when a server is created.
 public enum Limits {
     // MARK: Negotiation

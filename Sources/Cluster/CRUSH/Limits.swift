@@ -1,4 +1,4 @@
-/// The limits of a CRUSH map, in one place. `crushtool` of Ceph 16 can compile every map within them, except that it
+/// The limits of a CRUSH map. `crushtool` of Ceph 16 can compile every map within them, except that it
 /// accepts devices heavier than 100 only in the compiled form.
 public enum CRUSHLimits {
     /// Device numbers are below this.

@@ -1,4 +1,4 @@
-/// The limits of a cluster map, in one place.
+/// The limits of a cluster map.
 public enum MapLimits {
     /// The maximum size in bytes of a pool's name.
     public static let name = 255

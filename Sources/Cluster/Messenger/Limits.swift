@@ -1,7 +1,7 @@
 import Protocol
 import Wire
 
-/// The limits of the messenger, in one place.
+/// The limits of the messenger.
 public enum MessengerLimits {
     /// The maximum size in bytes of a frame's payload.
     public static let payloadBytes = MessageLimits.encodedSize

@@ -1,6 +1,6 @@
 import Messenger
 
-/// The limits of the monitor client, in one place.
+/// The limits of the monitor client.
 public enum MonitorClientLimits {
     /// How long one monitor may take to answer before the next one is tried.
     public static let attemptMilliseconds = 3_000

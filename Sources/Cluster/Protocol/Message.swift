@@ -105,7 +105,7 @@ public enum Message: Sendable {
     }
 }
 
-/// The limits of any message, in one place.
+/// The limits of any message.
 public enum MessageLimits {
     /// The maximum size in bytes of an encoded message: the largest payload and what surrounds it.
     public static let encodedSize = payload + (1 << 20)

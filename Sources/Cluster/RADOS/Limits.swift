@@ -1,6 +1,6 @@
 import Protocol
 
-/// The limits of a client of the cluster, in one place. The relations between them are checked when an `Objecter` is made.
+/// The limits of a client of the cluster. The relations between them are checked when an `Objecter` is made.
 public enum ClientLimits {
     /// A random id for a client instance or a watch. Programs that read JSON may keep no more than 53 bits.
     package static func randomNumber() -> UInt64 { UInt64.random(in: 1..<1 << 53) }

@@ -15,7 +15,7 @@ package struct FileSystemRecord: Report, Hashable, Sendable {
         }
     }
 
-    /// The place of one active server. It has its own log, sessions and subvolumes.
+    /// The role of one active server. It has its own log, sessions and subvolumes.
     package struct Rank: Codable, Hashable, Sendable {
         /// Its server, and the epoch in which that took over. Rank 0 keeps a failed one until it has a successor. Other
         /// ranks then have none, so that clients ask the live ones.

@@ -1,6 +1,6 @@
 import Wire
 
-/// What a metadata server tells the monitors, as the input file of `mds beacon`. The leader answers when it has news
+/// What a metadata server tells the monitors, as the input file of `mds beacon`. The leader answers when it has changes
 /// for the server, or after a second, and the server then sends the next beacon.
 package struct MetadataBeacon: Report, Sendable {
     package static let words = ["mds", "beacon"]
@@ -39,7 +39,7 @@ package struct MetadataBeacon: Report, Sendable {
 
         package init() {}
 
-        /// The figures of two ranks together. Most clients have a session at each.
+        /// The metrics of two ranks together. Most clients have a session at each.
         package func adding(_ other: Statistics) -> Statistics {
             var sum = self
             (sum.clients, sum.capabilities) = (max(clients, other.clients), capabilities &+ other.capabilities)

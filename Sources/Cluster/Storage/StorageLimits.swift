@@ -1,6 +1,6 @@
 import Wire
 
-/// The limits of what a store keeps, in one place.
+/// The limits of what a store keeps.
 public enum StorageLimits {
     /// The maximum size in bytes of one object: enough for RBD (object sizes up to 32 MiB), and for what other users of
     /// the store may want.

@@ -8,7 +8,7 @@ import Wire
 package struct Autoscaler {
     package enum Mode: String { case on, warn, off }
 
-    /// The figures of one pool.
+    /// The metrics of one pool.
     package struct Estimate {
         package var pool: Pool
         package var mode: Mode

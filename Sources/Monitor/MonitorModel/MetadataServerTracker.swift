@@ -63,7 +63,7 @@ package struct MetadataServerTracker {
         rank.server.flatMap { servers[$0.instance]?.beacon }
     }
 
-    /// The figures of all ranks that have a server; nil if none has.
+    /// The metrics of all ranks that have a server; nil if none has.
     package func statistics(of fileSystem: FileSystemRecord) -> MetadataBeacon.Statistics? {
         let all = fileSystem.ranks.compactMap(beacon).map(\.statistics)
         return all.isEmpty ? nil : all.reduce(MetadataBeacon.Statistics()) { $0.adding($1) }

@@ -29,7 +29,7 @@ package struct ServiceTracker {
         if awaitedSince[report.service] != nil { awaitedSince[report.service] = now }
     }
 
-    /// Drops old reports, and notes which services have work.
+    /// Drops old reports, and records which services have work.
     package mutating func tick(now: UInt64, needed: () -> [ServiceReport.Service]) {
         guard now - lastCheck >= Self.checkInterval else { return }
         lastCheck = now

@@ -13,7 +13,7 @@ extension ClusterConnection {
         try await bootstrapState("monitor", ["name": name], monitors, key)
     }
 
-    /// Fetches the bootstrap state for a volunteer: a monitor that gets a vote automatically once there are enough
+    /// Fetches the bootstrap state for a candidate: a monitor that gets a vote automatically once there are enough
     /// monitors. A monitor at another address may already be called `name`, so the returned key determines the name.
     /// Nil if the cluster has enough monitors, unless `always` is set.
     package static func bootstrapState(

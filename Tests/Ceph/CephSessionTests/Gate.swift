@@ -3,7 +3,7 @@ import CephSession
 import CephWire
 import Wire
 
-/// A gatekeeper that admits the clients on its list, and optionally unauthenticated ones.
+/// A authenticator that admits the clients on its list, and optionally unauthenticated ones.
 final class Gate: CephMonitorGatekeeper {
     var admitsUnauthenticated = true
     /// Keyed by entity name or ticket.

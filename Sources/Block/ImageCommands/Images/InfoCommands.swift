@@ -367,7 +367,7 @@ private struct BarredReport: Codable {
     var clients: [Clients]
     /// The owner that took the image over.
     var owner: String
-    /// The command that gives the image back to the barred clients.
+    /// The command that gives the image back to the fenced clients.
     var liftedBy: String
 
     /// Nil if every client may change the image.

@@ -53,7 +53,7 @@ extension CephGatekeeper {
     public func lastReceived(from client: UInt64, cookie: UInt64) -> UInt64? { nil }
 }
 
-/// The gatekeeper of a monitor, at which clients log in.
+/// The authenticator of a monitor, at which clients log in.
 public protocol CephMonitorGatekeeper: CephGatekeeper {
     /// Whether tickets can be issued.
     var hasTickets: Bool { get }

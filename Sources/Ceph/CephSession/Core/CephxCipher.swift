@@ -76,7 +76,7 @@ package struct CephxCipher {
 }
 
 extension CephGatekeeper {
-    /// The cipher for a key, using this gatekeeper's random numbers.
+    /// The cipher for a key, using this authenticator's random numbers.
     package func seal(_ secret: Secret) -> CephxCipher { CephxCipher(secret) { self.unguessable($0) } }
 
     /// A new session key, of the same type as the client's own key.

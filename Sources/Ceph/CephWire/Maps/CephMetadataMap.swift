@@ -33,7 +33,7 @@ package struct CephMetadataMap {
     /// The map for a file system that does not exist.
     package init(epoch: UInt32) { self.epoch = epoch }
 
-    /// The epoch that clients see. Each of ours stands for two of theirs.
+    /// The epoch that clients see. It advances by two for each of our epochs.
     package var version: UInt64 { 2 * UInt64(epoch) + 1 }
 
     /// The messages for a client that has at least the version `known`; nil if it has no map.

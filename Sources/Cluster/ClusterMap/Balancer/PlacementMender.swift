@@ -116,7 +116,7 @@ struct PlacementMender {
 }
 
 extension OSDMap {
-    /// The changes to upmaps that this map needs: those that mend the placements of `pools`, and the removal of items
+    /// The changes to upmaps that this map needs: those that repair the placements of `pools`, and the removal of items
     /// that have become stale.
     ///
     /// - Parameter shardsPerDomain: how many shards of a pool's PG the rule puts into one failure domain.

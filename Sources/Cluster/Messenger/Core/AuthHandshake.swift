@@ -62,7 +62,7 @@ package final class AuthHandshake {
         session = try TLSSession(initiator: .initiator, showing: credential, protocols: formats.map(\.rawValue))
     }
 
-    /// Waits for an initiator. Without a gatekeeper, no initiator can authenticate.
+    /// Waits for an initiator. Without an authenticator, no initiator can authenticate.
     package init(admittedBy gatekeeper: (any Gatekeeper)?, encrypted: Bool) {
         role = .acceptor(gatekeeper)
         isEncrypted = encrypted

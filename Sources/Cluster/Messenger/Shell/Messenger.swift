@@ -47,7 +47,7 @@ public final class Messenger<Handler: MessengerHandler> {
     private(set) var expectsMoreInput: ((UnsafeMutableRawBufferPointer) -> Int, ConnectionID) -> Void = { _, _ in }
 
     /// A messenger that listens nowhere and has no connections. It keeps `handler`, and itself, alive until `shutdown`.
-    /// Without a gatekeeper, it communicates only with processes of this host, without authentication.
+    /// Without an authenticator, it communicates only with processes of this host, without authentication.
     public init(
         identity: Identity, gatekeeper: (any Gatekeeper)? = nil, encryption: Encryption = .betweenHosts,
         handler: Handler, on loop: any EventLoop, logger: Logger

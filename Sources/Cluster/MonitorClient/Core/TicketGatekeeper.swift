@@ -3,11 +3,11 @@ import Protocol
 import SecureTransport
 import Wire
 
-/// The gatekeeper of clients and OSDs. This end authenticates to monitors with its own key, and to OSDs with a ticket
+/// The authenticator of clients and OSDs. This end authenticates to monitors with its own key, and to OSDs with a ticket
 /// from a monitor. An OSD opens the tickets of its peers with the keys that monitors give to OSDs. `MonitorClient`
 /// keeps all this up to date.
 ///
-/// The gatekeeper has no clock: a ticket is valid while its key is among those that a monitor last reported. While no
+/// The authenticator has no clock: a ticket is valid while its key is among those that a monitor last reported. While no
 /// monitor answers, nothing expires.
 public final class TicketGatekeeper: Gatekeeper {
     private var own: Credential?
@@ -20,7 +20,7 @@ public final class TicketGatekeeper: Gatekeeper {
     /// key is an impostor.
     private(set) var requiresKey = false
 
-    /// Creates a gatekeeper with this key, or without a key if `entry` is nil. With a key, it assumes that keys are
+    /// Creates an authenticator with this key, or without a key if `entry` is nil. With a key, it assumes that keys are
     /// required until a monitor reports otherwise.
     public init(_ entry: Keyring.Entry? = nil) {
         own = entry.flatMap { Self.credential($0) }
@@ -76,7 +76,7 @@ public final class TicketGatekeeper: Gatekeeper {
         requiresKey = isRequired && presentsKey && own != nil
     }
 
-    // MARK: Gatekeeper
+    // MARK: Authenticator
 
     public func credential(for service: Service) -> Credential? {
         switch service {

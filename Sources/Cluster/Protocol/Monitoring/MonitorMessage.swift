@@ -187,7 +187,7 @@ public struct OSDStatistics: Sendable {
     public var machine: String?
     /// The release of the OSD's build; nil if it is not sent.
     public var release: String?
-    /// The OSD's performance figures; nil if they are not sent.
+    /// The OSD's performance metrics; nil if they are not sent.
     public var performance: OSDPerformance?
     /// Where the OSD's store is; nil if it is not sent.
     public var storeLocation: StoreLocation?
@@ -456,7 +456,7 @@ public struct CommandReply: Hashable, Sendable {
     }
 }
 
-/// The limits of what monitors receive and send, in one place.
+/// The limits of what monitors receive and send.
 public enum MonitorLimits {
     /// The maximum number of increments in one map update; a subscriber further behind gets a full map.
     public static let increments = 256

@@ -1,7 +1,7 @@
 import ClusterMap
 import Wire
 
-/// An OSD's performance figures, which it reports with its statistics.
+/// An OSD's performance metrics, which it reports with its statistics.
 public struct OSDPerformance: Hashable, Sendable {
     /// The recent commit latency of the OSD's disk in milliseconds; 0 without writes.
     public var commitMilliseconds: UInt32 = 0

@@ -152,7 +152,7 @@ public struct Watcher: Hashable, Sendable {
     }
 }
 
-/// The limits of a client's request, in one place.
+/// The limits of a client's request.
 public enum OperationLimits {
     /// The maximum number of steps of a request.
     public static let steps = 32

@@ -167,7 +167,7 @@ public struct PGTuning: Hashable, Sendable {
     public init() {}
 }
 
-/// The limits of messages between members, in one place.
+/// The limits of messages between members.
 public enum PGLimits {
     /// The maximum number of entries of a log in memory, on disk and in a message. A member further behind than this is
     /// backfilled.

@@ -246,7 +246,7 @@ public enum ScrubMessage: Sendable {
     }
 }
 
-/// The limits of scrub, in one place.
+/// The limits of scrub.
 public enum ScrubLimits {
     /// The maximum number of objects in one scrub map. The primary puts fewer into a window, since another member may
     /// have objects that the primary lacks.

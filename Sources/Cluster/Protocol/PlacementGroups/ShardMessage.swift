@@ -85,7 +85,7 @@ public struct ShardPut: Sendable {
     }
 }
 
-/// The limits of erasure-coded PGs, in one place.
+/// The limits of erasure-coded PGs.
 public enum ShardLimits {
     /// The most stripes of a base: those of the largest object with k = 2.
     public static let stripes = Int(StorageLimits.objectSize) / 2 / ErasureScheme.chunkSize

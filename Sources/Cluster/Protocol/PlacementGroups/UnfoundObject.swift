@@ -151,7 +151,7 @@ public struct UnfoundCounts: Hashable, Sendable {
     }
 }
 
-/// The limits of messages about unfound objects, in one place.
+/// The limits of messages about unfound objects.
 public enum UnfoundLimits {
     /// The maximum number of objects in one reply to an administrator.
     public static let listing = 128

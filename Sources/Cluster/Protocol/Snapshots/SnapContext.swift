@@ -132,7 +132,7 @@ public struct ObjectSnapshots: Hashable, Sendable {
     }
 }
 
-/// The limits of snapshots, in one place.
+/// The limits of snapshots.
 public enum SnapLimits {
     /// The maximum number of snapshots in one snap context, and so of one image.
     public static let contextSnaps = 1024

@@ -5,7 +5,7 @@ import Protocol
 import SecureTransport
 import Wire
 
-/// The requests that wait at the leader: beacons for news, and administrators' commands for a metadata server.
+/// The requests that wait at the leader: beacons for changes, and administrators' commands for a metadata server.
 struct MetadataRelay {
     struct Request {
         var request: CommandRequest
@@ -46,7 +46,7 @@ extension MonitorCore {
         if !isKnown || beacon.state == .stopping { watchMetadataServers() }
     }
 
-    /// Answers a waiting beacon if there is news for its server.
+    /// Answers a waiting beacon if there are changes for its server.
     private func answerBeacon(of instance: UInt64, always: Bool = false) {
         guard let waiting = metadataRelay.beacons[instance] else { return }
         let beacon = metadataServers.servers[instance]?.beacon

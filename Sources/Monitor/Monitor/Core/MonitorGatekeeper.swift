@@ -1,7 +1,7 @@
 import Authentication
 import Wire
 
-/// The gatekeeper of a monitor: it knows all keys.
+/// The authenticator of a monitor: it knows all keys.
 package final class MonitorGatekeeper: Gatekeeper {
     private let ownEntity: EntityName?
     private let key: Keyring.Entry?
@@ -14,7 +14,7 @@ package final class MonitorGatekeeper: Gatekeeper {
     /// The handshake labels whose last attempt was checked against the former key.
     private var labelsUsingFormerKey: Set<Bytes> = []
 
-    /// Creates the gatekeeper of the named monitor. It looks up keys in the records each time. `key` is the monitor's
+    /// Creates the authenticator of the named monitor. It looks up keys in the records each time. `key` is the monitor's
     /// own key, which is used until the records have it.
     package init(
         monitor: String, key: Keyring.Entry? = nil, peerMonitor: @escaping (String) -> EntityName? = { _ in nil },

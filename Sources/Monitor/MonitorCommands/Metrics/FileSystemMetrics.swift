@@ -1,6 +1,6 @@
 import Protocol
 
-/// The figures that metadata servers report.
+/// The metrics that metadata servers report.
 extension ClusterMetric {
     static let ofFileSystems: [ClusterMetric] = [
         fileSystems("nacre_fs_clients", .gauge, "Clients that have mounted a file system") { UInt64($0.clients) },

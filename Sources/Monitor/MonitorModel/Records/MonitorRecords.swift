@@ -16,7 +16,7 @@ import Wire
 /// | `config/` + option + `/` + target | the value that is set |
 /// | `blocklisted/` + instance id | the address of that client of Ceph's; from `FormatLevel` 3 on |
 /// | `mute/` + check | `HealthMute` |
-/// | `snapshots/` + pool + `/` + place | `SnapshotNamespaces` |
+/// | `snapshots/` + pool + `/` + index | `SnapshotNamespaces` |
 /// | `pool/` + number + `/` + name | an administrator's setting for a pool, such as `nodelete` |
 /// | `erasure-profile/` + name | the given values of an `ErasureProfile`, as `key=value` lines; from level 7 on |
 /// | `osd-place/` + OSD | the device and the directory of its store |
@@ -36,7 +36,7 @@ import Wire
 /// | `key/` + name | a value of `config-key set` |
 /// | `time/` + what | when OSDs went up or down last, or in or out, in seconds since 1970 |
 /// | `log/` + channel | how many lines it has had |
-/// | `log/` + channel + `/` + place | one of the latest lines, a `LogLine` |
+/// | `log/` + channel + `/` + index | one of the latest lines, a `LogLine` |
 package struct MonitorRecords: Sendable {
     private var values: [Bytes: Bytes]
 

@@ -50,7 +50,7 @@ private struct Symbols {
         guard let end = Subprocess.run(arguments, includesStderr: false, input: offsets.joined(separator: "\n") + "\n"),
             end.status == 0
         else { return nil }
-        // After each address come two lines for each call: the function, and its place.
+        // After each address come two lines for each call: the function, and its source line.
         let replies = end.text.split(separator: "\n").split { $0.hasPrefix("0x") }.map(Array.init)
         guard replies.count == frames.count, replies.contains(where: { $0[0] != "??" }) else { return nil }
         return zip(frames, replies).flatMap { frame, lines in

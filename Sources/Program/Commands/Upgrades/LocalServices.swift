@@ -30,7 +30,7 @@ package struct LocalServices: HostServices {
     package func restart(_ service: HostService) async throws(CommandError) {
         for process in Self.entries("/proc").compactMap({ pid_t($0) }) {
             guard let process = try Process(process), process.name == service.name else { continue }
-            let result: Result<Void, CommandError> = await waiting {
+            let result: Result<Void, CommandError> = await runBlocking {
                 Result { () throws(CommandError) in try process.restart() }
             }
             return try result.get()

@@ -19,7 +19,7 @@ package struct LockedCommand: Sendable {
         let all = try services.daemons()
         if !all.isEmpty { try await lock.wait(toStop: all, of: all, called: "this host") }
         let status = try await lock.keep(all, restarts: true) { () async throws(CommandError) -> Int32? in
-            await waiting { Self.run(arguments) }
+            await runBlocking { Self.run(arguments) }
         }
         if let status, Self.isHostStopping {
             // From now on, only the reboot counts, and not the daemons that the command has already restarted.

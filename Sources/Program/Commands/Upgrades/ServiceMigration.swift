@@ -27,7 +27,7 @@ struct ServiceMigration {
             // The daemons must come back even if the terminal closes.
             for number in [SIGHUP, SIGINT] { signal(number, SIG_IGN) }
             try await lock.keep(all) { () async throws(CommandError) in
-                try await waiting { Result { () throws(CommandError) in try Self.restart() } }.get()
+                try await runBlocking { Result { () throws(CommandError) in try Self.restart() } }.get()
             }
             for number in [SIGHUP, SIGINT] { signal(number, SIG_DFL) }
             try await lock.end(all)

@@ -64,7 +64,7 @@ extension DriveReport {
         let life = attributes.filter { Self.lifeAttributes.contains($0.name) && $0.id != Self.risingAttribute }
             .compactMap(\.value).min()
         wear = nvme?.percentageUsed ?? smart.scsiPercentageUsedEnduranceIndicator ?? life.map { 100 - min(100, $0) }
-        // Some drives keep other figures in the upper bits of a raw value.
+        // Some drives keep other values in the upper bits of a raw value.
         var counts = attributes.filter { Self.errorAttributes.contains($0.name) }.compactMap(\.raw).map {
             $0.value & 0xffff
         }

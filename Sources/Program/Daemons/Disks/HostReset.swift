@@ -28,7 +28,7 @@ package struct HostReset {
         try HostUnits.uninstall()
         for (name, store) in member?.known.stores ?? [:]
         where disks.disks[disks.sharedDisk(of: name) ?? name]?.kind.id == nil {
-            // Another file system may be mounted at the recorded place by now.
+            // Another file system may be mounted at the recorded path by now.
             let path = "\(directory)/\(name)"
             if StoreDirectory.identity(in: path)?.store == store.id { try empty(path) }
         }

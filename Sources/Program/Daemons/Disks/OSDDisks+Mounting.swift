@@ -131,5 +131,5 @@ extension OSDDisks {
 func blocking<Value: Sendable>(_ body: @escaping @Sendable () throws(CommandError) -> Value) async throws(CommandError)
     -> Value
 {
-    try await waiting { Result(catching: body) }.get()
+    try await runBlocking { Result(catching: body) }.get()
 }

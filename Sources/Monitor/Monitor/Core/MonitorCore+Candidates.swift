@@ -2,7 +2,7 @@ import ClusterMap
 import Wire
 
 extension MonitorCore {
-    /// Gives all volunteer monitors a vote at once, and records the new addresses of monitors that have moved.
+    /// Gives all candidate monitors a vote at once, and records the new addresses of monitors that have moved.
     func prepareJoiningMonitors(_ draft: inout MapDraft) {
         for monitor in view.movedJoiningMonitors where draft.records.isJoiningMonitor(monitor) {
             draft.setRecord(MonitorRecords.joiningMonitor(monitor.name), to: Bytes("\(monitor.endpoint)"))

@@ -1,7 +1,7 @@
 import ClusterMap
 import Wire
 
-/// Volunteers: monitors of joined hosts get a vote automatically, three as soon as there are three, then five. Never
+/// Candidates: monitors of joined hosts get a vote automatically, three as soon as there are three, then five. Never
 /// two or four, which survive no more failures than one less. Each gets a vote only once: a monitor that an
 /// administrator has removed stays out.
 ///
@@ -50,7 +50,7 @@ extension ClusterView {
         var waiting: [QuorumMember] = []
         for new in quorum where !new.isMember && new.isReady {
             // A monitor that has lost its disk, or was rolled back to an older copy, gets its vote back without being a
-            // volunteer.
+            // candidate.
             let isBack = deciding.contains { $0.monitor.isAt(new.monitor.endpoint, as: new.monitor.name) }
             guard isBack || records.isJoiningMonitor(new.monitor) else { continue }
             guard let index = deciding.firstIndex(where: { $0.monitor.conflicts(new.monitor) }) else {
