@@ -1,6 +1,5 @@
 import Glibc
 import Synchronization
-import Tasks
 
 /// A space reserve: a preallocated file that shrinks when a write finds the file system full.
 ///
@@ -50,8 +49,7 @@ package final class Ballast: Sendable {
     /// Waits briefly until this much space is available, as expected after files were removed. A child process that was
     /// just forked keeps those files open until it calls exec. After that, any store may claim their space.
     func wait(for bytes: Int) {
-        let poller = Poller(every: .milliseconds(2), timeout: .milliseconds(200))
-while let available, available < bytes, poller.nextBlocking() {}
+        for _ in 0..<50 where available.map({ $0 < bytes }) ?? false { usleep(2000) }
     }
 
     private var free: Int? {
