@@ -92,9 +92,12 @@ def test_bucket_is_not_created_with_an_unknown_wish(gateway, bucket):
     assert signed_request(gateway, "PUT", f"/{bucket}-locked", body)[0] == 400
 
 
-def test_swift_accepts_words_that_change_no_result(s3, account, bucket):
+def test_swift_refuses_heartbeats_and_asynchronous_deletes(s3, account, bucket):
     s3.put_object(Bucket=bucket, Key="segment", Body=b"x")
     path, manifest = f"/{bucket}/joined?multipart-manifest", f'[{{"path": "/{bucket}/segment"}}]'
-    assert account("PUT", f"{path}=put&heartbeat=on", body=manifest.encode()) == 201
-    assert account("DELETE", f"{path}=delete&async=true") == 200
+    assert account("PUT", f"{path}=put&heartbeat=on", body=manifest.encode()) == 501
+    assert account("PUT", f"{path}=put&heartbeat=off", body=manifest.encode()) == 201
+    assert account("DELETE", f"{path}=delete&async=true") == 501
+    assert all_keys(s3, bucket) == ["joined", "segment"]
+    assert account("DELETE", f"{path}=delete&async=false") == 200
     assert all_keys(s3, bucket) == []

@@ -101,6 +101,7 @@ import Wire
                 "PUT", "/mails/b?multipart-manifest=put", #"[{"path": "mails/static"}, {"path": "mails/static"}]"#
             ).status == 201)
         #expect(try await ask("GET", "/mails/b").text == "one twoone two")
+        #expect(await ask("DELETE", "/mails/b?multipart-manifest=delete&async=yes").status == 501)
         #expect(try await ask("DELETE", "/mails/b?multipart-manifest=delete").text.contains("Number Deleted: 4"))
         let answer = try await ask(
             "POST", "?bulk-delete", "mails_segments\nmails/dynamic\nmails/gone\n", ["accept": "application/json"]
