@@ -52,6 +52,8 @@ public enum S3Limits {
     static let clockTolerance: UInt64 = 60_000
     /// How often a gateway checks itself.
     static let checkPeriod: Duration = .seconds(5)
+    /// The pause after a search for objects under a missing master key, as a multiple of the search's duration.
+    static let keySearchPauseFactor: UInt64 = 20
     /// How many buckets with invalid rules a gateway names.
     static let reportedBuckets = 50
     /// Smaller content stays in `s3.data`.

@@ -114,10 +114,7 @@ def test_gateway_that_has_missed_a_new_key_is_named_before_a_read_fails(s3_clust
     second.wait_until_sound()
     first.reload(TWO + ONE)
     first.process.wait_for_output("keys were read again")
-    # It must not search between the first use of the key and the end of that request.
-    second.process.freeze()
     first.put()
-    second.process.resume()
     second.wait_for_fault("lacks master key 2")
 
 

@@ -120,4 +120,20 @@ import Wire
         fixture.store.masterKeys.load(nil)
         #expect(await fixture.status("PUT", "/mails/c", "", Self.ofCluster) == 501)
     }
+
+    @Test func gatewayIsUnhealthyWhileObjectsNeedAKeyThatItLacks() async throws {
+        let outdated = fixture.another()
+        func healthStatus() async throws -> Int {
+            try await outdated.store.checkMasterKeys()
+            return await outdated.unsigned("GET", "/swift/healthcheck").status
+        }
+        fixture.store.masterKeys.load(try MasterKeys("2 " + String(repeating: "B", count: 42) + "A="))
+        // This request records that the key is in use, but stores no object.
+        #expect(await fixture.status("PUT", "/mails/a", "x", Self.ofCluster.merging(["if-match": "*"]) { $1 }) == 404)
+        #expect(try await healthStatus() == 200)
+        try await fixture.must("PUT", "/mails/a", "x", Self.ofCluster)
+        #expect(try await healthStatus() == 503)
+        try await fixture.must("DELETE", "/mails/a")
+        #expect(try await healthStatus() == 200)
+    }
 }

@@ -19,6 +19,8 @@ package final class MasterKeyring: Sendable {
     private struct State {
         var keys: MasterKeys?
         var trials: [Key: Trial] = [:]
+        /// The uptime in milliseconds from which each search may be repeated.
+        var repeatTimes: [Key: UInt64] = [:]
         var used: Set<UInt32> = []
         var verified: Set<Key> = []
     }
@@ -32,6 +34,12 @@ package final class MasterKeyring: Sendable {
 
     func trial(of key: Key) -> Trial? { state.withLock { $0.trials[key] } }
     func setTrial(_ trial: Trial?, of key: Key) { state.withLock { $0.trials[key] = trial } }
+
+    func setRepeatTime(_ time: UInt64, of key: Key) { state.withLock { $0.repeatTimes[key] = time } }
+
+    func expireTrial(of key: Key, at now: UInt64) {
+        state.withLock { if $0.repeatTimes[key] ?? 0 <= now { $0.trials[key] = nil } }
+    }
 
     /// Some object needs this number, or soon will.
     func noteUse(of number: UInt32) {

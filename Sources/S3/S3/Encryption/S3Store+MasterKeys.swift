@@ -31,12 +31,15 @@ extension S3Store {
         let (recorded, secrets) = (try await registry.masterKeys(), masterKeys.keys?.secrets ?? [:])
         var faults: [String] = []
         for number in Set(recorded.keys).union(secrets.keys) where !Task.isCancelled {
-            if secrets[number] == nil, !masterKeys.usedNumbers.contains(number),
-                try await registry.value(.usedMasterKey(number)) != nil
-            {
-                masterKeys.noteUse(of: number)
-            }
             let key = MasterKeyring.Key(number: number, secret: secrets[number])
+            let isUseRecorded = try await registry.value(.usedMasterKey(number)) != nil
+            if key.secret == nil, isUseRecorded {
+                // Another gateway may store an object under this key at any time, so no search result is final.
+                masterKeys.expireTrial(of: key, at: uptime().milliseconds)
+            } else if key.secret != nil, !isUseRecorded, masterKeys.usedNumbers.contains(number) {
+                // The record was removed by `master-key forget`, or the registry was not available yet.
+                try await registry.record(.usedMasterKey(number))
+            }
             if let fault = try await verify(key, against: recorded[number]) { faults.append(fault) }
         }
         return faults
@@ -66,6 +69,7 @@ extension S3Store {
         if let known = masterKeys.trial(of: key) { return known }
         return try await masterKeys.trialsInFlight.answer(key) { [self] () async throws(S3Error) in
             var (trial, numbers) = (MasterKeyring.Trial.unused, Set<UInt32>())
+            let began = uptime().milliseconds
             try await forEachWrappedKey { number, wrapped in
                 numbers.insert(number)
                 guard number == key.number else { return true }
@@ -77,6 +81,8 @@ extension S3Store {
             if trial == .unused, numbers.isSubset(of: try await registry.masterKeys().keys) {
                 try await registry.record(.hasAllMasterKeys)
             }
+            let ended = max(began, uptime().milliseconds)
+            masterKeys.setRepeatTime(ended + (ended - began) * S3Limits.keySearchPauseFactor, of: key)
             masterKeys.setTrial(trial, of: key)
             return trial
         }
