@@ -112,6 +112,19 @@ import Wire
         #expect(await fixture.status("DELETE", "/mails?policy") == 204)
     }
 
+    @Test func policySeesTheETagOfEachEntryInMultiDelete() async throws {
+        let tag = try #require(try await fixture.must("PUT", "/mails/a", "x")["ETag"])
+        try await fixture.must("PUT", "/mails/b", "x")
+        let policy = """
+            {"Statement": {"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject",
+             "Resource": "arn:aws:s3:::mails/*", "Condition": {"Null": {"s3:if-match": "true"}}}}
+            """
+        try await fixture.must("PUT", "/mails?policy", policy)
+        let entries = "<Object><Key>a</Key><ETag>\(tag)</ETag></Object><Object><Key>b</Key></Object>"
+        try await fixture.must("POST", "/mails?delete", "<Delete>\(entries)</Delete>")
+        #expect([await fixture.status("HEAD", "/mails/a"), await fixture.status("HEAD", "/mails/b")] == [404, 200])
+    }
+
     @Test func policyHoldsAtOnceOnOtherGateways() async throws {
         let bob = try await fixture.another().with(user: "bob")
         #expect(await bob.status("GET", "/mails/in/a") == 403)

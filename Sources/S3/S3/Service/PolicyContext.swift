@@ -36,7 +36,7 @@ struct PolicyContext: Sendable {
         case .copySource: value = options.source?.description
         case .metadataDirective: value = options.source == nil ? nil : options.metadataDirective?.rawValue
         case .createsObject: value = access.action == .putObject ? "\(!options.preparesObject)" : nil
-        case .ifMatch: value = options.ifMatch
+        case .ifMatch: value = access.ifMatch ?? options.ifMatch
         case .ifNoneMatch: value = options.ifNoneMatch
         case .encryption: value = algorithm(options.encryption, isOfCluster: true)
         case .clientEncryption: value = algorithm(options.clientKey?.algorithm, isOfCluster: false)

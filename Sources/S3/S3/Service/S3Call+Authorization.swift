@@ -10,6 +10,8 @@ struct Access: Sendable {
     /// The tags and the retention that the object is to get, if they come from elsewhere than the request's options.
     var newTags: [TagSet.Tag]?
     var newRetention: Retention?
+    /// The ETag that an entry of a multi-object delete requires.
+    var ifMatch: String?
     /// For a part: its upload, which has what the request's options lack.
     var upload: (details: ObjectDetails, lock: ObjectLock)?
 

@@ -46,6 +46,7 @@ extension S3Call {
     private struct Listed: Sendable {
         var key: Name
         var version: String?
+        var tag: String?
         var conditions: RemovalConditions
 
         init(_ element: XMLElement) throws(S3Error) {
@@ -54,7 +55,7 @@ extension S3Call {
             try element.expect(nil, known)
             guard let text = element["Key"]?.text, !text.isEmpty else { throw .malformed }
             (key, conditions) = (Name(text), try RemovalConditions(element))
-            version = element["VersionId"]?.text
+            (version, tag) = (element["VersionId"]?.text, element["ETag"]?.text)
         }
     }
 
@@ -108,7 +109,8 @@ extension S3Call {
         }
         return await objects.map(width: S3Limits.deletesInFlight) { object throws(S3Error) in
             try object.key.checkKey()
-            let access = Access(.deleteObject, object.key, try RequestOptions.version(object.version))
+            var access = Access(.deleteObject, object.key, try RequestOptions.version(object.version))
+            access.ifMatch = object.tag
             try await authorize(access, in: bucket)
             return try await remove(access, in: bucket, object.conditions)
         }
