@@ -23,7 +23,8 @@ struct MasterKeyCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await clientOptions.s3 { s3 in
-                let counts = try await s3.withStore { store throws(S3Error) in try await store.masterKeyUse() }
+                let counts = try await s3.withStore { store throws(S3Error) in try await store.masterKeys.masterKeyUse()
+                }
                 let rows = counts.sorted { $0.key < $1.key }.map { Row(number: $0.key, versions: $0.value) }
                 s3.output.show(rows, as: XMLNames("keys", "key")) { rows in
                     Layout.table(
@@ -43,7 +44,8 @@ struct MasterKeyCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await clientOptions.s3 { s3 in
-                let counts = try await s3.withStore { store throws(S3Error) in try await store.masterKeyUse() }
+                let counts = try await s3.withStore { store throws(S3Error) in try await store.masterKeys.masterKeyUse()
+                }
                 guard let count = counts[number] else {
                     throw CommandError(errno: ENOENT, "the cluster knows no master key \(number)")
                 }
@@ -53,7 +55,9 @@ struct MasterKeyCommand: AsyncParsableCommand {
                         "\(count) version(s) need master key \(number): keep it, or add --force if it is lost")
                 }
                 try await s3.withStore { store throws(S3Error) in
-                    try await store.registry.remove([.masterKey(number), .usedMasterKey(number), .hasAllMasterKeys])
+                    try await store.index.registry.remove([
+                        .masterKey(number), .usedMasterKey(number), .hasAllMasterKeys,
+                    ])
                 }
             }
         }

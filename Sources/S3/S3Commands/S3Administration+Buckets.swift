@@ -35,11 +35,11 @@ extension S3Administration {
                     "pool '\(name)' is not for s3: enable that with `nacre osd pool application enable \(name) s3`")
             }
             // Neither must a cluster that cannot store the setting yet.
-            try await withStore { store throws(S3Error) in try await store.require(.bucketSettings) }
+            try await withStore { store throws(S3Error) in try await store.index.require(.bucketSettings) }
             try await S3Pools.protect(name, in: cluster)
         }
         try await withStore { store throws(S3Error) in
-            try await store.setDataPool(name == S3Store.dataPool ? nil : id, of: bucket)
+            try await store.catalog.setDataPool(name == S3Store.dataPool ? nil : id, of: bucket)
         }
     }
 }

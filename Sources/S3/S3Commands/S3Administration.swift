@@ -22,7 +22,8 @@ package struct S3Administration: Sendable {
         services.settings = { await cluster.clientSettings() ?? DaemonSettings() }
         services.announce = { bucket throws(RADOSError) in
             // A gateway that does not answer has dropped its cache when the notification times out.
-            do throws(RADOSError) { _ = try await index.notify(S3Store.announcements, Bytes(bucket.text)) } catch {
+            do throws(RADOSError) { _ = try await index.notify(BucketCatalog.announcements, Bytes(bucket.text)) } catch
+            {
                 guard error.isAnswer, error.errno == ENOENT else { throw error }
             }
         }
@@ -142,7 +143,7 @@ package struct S3Administration: Sendable {
             user: user.name, displayName: user.displayName,
             keys: user.keys.map { S3KeyReport(name, $0) },
             buckets: user.buckets, maxObjects: user.quota.objects ?? 0, maxSize: user.quota.bytes ?? 0,
-            usage: try await withStore { store throws(S3Error) in try await store.usage(of: name) }.map(
+            usage: try await withStore { store throws(S3Error) in try await store.usageScanner.usage(of: name) }.map(
                 S3BucketReport.init),
             tempUrlKeys: sharing.urlKeys.map { .init(bucket: $0.bucket, key: $0.key) }, sharedBuckets: sharing.buckets)
         output.show(report, as: XMLNames("user")) { $0.text }
@@ -158,7 +159,7 @@ package struct S3Administration: Sendable {
     /// Removes a user who has no buckets.
     package func removeUser(_ name: Name) async throws(CommandError) {
         try await requireUser(name)
-        try await withStore { store throws(S3Error) in _ = try await store.registry.record(.formerUser(name)) }
+        try await withStore { store throws(S3Error) in _ = try await store.index.registry.record(.formerUser(name)) }
         try await run { users throws(RADOSError) in try await users.remove(name) }
     }
 
@@ -179,7 +180,8 @@ package struct S3Administration: Sendable {
         if scope?.prefix.text.contains("*") == true {
             Notice.printMessage("--prefix is no pattern: its * matches only a *")
         }
-        if let bucket = scope?.bucket, try await !withStore({ store throws(S3Error) in try await store.exists(bucket) })
+        if let bucket = scope?.bucket,
+            try await !withStore({ store throws(S3Error) in try await store.catalog.exists(bucket) })
         {
             Notice.printMessage("bucket '\(bucket)' does not exist, and this key cannot create it")
         }

@@ -78,7 +78,7 @@ struct S3BucketReport: Report, Hashable, Sendable {
     var versions: UInt64
     var versionSize: UInt64
 
-    init(_ usage: S3Store.BucketUsage) {
+    init(_ usage: BucketUsage) {
         (bucket, objects, size, uploads) = (usage.bucket, usage.objects, usage.bytes, usage.uploads)
         (uploadSize, replacedSize) = (usage.uploadBytes, usage.replacedBytes)
         (versions, versionSize) = (usage.versions, usage.versionBytes)

@@ -104,7 +104,6 @@ public struct IndexShardRequest: Hashable, Sendable {
             }
         }
     }
-
 }
 
 /// The output of `apply`: the shard's new totals, and the content that the caller should remove.

@@ -31,7 +31,7 @@ import Wire
     private func addDataPool() async throws -> MemoryPool {
         let pool = MemoryPool(name: "cold", id: PoolID(9))
         fixture.data.joinCluster(pool)
-        try await fixture.store.setDataPool(pool.id, of: "mails")
+        try await fixture.store.catalog.setDataPool(pool.id, of: "mails")
         return pool
     }
 
@@ -68,7 +68,7 @@ import Wire
             await gateway.store.collector.finish()
             pool.begin()
             #expect(pool.objects.names.count == stop && (status == 200) == (stop == 4))
-            try await fixture.store.recover(gateway.store.instance)
+            try await fixture.store.contentTracker.recover(gateway.store.instance)
             #expect(pool.objects.names.count == (status == 200 ? 4 : 0))
         }
     }
@@ -124,7 +124,7 @@ import Wire
     @Test func gatewayIsUnhealthyWhileObjectsNeedAKeyThatItLacks() async throws {
         let outdated = fixture.another()
         func healthStatus() async throws -> Int {
-            try await outdated.store.checkMasterKeys()
+            try await outdated.store.health.checkMasterKeys()
             return await outdated.unsigned("GET", "/swift/healthcheck").status
         }
         fixture.store.masterKeys.load(try MasterKeys("2 " + String(repeating: "B", count: 42) + "A="))

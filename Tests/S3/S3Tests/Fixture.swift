@@ -49,7 +49,8 @@ struct Fixture {
         var services = ClusterServices()
         services.freeSpace = { freeSpace }
         services.settings = { DaemonSettings(shared.settings.withLock { $0 }) }
-        services.announce = { name in for store in shared.stores.withLock({ $0 }) { store()?.invalidate(name) } }
+        services.announce = { name in for store in shared.stores.withLock({ $0 }) { store()?.catalog.invalidate(name) }
+        }
         self.shared = shared
         store = S3Store(
             index: index, data: data, instance: run, now: { clock.now }, shardSizes: shardSizes, memory: memory,

@@ -19,9 +19,9 @@ import Wire
         await fixture.ask("PUT", target, [UInt8](repeating: 1, count: units * Self.unit), fields, pieces: 1 << 20)
     }
 
-    private func usage() async throws -> S3Store.BucketUsage {
+    private func usage() async throws -> BucketUsage {
         await fixture.store.collector.finish()
-        return try #require(try await fixture.store.usage(of: "alice").first)
+        return try #require(try await fixture.store.usageScanner.usage(of: "alice").first)
     }
 
     @Test func replacedAndRemovedDataDoesNotCountAgainstQuota() async {

@@ -27,7 +27,7 @@ import Wire
             await fixture.store.collector.finish()
             fixture.index.begin()
             fixture.data.begin()
-            try await other.store.recover(7)
+            try await other.store.contentTracker.recover(7)
             other.clock.advance(seconds: 7200)
             try await other.store.sweep()
             var contents = 0
@@ -47,7 +47,7 @@ import Wire
         #expect(await fixture.ask("PUT", "/mails").status == 200)
         let content = [UInt8](repeating: 1, count: 2049)
         for _ in 0..<1001 { #expect(await fixture.ask("PUT", "/mails/a", content).status == 200) }
-        await fixture.store.endInstance()
+        await fixture.store.contentTracker.endInstance()
         #expect(!fixture.index.objects.names.contains("run.7"))
     }
 
@@ -62,7 +62,7 @@ import Wire
             #expect(await other.ask("PUT", "/mails").status == 200)
         }
         #expect(await fixture.ask("PUT", "/mails/a", content).status == 200)
-        try await other.store.recover(7)
+        try await other.store.contentTracker.recover(7)
         #expect(try await other.ask("GET", "/mails/a").bytes == content)
     }
 
@@ -74,7 +74,7 @@ import Wire
         let name = try #require(fixture.data.objects.names.first)
         let lost = ObjectName(name.replacing(".0.0", with: ".1.0"))
         _ = try await fixture.data.perform([.write(offset: 1 << 20, data: Bytes("x"))], on: lost)
-        try await fixture.another().store.recover(7)
+        try await fixture.another().store.contentTracker.recover(7)
         #expect(fixture.data.objects.names == [name])
     }
 
@@ -91,7 +91,7 @@ import Wire
             #expect(await fixture.ask("PUT", "/mails/a", [], fields).status == 200)
         }
         #expect(try await fixture.ask("GET", "/mails/a").bytes == content)
-        await fixture.store.endInstance()
+        await fixture.store.contentTracker.endInstance()
         #expect(!fixture.index.objects.names.contains("run.7"))
     }
 
@@ -112,7 +112,7 @@ import Wire
         #expect(await fixture.ask("DELETE", "/mails/b").status == 204)
         fixture.clock.advance(seconds: 11)
         #expect(await put("d", 10) == 200)
-        #expect(try await fixture.store.usage(of: "alice").map(\.objects) == [3])
+        #expect(try await fixture.store.usageScanner.usage(of: "alice").map(\.objects) == [3])
         try await S3Users(index: fixture.index).limit("alice", objects: 0, bytes: nil)
         fixture.clock.advance(seconds: 11)
         #expect(await put("e", 10) == 200)
@@ -126,7 +126,7 @@ import Wire
         let other = fixture.another()
         #expect(await fixture.ask("PUT", "/mails/a", content).status == 200)
         let place = try #require(try await other.store.contentLocation(of: "a", in: "mails"))
-        fixture.store.abandon(place, after: S3Error(.preconditionFailed, "it is there"))
+        fixture.store.contentTracker.abandon(place, after: S3Error(.preconditionFailed, "it is there"))
         await fixture.store.collector.finish()
         #expect(try await fixture.ask("GET", "/mails/a").bytes == content)
     }
@@ -143,7 +143,7 @@ import Wire
         fixture.data.begin(stopsBefore: stop)
         await fixture.store.collector.finish()
         fixture.data.begin()
-        try await fixture.another().store.recover(7)
+        try await fixture.another().store.contentTracker.recover(7)
         #expect(fixture.data.objects.names.isEmpty)
     }
 }

@@ -193,7 +193,7 @@ import Wire
         }
         (fixture.index.objects.isFull, fixture.data.objects.isFull) = (true, true)
         #expect(await fixture.ask("PUT", "/mails/c", [1]).status == 507)
-        _ = try await fixture.another().store.beginInstance()
+        _ = try await fixture.another().store.contentTracker.beginInstance()
         #expect(await fixture.ask("DELETE", "/mails/a").status == 204)
         let several = "<Delete><Object><Key>b</Key></Object></Delete>"
         #expect(try await keys(fixture.text("POST", "/mails?delete", several)) == ["b"])

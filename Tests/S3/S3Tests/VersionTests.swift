@@ -72,7 +72,7 @@ import Wire
                 try await gateway.versions(pageSize: Int(generator.next() % 9) + 1) == expected,
                 "seed \(seed), round \(round)")
         }
-        let usage = try #require(try await first.store.usage(of: "alice").first)
+        let usage = try #require(try await first.store.usageScanner.usage(of: "alice").first)
         #expect(Int(usage.objects + usage.versions) == model.values.joined().count, "seed \(seed)")
         #expect(
             Int(usage.bytes + usage.versionBytes) == model.values.joined().compactMap(\.content).joined().count,
@@ -100,7 +100,7 @@ import Wire
         }
         try await fixture.must("DELETE", "/mails/a")
         let other = fixture.another()
-        try await other.store.recover(7)
+        try await other.store.contentTracker.recover(7)
         for (id, content) in zip(ids, contents) {
             #expect(try await other.text("GET", "/mails/a?versionId=\(id)") == content)
         }

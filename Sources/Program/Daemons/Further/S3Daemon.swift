@@ -85,7 +85,7 @@ private actor S3Daemon {
             await server.stop(within: bound)
             await reporter.end()
             await troubleReporter.end()
-            await store.endInstance()
+            await store.contentTracker.endInstance()
             for watch in watches { await watch.close() }
             await cluster.shutdown()
         }
@@ -141,15 +141,15 @@ private actor S3Daemon {
         store.masterKeys.load(masterKeys)
         let watches: [ObjectWatch]
         do {
-            let own = try await pools.index.watch(try await store.beginInstance()) { [weak self] event in
+            let own = try await pools.index.watch(try await store.contentTracker.beginInstance()) { [weak self] event in
                 if case .ended = event { Task { [weak self] in await self?.ended(number) } }
                 return .empty
             }
-            let shared = try await pools.index.watch(S3Store.announcements) { [weak self] event in
+            let shared = try await pools.index.watch(BucketCatalog.announcements) { [weak self] event in
                 if case .notification(_, _, let name) = event {
-                    store.invalidate(Name(String(name)))
+                    store.catalog.invalidate(Name(String(name)))
                 } else {
-                    store.invalidate(nil)
+                    store.catalog.invalidate(nil)
                 }
                 if case .ended = event { Task { [weak self] in await self?.ended(number) } }
                 return .empty
@@ -165,7 +165,7 @@ private actor S3Daemon {
         do throws(S3ListenFailure) {
             let endpoint = try await server.listen(at: configuration.listen)
             let jobs = Task {
-                async let checks: Void = store.keepChecking(among: cluster.jobs)
+                async let checks: Void = store.health.keepChecking(among: cluster.jobs)
                 await store.keepSweeping(among: cluster.jobs)
                 await checks
             }
@@ -182,7 +182,7 @@ private actor S3Daemon {
             return (instance, endpoint)
         } catch {
             await server.stop(within: .zero)
-            await store.endInstance()
+            await store.contentTracker.endInstance()
             for watch in watches { await watch.close() }
             throw CommandError(errno: EADDRINUSE, error.description)
         }

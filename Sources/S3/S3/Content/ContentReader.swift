@@ -14,7 +14,9 @@ final class ContentReader: ContentSource, @unchecked Sendable {
         var length: UInt64
     }
 
-    private let store: S3Store
+    private let pools: ContentPools
+    private let memory: MemoryBudget
+    private let executor: (any TaskExecutor)?
     private var extents: ArraySlice<Extent>
     /// The read-ahead, in order. The cluster works while the client receives earlier data.
     private var ahead: [Task<Result<Ahead, S3Error>, Never>] = []
@@ -29,16 +31,15 @@ final class ContentReader: ContentSource, @unchecked Sendable {
     }
 
     init(_ store: S3Store, _ extents: [Extent], _ key: ObjectKey?) {
-        (self.store, self.key) = (store, key)
+        (pools, memory, executor, self.key) = (store.contentPools, store.memory, store.executor, key)
         self.extents = extents.filter { $0.length > 0 }[...]
     }
 
     func next() async throws(S3Error) -> Bytes? {
-
         currentLease = nil
         let first = ahead.isEmpty ? takePart(mayBeSmall: true) : nil
         while ahead.count < S3Limits.readsAhead, let (part, lease) = takePart(mayBeSmall: false) {
-            ahead.append(Task(executorPreference: store.executor) { await self.read(part, ahead: lease) })
+            ahead.append(Task(executorPreference: executor) { await self.read(part, ahead: lease) })
         }
         if let (part, lease) = first {
             currentLease = lease
@@ -59,9 +60,9 @@ final class ContentReader: ContentSource, @unchecked Sendable {
     /// The extent for the next read, and its memory lease; nil at the end.
     private func takePart(mayBeSmall: Bool) -> (Extent, MemoryBudget.Lease)? {
         guard var part = extents.first else { return nil }
-        let start = S3Store.locate(part.offset, order: part.order).offset
+        let start = ContentPools.locate(part.offset, order: part.order).offset
         let wanted = min(part.length, UInt64(S3Limits.transferBytes), 1 << UInt64(part.order) - start)
-        let lease = store.memory.buffer(upTo: Int(wanted))
+        let lease = memory.buffer(upTo: Int(wanted))
         guard mayBeSmall || !lease.isSmall else { return nil }
         part.length = UInt64(lease.size)
         if part.length == extents[extents.startIndex].length {
@@ -74,12 +75,12 @@ final class ContentReader: ContentSource, @unchecked Sendable {
     }
 
     private func read(_ part: Extent) async throws(S3Error) -> Bytes {
-        let (piece, start) = S3Store.locate(part.offset, order: part.order)
+        let (piece, start) = ContentPools.locate(part.offset, order: part.order)
         let plain = start..<start + part.length
         let stored = key == nil ? plain : ContentCipher.storedRange(of: plain)
         let step = ObjectOperation.read(offset: stored.lowerBound, length: UInt32(stored.count))
         let bytes: Bytes
-        do throws(RADOSError) { bytes = try await store.perform([step], onPiece: piece, of: part.body)[0] } catch {
+        do throws(RADOSError) { bytes = try await pools.perform([step], onPiece: piece, of: part.body)[0] } catch {
             throw error.isAnswer && error.errno == Errno.noEntry
                 ? Self.removedError : S3Error(error, "reading a content")
         }
@@ -94,25 +95,4 @@ final class ContentReader: ContentSource, @unchecked Sendable {
         error.isContentMissing = true
         return error
     }()
-}
-
-extension S3Store {
-    /// A range of the stored content of an unlocked object.
-    func content(of object: Object, _ range: Range<UInt64>) async throws(S3Error) -> any ContentSource {
-        object.entry.location == .inline
-            ? SingleContent(object.inlineData[Int(range.lowerBound)..<Int(range.upperBound)])
-            : ContentReader(self, try await extents(of: object.entry, range), object.key)
-    }
-
-    /// Reads a part and computes its checksum.
-    func checksum(_ kind: ChecksumKind, of part: PartRecord, _ key: ObjectKey?) async throws(S3Error) -> String {
-        var extents: [ContentReader.Extent] = []
-        if case .body(let body, let order) = part.location {
-            extents = [ContentReader.Extent(body: body, order: order, offset: 0, length: part.size)]
-        }
-        let body = RequestBody(copying: ContentReader(self, extents, key), length: part.size)
-        body.compute(kind)
-        while try await body.next() != nil {}
-        return body.checksums[kind] ?? ""
-    }
 }

@@ -36,61 +36,6 @@ enum Encryption: Sendable {
     }
 }
 
-extension S3Store {
-    /// Gives a draft a key, which is new unless the content already has one.
-    func encrypt(_ draft: inout ObjectDraft, _ encryption: Encryption, keeping old: ObjectKey? = nil)
-        async throws(S3Error)
-    {
-        switch encryption {
-        case .cluster:
-            let master = try await verifiedMasterKey()
-            try await recordUse(ofMasterKey: master.number)
-            draft.key = old ?? ObjectKey(isOfClient: false)
-            draft.details.key = draft.key?.wrapped(with: master.secret, number: master.number)
-        case .client(let secret):
-            draft.key = old ?? ObjectKey(isOfClient: true)
-            draft.details.key = draft.key?.wrapped(with: secret, number: nil)
-        }
-    }
-
-    /// The key of an object or an upload; nil if it is not encrypted.
-    func unwrap(_ wrapped: ObjectDetails.WrappedKey?, clientKey: Bytes?) throws(S3Error) -> ObjectKey? {
-        guard let wrapped, wrapped.masterKey == nil else {
-            guard clientKey == nil else {
-                throw S3Error(.invalidRequest, "The encryption parameters are not applicable to this object.")
-            }
-            guard let wrapped, let number = wrapped.masterKey else { return nil }
-            guard let secret = masterKeys.keys?.secrets[number],
-                let key = ObjectKey(wrapped, wrapping: secret)
-            else {
-                masterKeys.noteUse(of: number)
-                throw S3Error(
-                    .internalError, "The object needs master key \(number), which this gateway lacks or has wrong")
-            }
-            return key
-        }
-        guard let clientKey else {
-            throw S3Error(.invalidRequest, "The object is encrypted with a key of its client: send that key")
-        }
-        guard let key = ObjectKey(wrapped, wrapping: clientKey) else {
-            throw S3Error(.invalidArgument, "The object is encrypted with another key")
-        }
-        return key
-    }
-
-    /// The object with its key, and with its inline content and checksum decrypted.
-    func unlock(_ object: Object, clientKey: Bytes?) throws(S3Error) -> Object {
-        guard let key = try unwrap(object.details.key, clientKey: clientKey) else { return object }
-        var object = object
-        object.key = key
-        if !object.inlineData.isEmpty {
-            object.inlineData = try key.cipher(for: nil).open(object.inlineData, 0..<object.entry.size)
-        }
-        object.details.mapChecksum(key.reveal)
-        return object
-    }
-}
-
 extension ObjectDetails {
     mutating func mapChecksum(_ transform: (String) -> String) {
         for index in fields.indices where fields[index].isChecksum {

@@ -1,11 +1,15 @@
+import S3Format
 import SecureTransport
 import Synchronization
 import Wire
 
-/// A gateway's master keys, and what it has learnt about them.
+/// Holds a gateway's master keys, and wraps and unwraps the keys of objects.
+///
+/// It encrypts only with a master key whose check value matches the one in the registry, so all gateways encrypt alike.
+/// Reads never depend on that check.
 package final class MasterKeyring: Sendable {
     /// A number, with the gateway's key for it.
-    struct Key: Hashable, Sendable {
+    private struct Key: Hashable, Sendable {
         var number: UInt32
         var secret: Bytes?
 
@@ -14,7 +18,7 @@ package final class MasterKeyring: Sendable {
     }
 
     /// How a key fares with the stored objects that have its number.
-    enum Trial: Sendable { case opens, fails, unused }
+    private enum Trial: Sendable { case opens, fails, unused }
 
     private struct State {
         var keys: MasterKeys?
@@ -25,35 +29,184 @@ package final class MasterKeyring: Sendable {
         var verified: Set<Key> = []
     }
 
+    private let index: IndexPool
+    private let clock: GatewayClock
+    private let keyScanner: WrappedKeyScanner
+
     private let state = Mutex(State())
-    let trialsInFlight = SingleFlight<Key, Trial>()
+    private let trialsInFlight = SingleFlight<Key, Trial>()
 
-    var keys: MasterKeys? { state.withLock { $0.keys } }
-
-    package func load(_ keys: MasterKeys?) { state.withLock { $0 = State(keys: keys) } }
-
-    func trial(of key: Key) -> Trial? { state.withLock { $0.trials[key] } }
-    func setTrial(_ trial: Trial?, of key: Key) { state.withLock { $0.trials[key] = trial } }
-
-    func setRepeatTime(_ time: UInt64, of key: Key) { state.withLock { $0.repeatTimes[key] = time } }
-
-    func expireTrial(of key: Key, at now: UInt64) {
-        state.withLock { if $0.repeatTimes[key] ?? 0 <= now { $0.trials[key] = nil } }
+    init(index: IndexPool, clock: GatewayClock, keyScanner: WrappedKeyScanner) {
+        self.index = index
+        self.clock = clock
+        self.keyScanner = keyScanner
     }
 
+    private var keys: MasterKeys? { state.withLock { $0.keys } }
+
+    /// Replaces the keys, and discards all results of their verification.
+    package func load(_ keys: MasterKeys?) { state.withLock { $0 = State(keys: keys) } }
+
+    // MARK: Object keys
+
+    /// Gives a draft a key, which is new unless the content already has one.
+    func encrypt(_ draft: inout ObjectDraft, _ encryption: Encryption, keeping old: ObjectKey? = nil)
+        async throws(S3Error)
+    {
+        switch encryption {
+        case .cluster:
+            let master = try await verifiedMasterKey()
+            try await recordUse(ofMasterKey: master.number)
+            draft.key = old ?? ObjectKey(isOfClient: false)
+            draft.details.key = draft.key?.wrapped(with: master.secret, number: master.number)
+        case .client(let secret):
+            draft.key = old ?? ObjectKey(isOfClient: true)
+            draft.details.key = draft.key?.wrapped(with: secret, number: nil)
+        }
+    }
+
+    /// The key of an object or an upload; nil if it is not encrypted.
+    func unwrap(_ wrapped: ObjectDetails.WrappedKey?, clientKey: Bytes?) throws(S3Error) -> ObjectKey? {
+        guard let wrapped, wrapped.masterKey == nil else {
+            guard clientKey == nil else {
+                throw S3Error(.invalidRequest, "The encryption parameters are not applicable to this object.")
+            }
+            guard let wrapped, let number = wrapped.masterKey else { return nil }
+            guard let secret = keys?.secrets[number],
+                let key = ObjectKey(wrapped, wrapping: secret)
+            else {
+                noteUse(of: number)
+                throw S3Error(
+                    .internalError, "The object needs master key \(number), which this gateway lacks or has wrong")
+            }
+            return key
+        }
+        guard let clientKey else {
+            throw S3Error(.invalidRequest, "The object is encrypted with a key of its client: send that key")
+        }
+        guard let key = ObjectKey(wrapped, wrapping: clientKey) else {
+            throw S3Error(.invalidArgument, "The object is encrypted with another key")
+        }
+        return key
+    }
+
+    /// The object with its key, and with its inline content and checksum decrypted.
+    func unlock(_ object: StoredObject, clientKey: Bytes?) throws(S3Error) -> StoredObject {
+        guard let key = try unwrap(object.details.key, clientKey: clientKey) else { return object }
+        var object = object
+        object.key = key
+        if !object.inlineData.isEmpty {
+            object.inlineData = try key.cipher(for: nil).open(object.inlineData, 0..<object.entry.size)
+        }
+        object.details.mapChecksum(key.reveal)
+        return object
+    }
+
+    // MARK: Verification
+
     /// Some object needs this number, or soon will.
-    func noteUse(of number: UInt32) {
+    private func noteUse(of number: UInt32) {
         state.withLock { state in
             state.used.insert(number)
             state.trials = state.trials.filter { $0.key.number != number || $0.value != .unused }
         }
     }
 
-    var usedNumbers: Set<UInt32> { state.withLock { $0.used } }
+    private var usedNumbers: Set<UInt32> { state.withLock { $0.used } }
 
-    func isVerified(_ key: Key) -> Bool { state.withLock { $0.verified.contains(key) } }
+    /// The key for new objects. Throws unless it is the one that the cluster uses.
+    func verifiedMasterKey() async throws(S3Error) -> (number: UInt32, secret: Bytes) {
+        guard let newest = keys?.newest else {
+            throw S3Error(
+                .notImplemented, "This gateway has no master key: its administrator must give it --master-keys")
+        }
+        let key = Key(number: newest.number, secret: newest.secret)
+        if !state.withLock({ $0.verified.contains(key) }),
+            let fault = try await verify(key, against: try await index.registry.value(.masterKey(key.number)))
+        {
+            throw S3Error(.serviceUnavailable, "This gateway encrypts nothing, because \(fault)")
+        }
+        return newest
+    }
 
-    func setVerified(_ isVerified: Bool, _ key: Key) {
-        state.withLock { if isVerified { $0.verified.insert(key) } else { $0.verified.remove(key) } }
+    /// Tells the gateways that lack a key to look for objects that need it.
+    private func recordUse(ofMasterKey number: UInt32) async throws(S3Error) {
+        guard !usedNumbers.contains(number) else { return }
+        try await index.registry.record(.usedMasterKey(number))
+        noteUse(of: number)
+    }
+
+    func masterKeyFaults() async throws(S3Error) -> [String] {
+        let (recorded, secrets) = (try await index.registry.masterKeys(), keys?.secrets ?? [:])
+        var faults: [String] = []
+        for number in Set(recorded.keys).union(secrets.keys) where !Task.isCancelled {
+            let key = Key(number: number, secret: secrets[number])
+            let isUseRecorded = try await index.registry.value(.usedMasterKey(number)) != nil
+            if key.secret == nil, isUseRecorded {
+                // Another gateway may store an object under this key at any time, so no search result is final.
+                let now = clock.uptime().milliseconds
+                state.withLock { if $0.repeatTimes[key] ?? 0 <= now { $0.trials[key] = nil } }
+            } else if key.secret != nil, !isUseRecorded, usedNumbers.contains(number) {
+                // The record was removed by `master-key forget`, or the registry was not available yet.
+                try await index.registry.record(.usedMasterKey(number))
+            }
+            if let fault = try await verify(key, against: recorded[number]) { faults.append(fault) }
+        }
+        return faults
+    }
+
+    /// Returns what is wrong with a key. The first one that fits the stored objects has its check value recorded.
+    private func verify(_ key: Key, against recorded: Bytes?) async throws(S3Error) -> String? {
+        let advice =
+            "give it the right file, and send it SIGHUP. If the key is lost, run `nacre s3 master-key forget \(key.number)`"
+        guard let own = key.checkValue else {
+            return try await trial(of: key) == .unused
+                ? nil : "it lacks master key \(key.number), which objects need: \(advice)"
+        }
+        var valid = recorded
+        if recorded == nil {
+            // Other gateways may have used the number while nothing could be recorded.
+            if await index.registry.isAvailable {
+                state.withLock { if $0.trials[key] == .unused { $0.trials[key] = nil } }
+            }
+            var fits = try await index.registry.value(.hasAllMasterKeys) != nil
+            if !fits { fits = try await trial(of: key) != .fails }
+            if fits { valid = try await index.registry.record(.masterKey(key.number), own) }
+        }
+        state.withLock { if valid == own { $0.verified.insert(key) } else { $0.verified.remove(key) } }
+        return valid == own ? nil : "its master key \(key.number) is not the one that the cluster uses: \(advice)"
+    }
+
+    private func trial(of key: Key) async throws(S3Error) -> Trial {
+        if let known = state.withLock({ $0.trials[key] }) { return known }
+        return try await trialsInFlight.answer(key) { [self] () async throws(S3Error) in
+            var (trial, numbers) = (Trial.unused, Set<UInt32>())
+            let began = clock.uptime().milliseconds
+            try await keyScanner.forEachWrappedKey { number, wrapped in
+                numbers.insert(number)
+                guard number == key.number else { return true }
+                trial = key.secret.flatMap { ObjectKey(wrapped, wrapping: $0) } == nil ? .fails : .opens
+                // Gateways of earlier releases may have used different keys under one number.
+                return trial == .fails && key.secret != nil
+            }
+            // From now on, a new key needs no search.
+            if trial == .unused, numbers.isSubset(of: try await index.registry.masterKeys().keys) {
+                try await index.registry.record(.hasAllMasterKeys)
+            }
+            let ended = max(began, clock.uptime().milliseconds)
+            let repeatTime = ended + (ended - began) * S3Limits.keySearchPauseFactor
+            state.withLock { ($0.trials[key], $0.repeatTimes[key]) = (trial, repeatTime) }
+            return trial
+        }
+    }
+
+    /// How many versions and uploads each master key encrypts. This reads the whole index.
+    package func masterKeyUse() async throws(S3Error) -> [UInt32: UInt64] {
+        var counts = try await index.registry.masterKeys().mapValues { _ in UInt64(0) }
+        try await keyScanner.forEachWrappedKey { number, _ in
+            counts[number, default: 0] += 1
+            return true
+        }
+        return counts
     }
 }

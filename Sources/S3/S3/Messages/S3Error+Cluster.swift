@@ -30,4 +30,12 @@ extension S3Error {
         }
         self.refusal = refusal
     }
+
+    static let noSuchBucket = S3Error(.noSuchBucket, "The specified bucket does not exist")
+    static let noSuchKey = S3Error(.noSuchKey, "The specified key does not exist.")
+    static let bucketRecreated = S3Error(.slowDown, "The bucket was removed and created again: try again")
+    static let noSuchUpload = S3Error(
+        .noSuchUpload,
+        "The specified multipart upload does not exist. The upload ID might be invalid, or the multipart upload might have "
+            + "been aborted or completed.")
 }

@@ -63,11 +63,11 @@ extension S3Service {
         statistics.write(to: &text)
         gauge("connections", "Open connections", UInt64(connections))
         gauge("memory_bytes", "Memory of connections and requests", UInt64(clamping: memory.used))
-        let (sweep, now) = (store.lastSweep.withLock { $0 }, store.now().milliseconds)
+        let (sweep, now) = (store.sweepSchedule.last, store.clock.now().milliseconds)
         if let began = sweep.began {
             gauge("sweep_age_seconds", "Time since any gateway began a sweep", (now - min(now, began)) / 1000)
         }
-        let columns: [(name: String, help: String, value: (S3Store.BucketUsage) -> UInt64)] = [
+        let columns: [(name: String, help: String, value: (BucketUsage) -> UInt64)] = [
             ("objects", "Current objects", \.objects), ("bytes", "Bytes of current objects", \.bytes),
             ("versions", "Older versions and delete markers", \.versions),
             ("version_bytes", "Bytes of older versions", \.versionBytes),

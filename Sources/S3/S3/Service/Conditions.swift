@@ -79,7 +79,7 @@ struct Conditions: Sendable {
     /// Throws unless a write may replace `old`.
     func checkWriting(over old: ObjectEntry?) throws(S3Error) {
         if let old { return try check(old) }
-        if matches != nil { throw S3Store.noSuchKey }
+        if matches != nil { throw .noSuchKey }
     }
 }
 

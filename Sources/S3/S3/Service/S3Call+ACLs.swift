@@ -31,7 +31,7 @@ extension S3Call {
     }
 
     /// The canned ACL in the headers, or the one that equals the document.
-    private func statedACL(in bucket: Bucket) async throws(S3Error) -> BucketACL? {
+    private func statedACL(in bucket: S3Bucket) async throws(S3Error) -> BucketACL? {
         let (canned, document) = (try cannedACL(), try await body.document(within: store.memory))
         guard !document.isEmpty else { return canned }
         let (policy, owner) = (try XMLElement(document: document), bucket.record.owner.text)
@@ -50,7 +50,7 @@ extension S3Call {
     }
 
     /// Objects have no ACL of their own, so this accepts only one that already holds.
-    func check(_ acl: BucketACL?, of key: Name, in bucket: Bucket) async throws(S3Error) {
+    func check(_ acl: BucketACL?, of key: Name, in bucket: S3Bucket) async throws(S3Error) {
         guard let acl else { return }
         guard !bucket.settings.publicAccessBlock.blocksPublicACLs else { throw .denied }
         let anybody = Caller(user: acl == .authenticatedRead ? "" : nil)
@@ -66,7 +66,7 @@ extension S3Call {
         }
     }
 
-    func confirmACL(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func confirmACL(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let (object, acl) = (try await object(access, in: bucket), try await statedACL(in: bucket))
         try await check(acl, of: access.key ?? "", in: bucket)
         guard
@@ -79,13 +79,13 @@ extension S3Call {
         return S3Response()
     }
 
-    func setACL(of bucket: Bucket) async throws(S3Error) -> S3Response {
+    func setACL(of bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let acl = try await statedACL(in: bucket)
         try await configure(bucket) { $1[.acl] = acl.map { Bytes($0.rawValue) } }
         return S3Response()
     }
 
-    func showACL(of bucket: Bucket) async throws(S3Error) -> S3Response {
+    func showACL(of bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let owner = try await owner(of: bucket)
         func type(_ name: String) -> String {
             " xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\" xsi:type=\"\(name)\""
@@ -108,8 +108,9 @@ extension S3Call {
             })
     }
 
-    func owner(of bucket: Bucket) async throws(S3Error) -> Owner {
-        Owner(user: bucket.record.owner, displayName: try await store.displayName(of: bucket.record.owner))
+    func owner(of bucket: S3Bucket) async throws(S3Error) -> Owner {
+        Owner(
+            user: bucket.record.owner, displayName: try await store.userDirectory.displayName(of: bucket.record.owner))
     }
 }
 

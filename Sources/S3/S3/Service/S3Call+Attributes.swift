@@ -3,7 +3,7 @@ import Wire
 
 /// GetObjectAttributes.
 extension S3Call {
-    func showAttributes(_ access: Access, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    func showAttributes(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         var wanted: Set<String> = []
         for value in request.fields.values("x-amz-object-attributes") {
             for name in value.split(separator: ",") { wanted.insert(name.filter { $0 != " " }) }

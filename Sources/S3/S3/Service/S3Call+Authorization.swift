@@ -41,12 +41,12 @@ extension S3Call {
     /// Looks up a bucket. The caller needs `access`, and the owner must match the header `ownerField`, if present.
     func bucket(
         _ name: Name, for access: Access? = nil, ownerField: String = "x-amz-expected-bucket-owner"
-    ) async throws(S3Error) -> Bucket {
+    ) async throws(S3Error) -> S3Bucket {
         guard caller.scope?.reaches(name) ?? true else { throw .denied }
-        var bucket = try await store.bucket(name)
+        var bucket = try await store.catalog.bucket(name)
         // The cached bucket may have been removed, and created again by this user.
         if bucket.record.owner != caller.user, !bucket.isConfigured {
-            bucket = try await store.bucket(name, isFresh: true)
+            bucket = try await store.catalog.bucket(name, isFresh: true)
         }
         guard request.fields[ownerField].map({ Name($0) == bucket.record.owner }) ?? true,
             bucket.isConfigured || bucket.record.owner == caller.user
@@ -56,15 +56,15 @@ extension S3Call {
     }
 
     /// Throws AccessDenied. The object's tags are read if the policy tests them.
-    func authorize(_ access: Access, in bucket: Bucket) async throws(S3Error) {
+    func authorize(_ access: Access, in bucket: S3Bucket) async throws(S3Error) {
         var tags: [TagSet.Tag] = []
         if let key = access.key, bucket.settings.policy?.needsObjectTags == true {
-            tags = try await store.version(access.version, of: key, in: bucket)?.details.tags ?? []
+            tags = try await store.bucketReader.version(access.version, of: key, in: bucket)?.details.tags ?? []
         }
         guard isAllowed(access, in: bucket, tags: tags) else { throw .denied }
     }
 
-    func isAllowed(_ access: Access, in bucket: Bucket, tags: [TagSet.Tag] = [], by other: Caller? = nil) -> Bool {
+    func isAllowed(_ access: Access, in bucket: S3Bucket, tags: [TagSet.Tag] = [], by other: Caller? = nil) -> Bool {
         let action = access.version == nil ? access.action : access.action.forVersion
         let caller = other ?? caller
         var request = AccessRequest(
@@ -72,24 +72,24 @@ extension S3Call {
         if bucket.settings.policy != nil {
             request.values =
                 PolicyContext(
-                    caller: caller, access: access, options: options, origin: origin, tags: tags, now: store.now()
+                    caller: caller, access: access, options: options, origin: origin, tags: tags, now: store.clock.now()
                 ).values
         }
         return request.isAllowed(in: bucket.settings, ownedBy: bucket.record.owner)
     }
 
     /// Reads the version that a request names. The permission is checked against the tags that were read with it.
-    func object(_ access: Access, in bucket: Bucket, hasContent: Bool = false) async throws(S3Error) -> S3Store.Object {
+    func object(_ access: Access, in bucket: S3Bucket, hasContent: Bool = false) async throws(S3Error) -> StoredObject {
         let key = access.key ?? ""
-        let found = try await store.version(access.version, of: key, in: bucket, hasContent: hasContent)
+        let found = try await store.bucketReader.version(access.version, of: key, in: bucket, hasContent: hasContent)
         guard isAllowed(access, in: bucket, tags: found?.details.tags ?? []) else { throw .denied }
         let isCurrent = access.version == nil || bucket.record.versioning == .off
-        if let found, isCurrent ? found.entry.isVisible(at: store.now()) : !found.entry.isMarker {
+        if let found, isCurrent ? found.entry.isVisible(at: store.clock.now()) : !found.entry.isMarker {
             return found
         }
         // Only who may list learns which objects exist.
         guard isAllowed(Access(listing: key), in: bucket) else { throw .denied }
-        var error = access.version == nil ? S3Store.noSuchKey : Self.noSuchVersion
+        var error = access.version == nil ? S3Error.noSuchKey : Self.noSuchVersion
         error.fields = [("x-amz-delete-marker", "false")]
         if let marker = found?.entry, marker.isMarker {
             if access.version != nil { error = S3Error(.methodNotAllowed, "The specified version is a delete marker.") }
@@ -99,7 +99,7 @@ extension S3Call {
     }
 
     /// Whether the request asks to bypass governance retention, and may.
-    func bypassesGovernance(_ access: Access, in bucket: Bucket, of object: S3Store.Object) -> Bool {
+    func bypassesGovernance(_ access: Access, in bucket: S3Bucket, of object: StoredObject) -> Bool {
         options.bypassesGovernance
             && isAllowed(access.with(.bypassGovernanceRetention), in: bucket, tags: object.details.tags)
     }

@@ -5,7 +5,7 @@ import Wire
 extension S3Call {
     func listBuckets() async throws(S3Error) -> S3Response {
         let user = try user()
-        let all = try await store.buckets(of: user).filter { caller.scope?.reaches($0.name) ?? true }
+        let all = try await store.catalog.buckets(of: user).filter { caller.scope?.reaches($0.name) ?? true }
         let (prefix, after) = (address["prefix"] ?? "", Name(address["continuation-token"] ?? ""))
         var wanted = all.filter { $0.name > after && $0.name.utf8.starts(with: prefix.utf8) }
         if let region = address["bucket-region"], !region.isEmpty { wanted = try await buckets(wanted, in: region) }
@@ -17,7 +17,7 @@ extension S3Call {
             limit = count
         }
         let buckets = wanted.prefix(limit)
-        let owner = try await store.displayName(of: user)
+        let owner = try await store.userDirectory.displayName(of: user)
         return S3Response(
             XMLDocument("ListAllMyBucketsResult") { xml in
                 xml.add(Owner(user: user, displayName: owner))
@@ -40,20 +40,23 @@ extension S3Call {
         _ all: [(name: Name, created: S3Timestamp)], in wanted: String
     ) async throws(S3Error) -> [(name: Name, created: S3Timestamp)] {
         var found: [(name: Name, created: S3Timestamp)] = []
-        for listed in all where try await store.findBucket(listed.name).map(region) == wanted { found.append(listed) }
+        for listed in all where try await store.catalog.findBucket(listed.name).map(region) == wanted {
+            found.append(listed)
+        }
         return found
     }
 
-    func head(_ cached: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        S3Response(200, [("x-amz-bucket-region", region(of: try await store.bucket(cached.name, isFresh: true)))])
+    func head(_ cached: S3Bucket) async throws(S3Error) -> S3Response {
+        S3Response(
+            200, [("x-amz-bucket-region", region(of: try await store.catalog.bucket(cached.name, isFresh: true)))])
     }
 
-    private func region(of bucket: S3Store.Bucket) -> String {
+    private func region(of bucket: S3Bucket) -> String {
         bucket.record.location.isEmpty ? "us-east-1" : bucket.record.location
     }
 
     func createBucket(_ name: Name) async throws(S3Error) -> S3Response {
-        guard S3Store.isValidBucketName(name) else {
+        guard S3Bucket.isValidBucketName(name) else {
             throw S3Error(.invalidBucketName, "The specified bucket is not valid.")
         }
         let (acl, lock) = (try cannedACL(), request.fields["x-amz-bucket-object-lock-enabled"]?.lowercased())
@@ -67,7 +70,7 @@ extension S3Call {
                 "The owner of a bucket owns all its objects: x-amz-object-ownership must be BucketOwnerEnforced")
         }
         let document = try await body.document(within: store.memory)
-        var location = "", documents: S3Store.Documents = acl.map { [.acl: Bytes($0.rawValue)] } ?? [:]
+        var location = "", documents: BucketDocuments = acl.map { [.acl: Bytes($0.rawValue)] } ?? [:]
         if !document.isEmpty {
             let element = try XMLElement(strictDocument: document)
             try element.expect("CreateBucketConfiguration", ["Bucket", "Location", "LocationConstraint", "Tags"])
@@ -87,7 +90,7 @@ extension S3Call {
             // As in us-east-1, creating a bucket again succeeds if that changes nothing.
             guard location.isEmpty, old.record.location.isEmpty, lock == nil || old.record.hasLock,
                 documents.allSatisfy({ old.settings.documents[$0] == $1 })
-            else { throw S3Store.exists(old, for: try user()) }
+            else { throw BucketCatalog.exists(old, for: try user()) }
         }
         return S3Response(200, [("Location", "/\(name)")])
     }
@@ -95,11 +98,12 @@ extension S3Call {
     /// Creates a bucket, or returns the caller's bucket of that name. Many clients do this before they upload, so a
     /// restricted key may do it for a bucket that exists.
     func create(
-        _ name: Name, location: String = "", hasLock: Bool = false, _ documents: S3Store.Documents
-    ) async throws(S3Error) -> Bucket? {
+        _ name: Name, location: String = "", hasLock: Bool = false, _ documents: BucketDocuments
+    ) async throws(S3Error) -> S3Bucket? {
         let user = try user()
         if let scope = caller.scope {
-            guard scope.reaches(name), let old = try await store.findBucket(name), old.record.owner == user else {
+            guard scope.reaches(name), let old = try await store.catalog.findBucket(name), old.record.owner == user
+            else {
                 throw .denied
             }
             return old
@@ -107,10 +111,10 @@ extension S3Call {
         let settings = try BucketSettings(documents, of: name)
         try Self.checkOpening(nil, settings, await store.admitsAnonymous)
         do throws(S3Error) {
-            try await store.create(name, owner: user, location: location, hasLock: hasLock, settings)
+            try await store.catalog.create(name, owner: user, location: location, hasLock: hasLock, settings)
         } catch {
             guard error.code == .bucketAlreadyOwnedByYou else { throw error }
-            return try await store.bucket(name)
+            return try await store.catalog.bucket(name)
         }
         return nil
     }

@@ -3,7 +3,7 @@ import Wire
 
 /// CompleteMultipartUpload.
 extension S3Call {
-    func completeUpload(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    func completeUpload(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let number = try uploadNumber()
         let completion = try Completion(try await document(), request.fields)
         do throws(S3Error) { return try await complete(number, completion, key, in: bucket) } catch {
@@ -16,23 +16,23 @@ extension S3Call {
 
     /// The response for an upload that is already completed; nil if it is not.
     private func responseIfCompleted(
-        _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Store.Bucket
+        _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Bucket
     ) async throws(S3Error) -> S3Response? {
         func isResult(_ entry: ObjectEntry) -> Bool {
             if case .upload(number, _) = entry.location { true } else { false }
         }
-        guard let entry = try await store.firstVersion(of: key, in: bucket, where: isResult),
-            var object = try await store.version(entry.version, of: key, in: bucket),
+        guard let entry = try await store.bucketReader.firstVersion(of: key, in: bucket, where: isResult),
+            var object = try await store.bucketReader.version(entry.version, of: key, in: bucket),
             case .upload(number, let attempt) = object.entry.location
         else { return nil }
         var access = Access(.putObject, key)
         access.upload = (object.details, object.entry.lock)
         try await authorize(access, in: bucket)
         if object.details.checksumKind != nil {
-            object = try store.unlock(object, clientKey: try options.clientKey?.secret.get())
+            object = try store.masterKeys.unlock(object, clientKey: try options.clientKey?.secret.get())
         }
         // The gateway that completed the upload may have stopped before the cleanup.
-        store.collector.run { [store] in await store.removeUnusedParts(number, keeping: attempt) }
+        store.collector.queueUnusedParts(of: number, keeping: attempt)
         guard object.entry.tag == completion.tag else { throw Completion.invalidPart }
         try completion.check(size: object.entry.size)
         if let kind = completion.checksum?.kind {
@@ -44,7 +44,7 @@ extension S3Call {
     }
 
     private func complete(
-        _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Store.Bucket
+        _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Bucket
     ) async throws(S3Error) -> S3Response {
         let upload = try await upload(of: key, in: bucket)
         let hasChecksums =
@@ -62,7 +62,7 @@ extension S3Call {
         details.fields.removeAll { Conditions.headers.contains($0.name) }
         let conditions = try Conditions(ofChange: stated)
         // The parts already count against the quota.
-        let reservation = try await store.reserve(0, for: .completion(key), in: bucket)
+        let reservation = try await store.quotas.reserve(0, for: .completion(key), in: bucket)
         defer { withExtendedLifetime(reservation) {} }
         let (attempt, size, checksum) = try await keepParts(completion, of: upload, secret)
         if let checksum { details.fields.append(checksum) }
@@ -74,17 +74,17 @@ extension S3Call {
                 let entry = try await store.put(
                     key, content, tag: completion.tag, draft, in: bucket, expecting: expected, upload: number)
             else { continue }
-            store.collector.run { [store] in await store.removeUnusedParts(number, keeping: attempt) }
+            store.collector.queueUnusedParts(of: number, keeping: attempt)
             return completionResponse(key, in: bucket, entry, details)
         }
     }
 
     /// Validates the parts that the client selected, and stores their manifest.
     private func keepParts(
-        _ completion: Completion, of upload: S3Store.Upload, _ secret: ObjectKey?
+        _ completion: Completion, of upload: OpenUpload, _ secret: ObjectKey?
     ) async throws(S3Error) -> (attempt: UInt32, size: UInt64, checksum: ObjectDetails.Field?) {
         while true {
-            var parts = try completion.choose(from: try await store.parts(of: upload.number))
+            var parts = try completion.choose(from: try await store.uploadStore.parts(of: upload.number))
             for index in parts.indices {
                 parts[index].checksum = secret?.reveal(parts[index].checksum) ?? parts[index].checksum
             }
@@ -93,14 +93,14 @@ extension S3Call {
                 parts[index].checksum = secret?.conceal(parts[index].checksum) ?? parts[index].checksum
             }
             let numbered = zip(completion.parts, parts).map { (number: $0.number, part: $1) }
-            if let attempt = try await store.keep(numbered, of: upload.number) {
+            if let attempt = try await store.uploadStore.keep(numbered, of: upload.number) {
                 return (attempt, parts.reduce(0) { $0 + $1.size }, checksum)
             }
         }
     }
 
     private func completionResponse(
-        _ key: Name, in bucket: S3Store.Bucket, _ entry: ObjectEntry, _ details: ObjectDetails
+        _ key: Name, in bucket: S3Bucket, _ entry: ObjectEntry, _ details: ObjectDetails
     ) -> S3Response {
         let host = request.fields["host"] ?? ""
 

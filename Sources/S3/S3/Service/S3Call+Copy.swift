@@ -3,7 +3,7 @@ import Wire
 
 /// The version that a copy reads.
 struct CopySource: Sendable {
-    var bucket: S3Store.Bucket
+    var bucket: S3Bucket
     var access: Access
     /// Whether the manifest of a large object is copied, instead of its segments.
     var isRaw = false
@@ -23,7 +23,7 @@ extension S3Call {
     /// Calls `body` with the source object. Retries if the source is replaced while it is read, or if `body` returns
     /// nil. Returns the header with the source's version too.
     func withSource<Result>(
-        _ source: CopySource, _ body: (S3Store.Object) async throws(S3Error) -> Result?
+        _ source: CopySource, _ body: (StoredObject) async throws(S3Error) -> Result?
     ) async throws(S3Error) -> (result: Result, fields: ResponseFields) {
         let conditions = try Conditions(ofChange: request.fields, prefix: "x-amz-copy-source-")
         while true {
@@ -41,7 +41,7 @@ extension S3Call {
         }
     }
 
-    func copy(to key: Name, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func copy(to key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let stated = try await draft(of: key, in: bucket)
         let (keepsMetadata, keepsTags) = (options.metadataDirective != .replace, options.tagDirective != .replace)
         let (kind, source) = (try wantedChecksum(), try await source())
@@ -79,7 +79,7 @@ extension S3Call {
     }
 
     func copyTags(
-        of object: S3Store.Object, _ source: CopySource, to draft: inout ObjectDraft, _ key: Name, in bucket: Bucket
+        of object: StoredObject, _ source: CopySource, to draft: inout ObjectDraft, _ key: Name, in bucket: S3Bucket
     ) async throws(S3Error) {
         guard !object.details.tags.isEmpty else { return }
         guard isAllowed(source.access.with(.getObjectTagging), in: source.bucket, tags: object.details.tags) else {
@@ -93,9 +93,9 @@ extension S3Call {
 
     /// Makes a new version with the content of `object`. Returns nil if it must be read again.
     func copy(
-        _ object: S3Store.Object, _ source: CopySource, to key: Name, _ draft: ObjectDraft,
+        _ object: StoredObject, _ source: CopySource, to key: Name, _ draft: ObjectDraft,
         checksum kind: ChecksumKind? = nil,
-        in bucket: Bucket
+        in bucket: S3Bucket
     ) async throws(S3Error) -> (entry: ObjectEntry, details: ObjectDetails)? {
         try Self.checkSize(of: draft.details)
         var draft = draft
@@ -117,7 +117,7 @@ extension S3Call {
         }
         try Conditions(ofChange: request.fields).checkWriting(over: object.entry)
         draft.details.fields += object.details.fields.filter(\.isChecksum)
-        if object.key != nil { try await store.encrypt(&draft, .cluster, keeping: object.key) }
+        if object.key != nil { try await store.masterKeys.encrypt(&draft, .cluster, keeping: object.key) }
         let old = object.entry
         let content = StoredContent(
             size: old.size, location: old.location, inlineData: object.inlineData, digest: old.tag.digest)

@@ -11,7 +11,7 @@ extension S3Call {
     static let metadataPrefix = "x-amz-meta-"
 
     /// What the headers give a new version. Throws unless the caller may ask for all of it.
-    func draft(of key: Name, in bucket: Bucket) async throws(S3Error) -> ObjectDraft {
+    func draft(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> ObjectDraft {
         var draft = ObjectDraft(details: try details())
         let access = Access(.putObject, key)
         try await check(try cannedACL(), of: key, in: bucket)
@@ -22,9 +22,9 @@ extension S3Call {
         draft.lock = try await statedLock(access, in: bucket)
         let stated = try Encryption(options, namesKeyID: request.fields[Encryption.header + "-aws-kms-key-id"] != nil)
         if let encryption = stated ?? (bucket.settings.encrypts ? .cluster : nil) {
-            try await store.encrypt(&draft, encryption)
+            try await store.masterKeys.encrypt(&draft, encryption)
         }
-        if draft.details.isExtended { try await store.require(.objectExtensions) }
+        if draft.details.isExtended { try await store.index.require(.objectExtensions) }
         return draft
     }
 
@@ -81,11 +81,11 @@ extension S3Call {
         }
     }
 
-    static func versionFields(of entry: ObjectEntry, in bucket: Bucket) -> ResponseFields {
+    static func versionFields(of entry: ObjectEntry, in bucket: S3Bucket) -> ResponseFields {
         bucket.record.versioning == .off && !entry.isNumbered ? [] : [("x-amz-version-id", entry.version.description)]
     }
 
-    private static func expiryFields(of key: Name, _ entry: ObjectEntry, _ details: ObjectDetails, in bucket: Bucket)
+    private static func expiryFields(of key: Name, _ entry: ObjectEntry, _ details: ObjectDetails, in bucket: S3Bucket)
         -> ResponseFields
     {
         guard !bucket.settings.lifecycle.isEmpty,
@@ -96,14 +96,15 @@ extension S3Call {
     }
 
     /// The response headers for a version that was just written.
-    func fields(ofNew entry: ObjectEntry, _ key: Name, _ details: ObjectDetails, in bucket: Bucket) -> ResponseFields {
+    func fields(ofNew entry: ObjectEntry, _ key: Name, _ details: ObjectDetails, in bucket: S3Bucket) -> ResponseFields
+    {
         (entry.isNumbered ? Self.versionFields(of: entry, in: bucket) : [])
             + Self.expiryFields(of: key, entry, details, in: bucket)
             + Encryption.fields(for: details.key, answering: request.fields)
     }
 
     /// The response headers for a version that is read.
-    func fields(of object: S3Store.Object, _ access: Access, in bucket: Bucket) -> ResponseFields {
+    func fields(of object: StoredObject, _ access: Access, in bucket: S3Bucket) -> ResponseFields {
         var fields = storedFields(of: object) + Self.versionFields(of: object.entry, in: bucket)
         fields +=
             Encryption.fields(for: object.details.key, answering: request.fields)
@@ -115,7 +116,7 @@ extension S3Call {
         return fields
     }
 
-    private func storedFields(of object: S3Store.Object) -> ResponseFields {
+    private func storedFields(of object: StoredObject) -> ResponseFields {
         var fields = [
             ("Last-Modified", S3Timestamp(milliseconds: object.entry.modified).header),
             ("ETag", "\"\(object.entry.tag)\""),

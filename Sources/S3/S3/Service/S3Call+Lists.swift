@@ -4,68 +4,7 @@ import Wire
 
 /// Object listings, in all versions of the API.
 extension S3Call {
-    /// The parameters of a listing, including the encoding of names.
-    struct ListRequest {
-        var listing = S3Store.Listing()
-        /// The page size that the client requested. Pages are shorter while memory is scarce.
-        let limit: Int
-        private(set) var isEncoded = false
-        private let buffer: MemoryBudget.Lease
-
-        init(_ options: RequestOptions.Listing, _ address: Address, within memory: MemoryBudget) throws(S3Error) {
-            (listing.prefix, listing.delimiter) = (options.prefix, options.delimiter)
-            limit = min(options.limit ?? .max, S3Limits.maxKeysPerRequest)
-            buffer = memory.buffer(upTo: limit * S3Limits.bytesPerListedKey)
-            listing.limit = min(limit, buffer.size / S3Limits.bytesPerListedKey)
-            if let text = address["encoding-type"], !text.isEmpty {
-                guard text.lowercased() == "url" else {
-                    throw S3Error(.invalidArgument, "Invalid Encoding Method specified in Request")
-                }
-                isEncoded = true
-            }
-        }
-
-        func text(_ name: Name) -> String {
-            isEncoded ? PercentCoding.encode(name.text, keepsSlashes: true) : name.text
-        }
-
-        /// Adds the request parameters that all API versions echo.
-        func begin(_ xml: inout XMLDocument, _ bucket: S3Store.Bucket, isTruncated: Bool, isFirst: Bool = false) {
-            xml.add("Name", bucket.name.text)
-            // In version 1, clients do not decode the prefix.
-            xml.add("Prefix", isFirst ? PercentCoding.encodeForXML(listing.prefix.text) : text(listing.prefix))
-            if !listing.delimiter.isEmpty { xml.add("Delimiter", text(listing.delimiter)) }
-            xml.add("MaxKeys", limit)
-            if isEncoded { xml.add("EncodingType", "url") }
-            xml.add("IsTruncated", isTruncated)
-        }
-
-        /// Adds the elements that describe an object or a version.
-        func describe(_ name: Name, _ entry: ObjectEntry, _ owner: Owner?, in xml: inout XMLDocument) {
-            xml.add("Key", text(name))
-            xml.add("LastModified", S3Timestamp(milliseconds: entry.modified).inWholeSeconds.text)
-            if !entry.isMarker {
-                xml.add("ETag", "\"\(entry.joined?.tag ?? entry.tag)\"")
-                xml.add("Size", entry.joined?.size ?? entry.size)
-                xml.add("StorageClass", "STANDARD")
-            }
-            if let owner { xml.add(owner) }
-        }
-
-        func add(prefix: Name, to xml: inout XMLDocument) {
-            xml.add("CommonPrefixes") { $0.add("Prefix", text(prefix)) }
-        }
-
-        /// Adds the objects, and then the common prefixes.
-        func end(_ xml: inout XMLDocument, _ page: S3Store.Page, _ owner: Owner?) {
-            for case .object(let name, let entry) in page.items {
-                xml.add("Contents") { describe(name, entry, owner, in: &$0) }
-            }
-            for case .prefix(let name) in page.items { add(prefix: name, to: &xml) }
-        }
-    }
-
-    func list(_ bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    func list(_ bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let type = address["list-type"] ?? ""
         guard ["", "1", "2"].contains(type) else { throw S3Error(.invalidArgument, "list-type must be 1 or 2") }
         // Refuse a marker of the other API version: if it were ignored, the client would get the first page forever.
@@ -75,11 +14,11 @@ extension S3Call {
         return type == "2" ? try await listWithTokens(bucket) : try await listWithMarkers(bucket)
     }
 
-    private func listWithMarkers(_ bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    private func listWithMarkers(_ bucket: S3Bucket) async throws(S3Error) -> S3Response {
         var request = try ListRequest(options.listing, address, within: store.memory)
         let marker = try address.key("marker")
         request.listing.after = Bytes(marker.text)
-        let page = try await store.list(request.listing, in: bucket)
+        let page = try await store.bucketReader.list(request.listing, in: bucket)
         let owner = try await self.owner(of: bucket)
         return S3Response(
             XMLDocument("ListBucketResult") { [request] xml in
@@ -92,7 +31,7 @@ extension S3Call {
             })
     }
 
-    private func listWithTokens(_ bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    private func listWithTokens(_ bucket: S3Bucket) async throws(S3Error) -> S3Response {
         var request = try ListRequest(options.listing, address, within: store.memory)
         let start = address.has("start-after") ? try address.key("start-after") : nil
         if let token = address["continuation-token"], !token.isEmpty {
@@ -103,7 +42,7 @@ extension S3Call {
         } else {
             request.listing.after = Bytes(start?.text ?? "")
         }
-        let page = try await store.list(request.listing, in: bucket)
+        let page = try await store.bucketReader.list(request.listing, in: bucket)
         let owner = address["fetch-owner"] == "true" ? try await self.owner(of: bucket) : nil
         return S3Response(
             XMLDocument("ListBucketResult") { [request] xml in
@@ -119,7 +58,7 @@ extension S3Call {
     }
 
     /// Where a listing of versions continues.
-    private func position(after key: Name, in bucket: Bucket) async throws(S3Error) -> VersionPosition {
+    private func position(after key: Name, in bucket: S3Bucket) async throws(S3Error) -> VersionPosition {
         let (name, text) = (Bytes(key.text), address["version-id-marker"] ?? "")
         guard !text.isEmpty else { return VersionPosition(after: name) }
         guard let version = VersionID(text), !key.isEmpty else {
@@ -127,15 +66,16 @@ extension S3Call {
         }
         if case .numbered(let stamp) = version { return VersionPosition(name, stamp) }
         guard bucket.record.versioning != .off else { return VersionPosition(after: name) }
-        return VersionPosition(name, try await store.version(.null, of: key, in: bucket)?.entry.stamp ?? .max)
+        return VersionPosition(
+            name, try await store.bucketReader.version(.null, of: key, in: bucket)?.entry.stamp ?? .max)
     }
 
-    func listVersions(of bucket: Bucket) async throws(S3Error) -> S3Response {
+    func listVersions(of bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let (request, marker) = (
             try ListRequest(options.listing, address, within: store.memory), try address.key("key-marker")
         )
         for key in [marker, request.listing.prefix] { try key.checkKey() }
-        let page = try await store.listVersions(
+        let page = try await store.bucketReader.listVersions(
             request.listing, after: try await position(after: marker, in: bucket), in: bucket)
         let owner = try await owner(of: bucket)
         return S3Response(

@@ -7,14 +7,14 @@ extension S3Call {
         .invalidRequest,
         "Object lock cannot protect the segments of a large object: upload it whole, or in parts through S3")
 
-    private func requireLock(of bucket: Bucket) throws(S3Error) {
+    private func requireLock(of bucket: S3Bucket) throws(S3Error) {
         guard bucket.record.hasLock else {
             throw S3Error(.invalidRequest, "Bucket is missing Object Lock Configuration")
         }
     }
 
     /// The lock that the headers give a new version.
-    func statedLock(_ access: Access, in bucket: Bucket) async throws(S3Error) -> ObjectLock {
+    func statedLock(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> ObjectLock {
         let lock = options.lock
         if lock.retention != nil { try await authorize(access.with(.putObjectRetention), in: bucket) }
         if lock.isHeld { try await authorize(access.with(.putObjectLegalHold), in: bucket) }
@@ -22,7 +22,7 @@ extension S3Call {
         return lock
     }
 
-    func lockFields(of object: S3Store.Object, _ access: Access, in bucket: Bucket) -> ResponseFields {
+    func lockFields(of object: StoredObject, _ access: Access, in bucket: S3Bucket) -> ResponseFields {
         var fields: ResponseFields = []
         let (lock, tags) = (object.entry.lock, object.details.tags)
         if let retention = lock.retention, isAllowed(access.with(.getObjectRetention), in: bucket, tags: tags) {
@@ -35,7 +35,7 @@ extension S3Call {
         return fields
     }
 
-    func showRetention(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func showRetention(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         try requireLock(of: bucket)
         guard let retention = try await object(access, in: bucket).entry.lock.retention else {
             throw S3Error(
@@ -48,7 +48,7 @@ extension S3Call {
             })
     }
 
-    func setRetention(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func setRetention(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         // A policy may depend on the new retention.
         if bucket.settings.policy == nil || !bucket.record.hasLock { try await authorize(access, in: bucket) }
         try requireLock(of: bucket)
@@ -61,18 +61,18 @@ extension S3Call {
             else {
                 throw .malformed
             }
-            access.newRetention = try Retention(mode, until: date, at: store.now())
+            access.newRetention = try Retention(mode, until: date, at: store.clock.now())
         }
         return S3Response(200, try await lock(access, in: bucket, .retain(access.newRetention)))
     }
 
-    func showHold(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func showHold(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         try requireLock(of: bucket)
         let isHeld = try await object(access, in: bucket).entry.lock.isHeld
         return S3Response(XMLDocument("LegalHold") { $0.add("Status", isHeld ? "ON" : "OFF") })
     }
 
-    func setHold(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func setHold(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         try requireLock(of: bucket)
         let document = try await document()
         try document.expect("LegalHold", ["Status"])
@@ -81,7 +81,7 @@ extension S3Call {
         return S3Response(200, try await lock(access, in: bucket, .hold(status == "ON")))
     }
 
-    private func lock(_ access: Access, in bucket: Bucket, _ action: VersionChange.Action) async throws(S3Error)
+    private func lock(_ access: Access, in bucket: S3Bucket, _ action: VersionChange.Action) async throws(S3Error)
         -> ResponseFields
     {
         try await change(access, in: bucket) { object throws(S3Error) in
@@ -94,7 +94,7 @@ extension S3Call {
 
     /// Changes a version in place, and returns the header with its ID.
     func change(
-        _ access: Access, in bucket: Bucket, _ action: (S3Store.Object) throws(S3Error) -> VersionChange.Action?
+        _ access: Access, in bucket: S3Bucket, _ action: (StoredObject) throws(S3Error) -> VersionChange.Action?
     ) async throws(S3Error) -> ResponseFields {
         while true {
             let object = try await object(access, in: bucket)

@@ -12,15 +12,15 @@ extension S3Call {
 
     /// A version as its reader sees it: decrypted, and with its segments joined unless `isRaw`.
     func open(
-        _ access: Access, in bucket: Bucket, hasContent: Bool, isRaw: Bool = false, isSource: Bool = false
-    ) async throws(S3Error) -> S3Store.Object {
+        _ access: Access, in bucket: S3Bucket, hasContent: Bool, isRaw: Bool = false, isSource: Bool = false
+    ) async throws(S3Error) -> StoredObject {
         let clientKey = try (isSource ? options.sourceKey : options.clientKey)?.secret.get()
-        let object = try store.unlock(
+        let object = try store.masterKeys.unlock(
             try await object(access, in: bucket, hasContent: hasContent), clientKey: clientKey)
         return isRaw ? object : try await joined(object, in: bucket, hasContent: hasContent)
     }
 
-    func get(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func get(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         try refuseEncryptionMethod()
         guard caller.user != nil || !address.query.contains(where: { $0.name.hasPrefix("response-") }) else {
             throw S3Error(
@@ -31,7 +31,7 @@ extension S3Call {
 
     /// Answers a GET or HEAD. `present` gives the headers, and may change the ETag that conditions test.
     func download(
-        _ access: Access, in bucket: Bucket, isRaw: Bool = false, present: (inout S3Store.Object) -> ResponseFields
+        _ access: Access, in bucket: S3Bucket, isRaw: Bool = false, present: (inout StoredObject) -> ResponseFields
     ) async throws(S3Error) -> S3Response {
         let isHead = request.method == "HEAD"
         let part = try wantedPart()
@@ -109,13 +109,13 @@ extension S3Call {
     }
 
     /// Whether the object has been replaced or removed.
-    func isReplaced(_ access: Access, _ old: S3Store.Object, in bucket: Bucket) async throws(S3Error) -> Bool {
-        try await store.version(access.version, of: access.key ?? "", in: bucket)?.row != old.row
+    func isReplaced(_ access: Access, _ old: StoredObject, in bucket: S3Bucket) async throws(S3Error) -> Bool {
+        try await store.bucketReader.version(access.version, of: access.key ?? "", in: bucket)?.row != old.row
     }
 
     // MARK: Writing
 
-    func put(_ key: Name, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func put(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         try checkLength()
         var draft = try await draft(of: key, in: bucket)
         let kind = try wantedChecksum() ?? body.statedKind
@@ -130,12 +130,12 @@ extension S3Call {
     /// that comes from the entry `row` of the same name is missing once that entry has been replaced.
     func write(
         _ source: RequestBody, as key: Name, _ draft: inout ObjectDraft, checksum kind: ChecksumKind? = nil,
-        in bucket: Bucket,
+        in bucket: S3Bucket,
         replacing row: Bytes? = nil
     ) async throws(S3Error) -> (entry: ObjectEntry, content: StoredContent) {
         let conditions = try Conditions(ofChange: request.fields)
         if let kind { source.compute(kind) }
-        let reservation = try await store.reserve(source.length ?? 0, for: .object(key), in: bucket)
+        let reservation = try await store.quotas.reserve(source.length ?? 0, for: .object(key), in: bucket)
         defer { withExtendedLifetime(reservation) {} }
         // Check the conditions first, so that a rejected client need not send the whole body.
         var expected = try await expectedEntry(conditions, key, in: bucket)
@@ -152,7 +152,7 @@ extension S3Call {
                 expected = try await expectedEntry(conditions, key, in: bucket)
             } catch {
                 guard error.refusal == .notInline else {
-                    store.abandon(content.location, after: error)
+                    store.contentTracker.abandon(content.location, after: error)
                     throw error
                 }
                 target.mayBeInline = false
@@ -188,16 +188,15 @@ extension S3Call {
 
     /// The index entry that a conditional write expects at commit time. Throws if the conditions do not hold now.
     func expectedEntry(
-        _ conditions: Conditions, _ key: Name, in bucket: S3Store.Bucket
-    ) async throws(S3Error) -> S3Store.ExpectedEntry {
+        _ conditions: Conditions, _ key: Name, in bucket: S3Bucket
+    ) async throws(S3Error) -> ExpectedEntry {
         guard !conditions.isEmpty else { return .any }
-        let old = try await store.version(nil, of: key, in: bucket)
+        let old = try await store.bucketReader.version(nil, of: key, in: bucket)
         var visible: ObjectEntry?
-        if let old, old.entry.isVisible(at: store.now()) {
+        if let old, old.entry.isVisible(at: store.clock.now()) {
             visible = try await joined(old, in: bucket, hasContent: false).entry
         }
         try conditions.checkWriting(over: visible)
         return .exactly(old?.entry.isMarker == true ? nil : old?.row)
     }
-
 }

@@ -5,18 +5,18 @@ import Wire
 extension S3Call {
     /// Removes a version, or the current object. Returns the delete marker that was added or removed, if any.
     func remove(
-        _ access: Access, in bucket: Bucket, _ conditions: RemovalConditions? = nil
+        _ access: Access, in bucket: S3Bucket, _ conditions: RemovalConditions? = nil
     ) async throws(S3Error) -> ObjectEntry? {
         let key = access.key ?? ""
         let addsMarker = access.version == nil && bucket.record.versioning != .off
-        let reservation = addsMarker ? try await store.reserveMarker(for: key, in: bucket) : nil
+        let reservation = addsMarker ? try await store.quotas.reserveMarker(for: key, in: bucket) : nil
         defer { withExtendedLifetime(reservation) {} }
         if access.version == nil, conditions?.isEmpty ?? true, bucket.settings.policy?.needsObjectTags != true {
             if addsMarker { return try await store.addMarker(to: key, in: bucket) }
             if let failure = try await store.remove([key], in: bucket).first { throw failure.reason }
             return nil
         }
-        while let object = try await store.version(access.version, of: key, in: bucket) {
+        while let object = try await store.bucketReader.version(access.version, of: key, in: bucket) {
             guard isAllowed(access, in: bucket, tags: object.details.tags) else { throw .denied }
             if let conditions, !conditions.isEmpty {
                 try conditions.check(try await joined(object, in: bucket, hasContent: false).entry)
@@ -33,7 +33,7 @@ extension S3Call {
         return addsMarker && conditions?.isEmpty ?? true ? try await store.addMarker(to: key, in: bucket) : nil
     }
 
-    func delete(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func delete(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let marker = try await remove(access, in: bucket, try RemovalConditions(request.fields))
         var fields: ResponseFields = marker == nil ? [] : [("x-amz-delete-marker", "true")]
         if bucket.record.versioning != .off, let version = access.version ?? marker?.version {
@@ -59,7 +59,7 @@ extension S3Call {
         }
     }
 
-    func deleteSeveral(in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func deleteSeveral(in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let document = try await document()
         let elements = document.all("Object")
         try document.expect("Delete", ["Quiet"], repeated: ["Object"])
@@ -92,8 +92,9 @@ extension S3Call {
             })
     }
 
-    private func remove(_ objects: [Listed], in bucket: Bucket) async throws(S3Error) -> [Result<ObjectEntry?, S3Error>]
-    {
+    private func remove(_ objects: [Listed], in bucket: S3Bucket) async throws(S3Error) -> [Result<
+        ObjectEntry?, S3Error
+    >] {
         let isPlain = { (object: Listed) in
             object.version == nil && object.conditions.isEmpty && (try? object.key.checkKey()) != nil
                 && isAllowed(Access(.deleteObject, object.key), in: bucket)

@@ -4,7 +4,7 @@ import Wire
 /// Reads large objects, whose content is in other objects. The reader needs the permission for each segment.
 extension S3Call {
     /// The object with the size and ETag of its segments, if it has any.
-    func joined(_ object: S3Store.Object, in bucket: Bucket, hasContent: Bool) async throws(S3Error) -> S3Store.Object {
+    func joined(_ object: StoredObject, in bucket: S3Bucket, hasContent: Bool) async throws(S3Error) -> StoredObject {
         var object = object
         let owner = bucket.record.owner
         if object.entry.joined != nil {
@@ -15,7 +15,7 @@ extension S3Call {
         }
         object.entry = object.entry.presented
         // Refuse before the first byte is sent.
-        var checked: Bucket?
+        var checked: S3Bucket?
         for segment in object.segments ?? [] where hasContent {
             if checked?.name != segment.bucket { checked = try await segmentBucket(segment.bucket, of: owner) }
             guard let checked, checked.settings.policy?.needsObjectTags != true else { continue }
@@ -25,19 +25,19 @@ extension S3Call {
     }
 
     /// The manifest of an unlocked static large object.
-    func manifest(of object: S3Store.Object) async throws(S3Error) -> Bytes {
+    func manifest(of object: StoredObject) async throws(S3Error) -> Bytes {
         let source = try await store.content(of: object, 0..<object.entry.size)
         return try await RequestBody(copying: source, length: object.entry.size).document(within: store.memory)
     }
 
     private func segments(under prefix: String, of owner: Name) async throws(S3Error) -> [Segment] {
         let resource = Resource(path: "/" + (PercentCoding.decode(prefix) ?? ""), bucketOfHost: nil)
-        var (listing, segments) = (S3Store.Listing(), [Segment]())
+        var (listing, segments) = (ListingQuery(), [Segment]())
         listing.prefix = resource.key ?? ""
         let bucket = try await segmentBucket(resource.bucket ?? "", of: owner)
         try await authorize(Access(listing: listing.prefix), in: bucket)
         while true {
-            let page = try await store.list(listing, in: bucket)
+            let page = try await store.bucketReader.list(listing, in: bucket)
             for case .object(let name, let entry) in page.items { segments.append(Segment(bucket.name, name, entry)) }
             guard segments.count <= S3Limits.maxSegments else {
                 throw S3Error(.segmentConflict, "A large object has at most \(S3Limits.maxSegments) segments")
@@ -48,7 +48,7 @@ extension S3Call {
     }
 
     /// Another user may have taken the name of a container that was removed.
-    private func segmentBucket(_ name: Name, of owner: Name) async throws(S3Error) -> Bucket {
+    private func segmentBucket(_ name: Name, of owner: Name) async throws(S3Error) -> S3Bucket {
         do throws(S3Error) {
             let bucket = try await bucket(name)
             if bucket.record.owner == owner { return bucket }
@@ -59,7 +59,7 @@ extension S3Call {
     }
 
     /// A range of an opened object.
-    func content(of object: S3Store.Object, _ range: Range<UInt64>, depth: Int = 0) async throws(S3Error)
+    func content(of object: StoredObject, _ range: Range<UInt64>, depth: Int = 0) async throws(S3Error)
         -> any ContentSource
     {
         guard let segments = object.segments else { return try await store.content(of: object, range) }
@@ -71,9 +71,9 @@ extension S3Call {
         }
     }
 
-    private func open(_ segment: Segment) async throws(S3Error) -> S3Store.Object {
+    private func open(_ segment: Segment) async throws(S3Error) -> StoredObject {
         let bucket = try await self.bucket(segment.bucket)
-        let found = try await store.object(segment.key, in: bucket)
+        let found = try await store.bucketReader.object(segment.key, in: bucket)
         guard isAllowed(Access(.getObject, segment.key), in: bucket, tags: found?.details.tags ?? []) else {
             throw .denied
         }
@@ -81,7 +81,7 @@ extension S3Call {
         else {
             throw S3Error(.segmentConflict, "The segment \(segment.path) is missing, or has changed")
         }
-        let object = try store.unlock(found, clientKey: nil)
+        let object = try store.masterKeys.unlock(found, clientKey: nil)
         return object.entry.joined == nil ? object : try await joined(object, in: bucket, hasContent: true)
     }
 }

@@ -6,10 +6,10 @@ import Wire
 extension S3Call {
     /// Changes settings. Throws if that would open the bucket further than its owner or the administrator allows.
     func configure(
-        _ bucket: Bucket, _ edit: (inout BucketRecord, inout S3Store.Documents) throws(S3Error) -> Void
+        _ bucket: S3Bucket, _ edit: (inout BucketRecord, inout BucketDocuments) throws(S3Error) -> Void
     ) async throws(S3Error) {
         let admitsAnonymous = await store.admitsAnonymous
-        try await store.configure(
+        try await store.catalog.configure(
             bucket, check: { old, new throws(S3Error) in try Self.checkOpening(old, new, admitsAnonymous) }, edit)
     }
 
@@ -33,7 +33,7 @@ extension S3Call {
         setting == .lifecycle ? [("x-amz-transition-default-minimum-object-size", "all_storage_classes_128K")] : []
     }
 
-    func show(_ setting: BucketSettings.Setting, of bucket: Bucket) throws(S3Error) -> S3Response {
+    func show(_ setting: BucketSettings.Setting, of bucket: S3Bucket) throws(S3Error) -> S3Response {
         if let document = bucket.settings.documents[setting] {
             return S3Response(
                 200, [("Content-Type", setting == .policy ? "application/json" : "application/xml")], .bytes(document)
@@ -51,7 +51,7 @@ extension S3Call {
             codes[setting] ?? .objectLockConfigurationNotFound, "The bucket has no \(setting.rawValue) configuration")
     }
 
-    func set(_ setting: BucketSettings.Setting, of bucket: Bucket) async throws(S3Error) -> S3Response {
+    func set(_ setting: BucketSettings.Setting, of bucket: S3Bucket) async throws(S3Error) -> S3Response {
         var document = try await body.document(within: store.memory)
         if setting != .policy {
             var element = try XMLElement(strictDocument: document)
@@ -63,9 +63,11 @@ extension S3Call {
             document = XMLDocument(element).bytes
         }
         let settings = try BucketSettings([setting: document], of: bucket.name)
-        if let fault = try await store.faults(of: settings).first { throw S3Error(.malformedPolicy, fault) }
-        if settings.policy?.hasExtensions == true { try await store.require(.morePolicyConditions) }
-        if setting == .encryption { _ = try await store.verifiedMasterKey() }
+        if let fault = try await store.userDirectory.faults(of: settings).first {
+            throw S3Error(.malformedPolicy, fault)
+        }
+        if settings.policy?.hasExtensions == true { try await store.index.require(.morePolicyConditions) }
+        if setting == .encryption { _ = try await store.masterKeys.verifiedMasterKey() }
         try await configure(bucket) { record, documents throws(S3Error) in
             documents[setting] = document
             guard setting == .objectLock else { return }
@@ -77,7 +79,7 @@ extension S3Call {
         return S3Response([.policy, .tagging].contains(setting) ? 204 : 200, Self.fields(of: setting))
     }
 
-    func showPolicyStatus(of bucket: Bucket) throws(S3Error) -> S3Response {
+    func showPolicyStatus(of bucket: S3Bucket) throws(S3Error) -> S3Response {
         let settings = bucket.settings
         guard settings.policy != nil || settings.acl != nil else { return try show(.policy, of: bucket) }
         return S3Response(
@@ -85,13 +87,13 @@ extension S3Call {
         )
     }
 
-    func showVersioning(of bucket: Bucket) -> S3Response {
+    func showVersioning(of bucket: S3Bucket) -> S3Response {
         let status: [BucketRecord.Versioning: String] = [.enabled: "Enabled", .suspended: "Suspended"]
         return S3Response(
             XMLDocument("VersioningConfiguration") { $0.add("Status", ifAny: status[bucket.record.versioning]) })
     }
 
-    func setVersioning(of bucket: Bucket) async throws(S3Error) -> S3Response {
+    func setVersioning(of bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let document = try await document()
         try document.expect("VersioningConfiguration", ["Status", "MfaDelete", "MFADelete"])
         guard document.word("MfaDelete") ?? document.word("MFADelete") ?? "Disabled" == "Disabled" else {

@@ -3,19 +3,20 @@ import Wire
 
 /// The tags of objects.
 extension S3Call {
-    func showTags(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func showTags(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let object = try await object(access, in: bucket)
         return S3Response(XMLDocument(TagSet.document(of: object.details.tags)))
             .adding(Self.versionFields(of: object.entry, in: bucket))
     }
 
-    func setTags(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func setTags(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let tags = try TagSet.tags(in: try await document(), atMost: TagSet.ofObject)
-        if !tags.isEmpty { try await store.require(.objectExtensions) }
+        if !tags.isEmpty { try await store.index.require(.objectExtensions) }
         return S3Response(200, try await replaceTags(tags, access, in: bucket))
     }
 
-    func replaceTags(_ tags: [TagSet.Tag], _ access: Access, in bucket: Bucket) async throws(S3Error) -> ResponseFields
+    func replaceTags(_ tags: [TagSet.Tag], _ access: Access, in bucket: S3Bucket) async throws(S3Error)
+        -> ResponseFields
     {
         var access = access
         access.newTags = tags

@@ -5,7 +5,7 @@ import Wire
 extension S3Call {
     func uploadNumber() throws(S3Error) -> UInt64 {
         guard let text = address["uploadId"], text.utf8.count == 16, let number = UInt64(text, radix: 16) else {
-            throw S3Store.noSuchUpload
+            throw .noSuchUpload
         }
         return number
     }
@@ -15,14 +15,14 @@ extension S3Call {
         return String(repeating: "0", count: 16 - digits.count) + digits
     }
 
-    func beginUpload(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    func beginUpload(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let draft = try await draft(of: key, in: bucket)
         var record = UploadRecord(
-            bucket: bucket.record.id, key: key, startTime: store.now().milliseconds, details: draft.details)
+            bucket: bucket.record.id, key: key, startTime: store.clock.now().milliseconds, details: draft.details)
         record.lock = draft.lock
         _ = try await expectedEntry(try Conditions(ofChange: request.fields), key, in: bucket)
         try await keepConditions(in: &record.details)
-        _ = try await store.reserve(0, for: .object(key), in: bucket)
+        _ = try await store.quotas.reserve(0, for: .object(key), in: bucket)
         var fields: [(name: String, value: String)] = []
         if let kind = try wantedChecksum() {
             let type = request.fields["x-amz-checksum-type"]?.uppercased()
@@ -57,17 +57,18 @@ extension S3Call {
     private func keepConditions(in details: inout ObjectDetails) async throws(S3Error) {
         let stated = request.fields.all.filter { Conditions.headers.contains($0.name) }
         guard !stated.isEmpty else { return }
-        try await store.require(.uploadConditions)
+        try await store.index.require(.uploadConditions)
         details.fields += stated.map { ObjectDetails.Field($0.name, $0.value) }
         try Self.checkSize(of: details)
     }
 
     /// The upload that the request names, if the caller may add to it.
-    func upload(of key: Name, in bucket: Bucket) async throws(S3Error) -> S3Store.Upload {
+    func upload(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> OpenUpload {
         var access = Access(.putObject, key)
-        let upload: S3Store.Upload
-        do throws(S3Error) { upload = try await store.upload(try uploadNumber(), of: key, in: bucket.record.id) } catch
-        {
+        let upload: OpenUpload
+        do throws(S3Error) {
+            upload = try await store.uploadStore.upload(try uploadNumber(), of: key, in: bucket.record.id)
+        } catch {
             try await authorize(access, in: bucket)
             throw error
         }
@@ -80,8 +81,8 @@ extension S3Call {
     }
 
     /// The key that encrypts an upload's parts.
-    func key(of upload: S3Store.Upload) throws(S3Error) -> ObjectKey? {
-        try store.unwrap(upload.record.details.key, clientKey: try options.clientKey?.secret.get())
+    func key(of upload: OpenUpload) throws(S3Error) -> ObjectKey? {
+        try store.masterKeys.unwrap(upload.record.details.key, clientKey: try options.clientKey?.secret.get())
     }
 
     private func partNumber() throws(S3Error) -> UInt16 {
@@ -93,7 +94,7 @@ extension S3Call {
         return number
     }
 
-    func putPart(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    func putPart(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let (number, upload) = (try partNumber(), try await upload(of: key, in: bucket))
         try checkLength()
         let content = try await storePart(body, as: number, of: upload, in: bucket)
@@ -102,7 +103,7 @@ extension S3Call {
     }
 
     /// Stores a range of another object as a part.
-    func copyPart(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    func copyPart(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let (number, upload) = (try partNumber(), try await upload(of: key, in: bucket))
         let (content, fields) = try await withSource(try await source()) { object throws(S3Error) -> StoredContent? in
             let range = try rangeToCopy(of: object.entry.size)
@@ -111,7 +112,7 @@ extension S3Call {
         }
         return S3Response(
             XMLDocument("CopyPartResult") { xml in
-                xml.add("LastModified", store.now().inWholeSeconds.text)
+                xml.add("LastModified", store.clock.now().inWholeSeconds.text)
                 xml.add("ETag", "\"\(EntityTag(content.digest))\"")
                 for (kind, value) in content.checksums { xml.add(kind.element, value) }
             }
@@ -120,22 +121,24 @@ extension S3Call {
 
     /// A part's checksum uses the upload's algorithm, whichever one the client sent.
     private func storePart(
-        _ source: RequestBody, as number: UInt16, of upload: S3Store.Upload, in bucket: S3Store.Bucket
+        _ source: RequestBody, as number: UInt16, of upload: OpenUpload, in bucket: S3Bucket
     ) async throws(S3Error) -> StoredContent {
         let kind = ChecksumKind(rawValue: upload.record.checksum) ?? source.statedKind
         if let kind { source.compute(kind) }
-        let reservation = try await store.reserve(source.length ?? 0, for: .part(number, of: upload), in: bucket)
+        let reservation = try await store.quotas.reserve(source.length ?? 0, for: .part(number, of: upload), in: bucket)
         defer { withExtendedLifetime(reservation) {} }
         let target = ContentTarget(partOf: upload.number, in: bucket, try key(of: upload))
         let content = try await store.store(source, to: target, within: reservation)
         let checksum = kind.flatMap { content.checksums[$0] } ?? ""
         let part = PartRecord(
-            digest: content.digest, size: content.size, location: content.location, modified: store.now().milliseconds,
+            digest: content.digest, size: content.size, location: content.location,
+            modified: store.clock.now().milliseconds,
             checksum: target.key?.conceal(checksum) ?? checksum)
-        do throws(S3Error) { try await store.enter(part, as: number, of: upload) } catch {
-            store.abandon(content.location, after: error)
+        do throws(S3Error) { try await store.uploadStore.enter(part, as: number, of: upload) } catch {
+            store.contentTracker.abandon(content.location, after: error)
             throw error
         }
+        store.contentTracker.settle(content.location)
         return content
     }
 
@@ -153,20 +156,20 @@ extension S3Call {
         return range
     }
 
-    func abortUpload(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    func abortUpload(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let (number, name) = (try uploadNumber(), Bytes(key.text))
-        guard try await store.isListed(number, of: name, in: bucket) else { throw S3Store.noSuchUpload }
-        try await store.apply([.abandon(name: name, upload: number)], at: name, of: bucket)
+        guard try await store.bucketReader.isListed(number, of: name, in: bucket) else { throw .noSuchUpload }
+        try await store.bucketIndex.apply([.abandon(name: name, upload: number)], at: name, of: bucket)
         return S3Response(204)
     }
 
     // MARK: Lists
 
-    func listParts(of key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
-        let upload = try await store.upload(try uploadNumber(), of: key, in: bucket.record.id)
+    func listParts(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
+        let upload = try await store.uploadStore.upload(try uploadNumber(), of: key, in: bucket.record.id)
         let marker = try address.count("part-number-marker") ?? 0
         let limit = min(try address.count("max-parts") ?? .max, S3Limits.maxKeysPerRequest)
-        let rest = try await store.parts(of: upload.number).filter { $0.number > marker }
+        let rest = try await store.uploadStore.parts(of: upload.number).filter { $0.number > marker }
         let parts = rest.prefix(limit)
         // Without the client's key, the checksums stay hidden.
         let (secret, isHidden) = (
@@ -200,11 +203,12 @@ extension S3Call {
             })
     }
 
-    func listUploads(of bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    func listUploads(of bucket: S3Bucket) async throws(S3Error) -> S3Response {
         var request = try ListRequest(options.listing, address, within: store.memory)
         let (keyMarker, uploadMarker) = (try address.key("key-marker"), address["upload-id-marker"] ?? "")
         request.listing.after = Bytes(keyMarker.text)
-        let page = try await store.uploads(of: bucket, request.listing, afterUpload: UInt64(uploadMarker, radix: 16))
+        let page = try await store.bucketReader.uploads(
+            of: bucket, request.listing, afterUpload: UInt64(uploadMarker, radix: 16))
         let owner = try await self.owner(of: bucket)
         return S3Response(
             XMLDocument("ListMultipartUploadsResult") { [request] xml in

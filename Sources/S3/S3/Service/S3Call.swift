@@ -3,8 +3,6 @@ import Wire
 
 /// A request whose caller is known.
 struct S3Call: Sendable {
-    typealias Bucket = S3Store.Bucket
-
     let store: S3Store
     let request: S3Request
     let address: Address
@@ -28,7 +26,7 @@ struct S3Call: Sendable {
             if request.method == "HEAD", let scope = caller.scope, scope.reaches(name),
                 scope.prefix == Name("\(resource.key ?? "")/")
             {
-                throw S3Store.noSuchKey
+                throw .noSuchKey
             }
             // These have their tags, retention or encryption elsewhere, and are checked once that is known.
             if [.putTags, .putRetention, .putPart, .copyPart, .completeUpload].contains(operation) {
@@ -38,7 +36,7 @@ struct S3Call: Sendable {
         }
     }
 
-    private func answer(_ operation: S3Operation.OnBucket, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    private func answer(_ operation: S3Operation.OnBucket, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         switch operation {
         case .head: return try await head(bucket)
         case .delete:
@@ -56,7 +54,7 @@ struct S3Call: Sendable {
         case .getSetting(let setting): return try show(setting, of: bucket)
         case .putSetting(let setting): return try await set(setting, of: bucket)
         case .deleteSetting(let setting):
-            try await store.configure(bucket) { $1[setting] = nil }
+            try await store.catalog.configure(bucket) { $1[setting] = nil }
             return S3Response(204)
         case .getFixed(let word): return try fixedSetting(word)
         case .deleteFixed: return S3Response(204)
@@ -64,7 +62,7 @@ struct S3Call: Sendable {
     }
 
     private func answer(
-        _ operation: S3Operation.OnObject, _ access: Access, in bucket: Bucket
+        _ operation: S3Operation.OnObject, _ access: Access, in bucket: S3Bucket
     ) async throws(S3Error) -> S3Response {
         let key = access.key ?? ""
         switch operation {

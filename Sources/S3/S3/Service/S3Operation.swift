@@ -154,5 +154,4 @@ final class S3Operation: Sendable {
         if row.isRead { return name != "if-match" && name != "if-unmodified-since" }
         return name != "content-range" && !Conditions.headers.contains(name)
     }
-
 }

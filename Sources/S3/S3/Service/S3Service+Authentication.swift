@@ -14,7 +14,7 @@ extension S3Service {
     )
 
     func key(_ accessKey: String) async throws(S3Error) -> KeyRecord {
-        guard let key = try await store.key(accessKey) else {
+        guard let key = try await store.userDirectory.key(accessKey) else {
             throw S3Error(.invalidAccessKeyID, "The AWS Access Key Id you provided does not exist in our records.")
         }
         return key
@@ -29,14 +29,14 @@ extension S3Service {
                 guard !request.isSigned(address) else { throw .denied }
                 return (try await anonymous(), nil)
             }
-            try old.checkTime(request, store.now())
+            try old.checkTime(request, store.clock.now())
             let key = try await key(old.accessKey)
             guard old.isValid(for: request, address, secret: key.secret, bucketOfHost: bucketOfHost) else {
                 throw Self.wrongSignature
             }
             return (Caller(key), nil)
         }
-        try signature.checkTime(store.now())
+        try signature.checkTime(store.clock.now())
         try signature.checkHeaders(request.fields)
         let key = try await key(signature.accessKey)
         let signer = SignatureV4(secret: key.secret, date: signature.date, scope: signature.scope)

@@ -27,7 +27,7 @@ extension S3Service {
         record.user = caller.user
 
         var put = S3Request(method: "PUT", target: request.target, fields: try Self.headers(from: fields))
-        let options = try RequestOptions(put.fields, from: record.origin, at: store.now())
+        let options = try RequestOptions(put.fields, from: record.origin, at: store.clock.now())
         put.fields = put.fields.removing(where: S3Operation.isDefaultHeader)
         let (resource, plain) = (Resource(bucket, key), Address(path: address.path))
         let operation = try S3Operation.find(put, plain, on: resource)
@@ -67,7 +67,7 @@ extension S3Service {
                 .invalidArgument, "A signed form needs policy, \(Self.signatureFields.joined(separator: ", "))")
         }
         let policy = try FormPolicy(Base64.decode(text.filter { !$0.isWhitespace }) ?? .empty)
-        try policy.check(fields, at: store.now())
+        try policy.check(fields, at: store.clock.now())
         form.sizes = policy.sizes
         return Caller(key)
     }

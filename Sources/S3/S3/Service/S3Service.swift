@@ -24,14 +24,14 @@ public final class S3Service: Sendable {
 
     public init(_ store: S3Store, _ options: Options = Options()) {
         (self.store, self.options) = (store, options)
-        requestIDPrefix = String(store.now().milliseconds, radix: 16, uppercase: true)
+        requestIDPrefix = String(store.clock.now().milliseconds, radix: 16, uppercase: true)
     }
 
     /// The names of S3's operations in metrics and in the access log.
     package static var operationNames: [String] { S3Operation.table.map(\.name) }
 
     /// The current time in header format.
-    public var dateHeader: String { store.now().header }
+    public var dateHeader: String { store.clock.now().header }
     /// The memory of all requests and connections.
     package var memory: MemoryBudget { store.memory }
 
@@ -69,7 +69,7 @@ public final class S3Service: Sendable {
         response.fields = HeaderText.safe(response.fields)
         let time = began.duration(to: .now)
         statistics.add(record, response, time)
-        options.accessLog?(record.line(response, time, at: store.now()))
+        options.accessLog?(record.line(response, time, at: store.clock.now()))
         return response
     }
 
@@ -104,7 +104,7 @@ public final class S3Service: Sendable {
         request.fields = stated.removing(where: S3Operation.isDefaultHeader)
         let operation = try S3Operation.find(request, address, on: resource)
         record.operation = operation.name
-        var options = try RequestOptions(stated, from: record.origin, at: store.now())
+        var options = try RequestOptions(stated, from: record.origin, at: store.clock.now())
         try options.read(address, for: operation.kind)
         // The checksum in CompleteMultipartUpload covers the object, not the request body.
         let hasChecksum = if case .onObject(.completeUpload, _) = operation.kind { false } else { true }
@@ -131,7 +131,7 @@ public final class S3Service: Sendable {
     /// Nil unless a rule of the bucket allows the request.
     private func corsFields(for request: S3Request, in bucket: Name?) async -> ResponseFields? {
         guard let bucket, let origin = request.fields["origin"] else { return nil }
-        return try? await store.bucket(bucket).settings.cors?.fields(
+        return try? await store.catalog.bucket(bucket).settings.cors?.fields(
             origin: origin, method: request.fields["access-control-request-method"] ?? request.method,
             headers: request.fields["access-control-request-headers"])
     }
@@ -158,7 +158,9 @@ public final class S3Service: Sendable {
     }
 
     private func health(_ request: S3Request, _ address: Address) async throws(S3Error) -> S3Response {
-        guard await store.isReachable() else { throw S3Error(.serviceUnavailable, "The cluster does not answer.") }
+        guard await store.health.isReachable() else {
+            throw S3Error(.serviceUnavailable, "The cluster does not answer.")
+        }
         guard store.health.faults.isEmpty else {
             throw S3Error(.serviceUnavailable, "The gateway cannot serve correctly: see `nacre health detail`.")
         }

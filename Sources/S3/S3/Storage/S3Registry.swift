@@ -71,7 +71,7 @@ package struct S3Registry: Sendable {
 
     private func rows(_ step: ObjectOperation) async throws(S3Error) -> [KeyValue] {
         guard let output = try await perform([step], unless: Errno.noEntry) else { return [] }
-        do { return try S3Store.rows(in: output[0]) } catch { throw S3Error(error, "reading the registry") }
+        do { return try Omap.rows(in: output[0]) } catch { throw S3Error(error, "reading the registry") }
     }
 
     private func perform(_ steps: [ObjectOperation], unless errno: Int32) async throws(S3Error) -> [Bytes]? {

@@ -6,29 +6,26 @@ import Wire
 /// Applies lifecycle rules and times of expiry. Each removal names the entry that was judged, so passes may overlap
 /// with clients and with each other.
 extension S3Store {
-    /// The length of a day in rules, in milliseconds.
-    var lifecycleDay: UInt64 { get async { await services.settings().number(.lifecycleDay) * 1000 } }
-
     /// Continues an interrupted pass, or begins one if there was none today under the present settings.
-    func applyLifecycle(to bucket: Bucket, isForced: Bool) async throws(S3Error) {
+    func applyLifecycle(to bucket: S3Bucket, isForced: Bool) async throws(S3Error) {
         let (rules, hasExpiring) = (bucket.settings.lifecycle, bucket.settings.documents[.expiring] != nil)
         guard !rules.isEmpty || hasExpiring else { return }
-        let (day, time) = (await lifecycleDay, now().milliseconds)
+        let (day, time) = (await lifecycleDay, clock.now().milliseconds)
         var progress = LifecycleProgress(began: time, changes: bucket.record.changes)
         if !isForced, let last = try await self.progress(of: bucket), last.changes == progress.changes {
             if last.cursor != nil { progress = last } else if last.began / day == time / day { return }
         }
-        let confirmed = try await confirmedTime(reaching: time)
+        let confirmed = try await clock.confirmedTime(reaching: time)
         guard try await abortUploads(by: rules, at: confirmed, day: day, in: bucket, progress) else { return }
         let prefixes = hasExpiring ? [.empty] : rules.filter(\.concernsVersions).map(\.prefix).sorted()
         var covered: Bytes?
         for prefix in prefixes where prefix >= covered ?? .empty {
-            covered = Self.end(of: prefix)
+            covered = Omap.end(of: prefix)
             var judge = LifecycleJudge(rules, now: confirmed, day: day)
             var next = Optional(VersionPosition(before: max(prefix, progress.cursor ?? .empty)))
-            while let after = next, after.name < Self.end(of: prefix) {
+            while let after = next, after.name < Omap.end(of: prefix) {
                 progress.cursor = after.name
-                let page = try await versions(after: after, prefix: prefix, in: bucket)
+                let page = try await bucketReader.versions(after: after, prefix: prefix, in: bucket)
                 next = page.next
                 let verdicts =
                     page.versions.flatMap { judge.judge($0.name, $0.entry) } + (next == nil ? judge.finish() : [])
@@ -42,55 +39,57 @@ extension S3Store {
         _ = try await save(progress, of: bucket)
     }
 
-    private func progress(of bucket: Bucket) async throws(S3Error) -> LifecycleProgress? {
+    private func progress(of bucket: S3Bucket) async throws(S3Error) -> LifecycleProgress? {
         let what = "reading bucket \(bucket.name)"
-        let row = try await value(IndexShardRow.lifecycle.prefix, of: BucketRecord.object(bucket.name), what)
+        let row = try await index.value(IndexShardRow.lifecycle.prefix, of: BucketRecord.object(bucket.name), what)
         return try decode(what) { () throws(WireError) in try row.map(LifecycleProgress.init(decoding:)) }
     }
 
     /// Returns false if the settings have changed, so that a rule that was deleted stops.
-    private func save(_ progress: LifecycleProgress, of bucket: Bucket) async throws(S3Error) -> Bool {
+    private func save(_ progress: LifecycleProgress, of bucket: S3Bucket) async throws(S3Error) -> Bool {
         let steps: [ObjectOperation] = [
-            .tryWhenFull, .assertExists, Self.isUnchanged(bucket),
+            .tryWhenFull, .assertExists, BucketCatalog.isUnchanged(bucket),
             .setOmap(entries: [KeyValue(IndexShardRow.lifecycle.prefix, progress.encoded)]),
         ]
-        return try await perform(
+        return try await index.perform(
             steps, on: BucketRecord.object(bucket.name), unless: [Errno.noEntry, Errno.canceled],
             "applying the rules of bucket \(bucket.name)") != nil
     }
 
     /// Returns false if the settings have changed.
     private func abortUploads(
-        by rules: [LifecycleRule], at time: UInt64, day: UInt64, in bucket: Bucket, _ progress: LifecycleProgress
+        by rules: [LifecycleRule], at time: UInt64, day: UInt64, in bucket: S3Bucket, _ progress: LifecycleProgress
     ) async throws(S3Error) -> Bool {
         var (after, hasMore) = (Bytes.empty, rules.contains { $0.uploadDays != nil })
         while hasMore {
-            let page = try await uploads(of: bucket, after: after, prefix: "", limit: S3Limits.maxKeysPerRequest)
+            let page = try await bucketReader.uploads(
+                of: bucket, after: after, prefix: "", limit: S3Limits.maxKeysPerRequest)
             guard try await save(progress, of: bucket) else { return false }
             for (name, upload) in page.found {
                 after = UploadEntry.key(name, upload.number)
                 guard let days = rules.filter({ $0.covers(name) }).compactMap(\.uploadDays).min(),
                     LifecycleRule.due(days, after: upload.startTime, day: day) <= time
                 else { continue }
-                try await apply([.abandon(name: name, upload: upload.number)], at: name, of: bucket)
+                try await bucketIndex.apply([.abandon(name: name, upload: upload.number)], at: name, of: bucket)
             }
             hasMore = page.hasMore
         }
         return true
     }
 
-    private func carryOut(_ verdicts: [LifecycleJudge.Verdict], at time: UInt64, in bucket: Bucket)
+    private func carryOut(_ verdicts: [LifecycleJudge.Verdict], at time: UInt64, in bucket: S3Bucket)
         async throws(S3Error)
     {
         let results = await verdicts.map(width: S3Limits.expiriesInFlight) { [self] verdict throws(S3Error) in
             let (key, entry) = (Name(String(verdict.name)), verdict.entry)
             if verdict.needsDetails {
-                guard let object = try await version(entry.version, of: key, in: bucket), object.entry == entry,
+                guard let object = try await bucketReader.version(entry.version, of: key, in: bucket),
+                    object.entry == entry,
                     verdict.holds(for: object.details)
                 else { return }
             }
             // Versioning may have been enabled since the pass began.
-            let bucket = try await refreshed(bucket)
+            let bucket = try await catalog.refreshed(bucket)
             if verdict.rank == .newest, bucket.record.versioning != .off {
                 _ = try await addMarker(to: key, in: bucket, covering: entry)
             } else if entry.lock.allowsRemoval(with: LockAuthority(time: time)) {

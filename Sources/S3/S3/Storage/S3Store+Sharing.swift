@@ -11,9 +11,10 @@ extension S3Store {
     }
 
     package func sharing(of user: Name) async throws(S3Error) -> Sharing {
-        var sharing = Sharing(urlKeys: SwiftMetadata(try await metadata(of: user)).secrets.map { (nil, $0) })
-        for (name, _) in try await buckets(of: user) {
-            guard let settings = try await findBucket(name)?.settings else { continue }
+        var sharing = Sharing(
+            urlKeys: SwiftMetadata(try await userDirectory.metadata(of: user)).secrets.map { (nil, $0) })
+        for (name, _) in try await catalog.buckets(of: user) {
+            guard let settings = try await catalog.findBucket(name)?.settings else { continue }
             sharing.urlKeys += SwiftMetadata(settings.documents[.metadata]).secrets.map { (name, $0) }
             if settings.policy != nil || settings.acl != nil { sharing.buckets.append(name) }
         }
@@ -22,13 +23,14 @@ extension S3Store {
 
     /// Ends all temporary URLs of a user.
     package func removeURLKeys(of user: Name) async throws(S3Error) {
-        while let old = try await metadata(of: user), case let new = SwiftMetadata(old).withoutSecrets.encoded,
+        while let old = try await userDirectory.metadata(of: user),
+            case let new = SwiftMetadata(old).withoutSecrets.encoded,
             new != old
         {
-            if try await replaceMetadata(of: user, old, with: new) { break }
+            if try await userDirectory.replaceMetadata(of: user, old, with: new) { break }
         }
         for name in Set(try await sharing(of: user).urlKeys.compactMap(\.bucket)) {
-            try await configure(try await bucket(name)) { _, documents in
+            try await catalog.configure(try await catalog.bucket(name)) { _, documents in
                 let rest = SwiftMetadata(documents[.metadata]).withoutSecrets.encoded
                 documents[.metadata] = rest.isEmpty ? nil : rest
             }
@@ -37,11 +39,11 @@ extension S3Store {
 
     /// A bucket whose policy still names a removed user. A new user of that name would get those rights.
     package func bucket(namingFormerUser name: Name) async throws(S3Error) -> Name? {
-        guard name.utf8.count <= S3FormatLimits.text, try await registry.value(.formerUser(name)) != nil,
-            try await user(name) == nil
+        guard name.utf8.count <= S3FormatLimits.text, try await index.registry.value(.formerUser(name)) != nil,
+            try await userDirectory.user(name) == nil
         else { return nil }
-        for bucket in try await bucketNames()
-        where try await findBucket(bucket)?.settings.policy?.users.contains(name) == true {
+        for bucket in try await catalog.bucketNames()
+        where try await catalog.findBucket(bucket)?.settings.policy?.users.contains(name) == true {
             return bucket
         }
         return nil

@@ -89,7 +89,7 @@ public struct S3Users: Sendable {
     }
 
     private func check(_ scope: KeyScope) async throws(RADOSError) {
-        guard scope.bucket.map(S3Store.isValidContainerName) ?? true, scope.prefix.utf8.count <= S3FormatLimits.name
+        guard scope.bucket.map(S3Bucket.isValidContainerName) ?? true, scope.prefix.utf8.count <= S3FormatLimits.name
         else {
             throw RADOSError(
                 errno: Errno.invalid,
@@ -191,7 +191,7 @@ public struct S3Users: Sendable {
         while true {
             let step = ObjectOperation.listOmap(after: after, prefix: Bytes("b"), limit: 1000)
             let output = try await perform([step], on: UserRecord.object(user), user)
-            let page = try read(user) { () throws(WireError) in try S3Store.page(output[0]) }
+            let page = try read(user) { () throws(WireError) in try Omap.page(output[0]) }
             names += page.rows.map { Name(String($0.key[1..<$0.key.count])) }
             guard page.hasMore, let last = page.rows.last else { return names }
             after = last.key

@@ -52,7 +52,7 @@ extension S3Service {
         let words = Name(token).dropping("AUTH_tk")?.text.split(separator: "_") ?? []
         guard words.count == 3, let accessKey = Bytes(hexadecimal: words[0]).map({ String($0) }),
             let until = Int64(words[1]),
-            isCurrent(tokenUntil: until), let key = try await store.key(accessKey),
+            isCurrent(tokenUntil: until), let key = try await store.userDirectory.key(accessKey),
             Self.token(accessKey, key.secret, until: until).isSameSecret(as: token)
         else { throw Self.unauthorized }
         return Caller(key)
@@ -60,7 +60,7 @@ extension S3Service {
 
     /// A token that lasts too long comes from a gateway whose clock was ahead.
     private func isCurrent(tokenUntil until: Int64) -> Bool {
-        let now = store.now().seconds
+        let now = store.clock.now().seconds
         return until > now && until <= now + SwiftLimits.tokenSeconds + Int64(S3Limits.clockTolerance / 1000)
     }
 
@@ -72,13 +72,15 @@ extension S3Service {
         else { throw S3Error(.accessDenied, "Log in as NAME:swift, with a secret key of that user", status: 401) }
         let user = Name(String(login.dropLast(":swift".count)))
         // The key may be new.
-        store.users.forget(user)
-        for accessKey in try await store.user(user)?.keys ?? [] {
-            guard let key = try await store.key(accessKey), key.user == user, key.secret.isSameSecret(as: secret) else {
+        store.userDirectory.evict(user)
+        for accessKey in try await store.userDirectory.user(user)?.keys ?? [] {
+            guard let key = try await store.userDirectory.key(accessKey), key.user == user,
+                key.secret.isSameSecret(as: secret)
+            else {
                 continue
             }
             record.user = user
-            let token = Self.token(accessKey, key.secret, until: store.now().seconds + SwiftLimits.tokenSeconds)
+            let token = Self.token(accessKey, key.secret, until: store.clock.now().seconds + SwiftLimits.tokenSeconds)
             let url = "\(record.origin.scheme)://\(request.fields["host"] ?? "")" + SwiftPath.url(of: user)
             return S3Response(
                 200,

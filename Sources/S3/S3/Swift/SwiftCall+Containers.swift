@@ -7,8 +7,8 @@ extension SwiftCall {
 
     func showAccount() async throws(S3Error) -> S3Response {
         let (parameters, scope) = (try SwiftListing(request, query), call.caller.scope)
-        let names = try await store.buckets(of: account).map(\.name).filter { scope?.reaches($0) ?? true }
-        var containers: [(bucket: Bucket, sums: IndexShardUsage)] = []
+        let names = try await store.catalog.buckets(of: account).map(\.name).filter { scope?.reaches($0) ?? true }
+        var containers: [(bucket: S3Bucket, sums: IndexShardUsage)] = []
         for result in await names.map(width: S3Limits.removalsInFlight, totals) {
             if let container = try result.get() { containers.append(container) }
         }
@@ -16,9 +16,9 @@ extension SwiftCall {
             ("X-Account-Container-Count", "\(containers.count)"),
             ("X-Account-Object-Count", "\(containers.reduce(0) { $0 + $1.sums.objects })"),
             ("X-Account-Bytes-Used", "\(containers.reduce(0) { $0 + $1.sums.bytes })"),
-            Self.timestamp(try await store.user(account)?.created ?? 0),
+            Self.timestamp(try await store.userDirectory.user(account)?.created ?? 0),
         ]
-        let metadata = SwiftMetadata(try await store.metadata(of: account)).headers(withSecrets: isOwner)
+        let metadata = SwiftMetadata(try await store.userDirectory.metadata(of: account)).headers(withSecrets: isOwner)
         guard request.method == "GET" else { return S3Response(text: "", status: 204).adding(fields + metadata) }
         var (items, after) = ([SwiftListing.Item](), parameters.listing.after)
         for (bucket, sums) in containers where parameters.isBeforeEnd(bucket.name) && items.count < parameters.limit {
@@ -40,25 +40,25 @@ extension SwiftCall {
     }
 
     /// Nil if the bucket has just been removed.
-    @Sendable private func totals(of name: Name) async throws(S3Error) -> (bucket: Bucket, sums: IndexShardUsage)? {
-        guard let bucket = try await store.findBucket(name) else { return nil }
+    @Sendable private func totals(of name: Name) async throws(S3Error) -> (bucket: S3Bucket, sums: IndexShardUsage)? {
+        guard let bucket = try await store.catalog.findBucket(name) else { return nil }
         return (bucket, try await visibleTotals(of: bucket))
     }
 
     /// Zero unless the caller may list the whole bucket.
-    private func visibleTotals(of bucket: Bucket) async throws(S3Error) -> IndexShardUsage {
+    private func visibleTotals(of bucket: S3Bucket) async throws(S3Error) -> IndexShardUsage {
         call.isAllowed(Access(listing: ""), in: bucket)
-            ? try await store.totals(of: bucket) : IndexShardUsage()
+            ? try await store.usageScanner.totals(of: bucket) : IndexShardUsage()
     }
 
     func changeAccount() async throws(S3Error) -> S3Response {
         let changes = try SwiftMetadata.changes(in: request.fields, of: "account")
         guard isOwner else { throw .denied }
         while true {
-            let old = try await store.metadata(of: account)
+            let old = try await store.userDirectory.metadata(of: account)
             let new = try SwiftMetadata(old).applying(changes).encoded
             if new == old ?? .empty { return S3Response(204) }
-            if try await store.replaceMetadata(of: account, old, with: new) { return S3Response(204) }
+            if try await store.userDirectory.replaceMetadata(of: account, old, with: new) { return S3Response(204) }
         }
     }
 
@@ -73,7 +73,7 @@ extension SwiftCall {
         let isHead = request.method == "HEAD"
         let access = isHead ? Access(.headBucket) : Access(.listBucket, listing: parameters.options)
         let bucket = try await call.bucket(name, for: access)
-        if isHead { _ = try await store.bucket(name, isFresh: true) }
+        if isHead { _ = try await store.catalog.bucket(name, isFresh: true) }
         let sums = try await visibleTotals(of: bucket)
         var fields: ResponseFields = [
             ("X-Container-Object-Count", "\(sums.objects)"), ("X-Container-Bytes-Used", "\(sums.bytes)"),
@@ -93,17 +93,17 @@ extension SwiftCall {
     }
 
     /// A page is never shorter than the limit, because clients take that for the end.
-    private func items(of bucket: Bucket, _ parameters: SwiftListing) async throws(S3Error) -> [SwiftListing.Item] {
+    private func items(of bucket: S3Bucket, _ parameters: SwiftListing) async throws(S3Error) -> [SwiftListing.Item] {
         var (items, listing) = ([SwiftListing.Item](), parameters.listing)
         while items.count < parameters.limit {
             listing.limit = min(parameters.limit - items.count, S3Limits.maxKeysPerRequest)
-            let page = try await store.list(listing, in: bucket)
+            let page = try await store.bucketReader.list(listing, in: bucket)
             let wanted = page.items.prefix { parameters.isBeforeEnd($0.name) }
             var objects: [(name: Name, entry: ObjectEntry)] = []
             for case .object(let name, let entry) in wanted where parameters.format != .text {
                 objects.append((name, entry))
             }
-            let details = try await store.details(of: objects, in: bucket)
+            let details = try await store.bucketReader.details(of: objects, in: bucket)
             for item in wanted {
                 switch item {
                 case .prefix(let name): if !parameters.hidesDirectories { items.append(.directory(name)) }
@@ -127,7 +127,7 @@ extension SwiftCall {
     }
 
     /// The change that the headers ask for; nil for none.
-    private func stated() throws(S3Error) -> ((inout S3Store.Documents) throws(S3Error) -> Void)? {
+    private func stated() throws(S3Error) -> ((inout BucketDocuments) throws(S3Error) -> Void)? {
         let changes = try SwiftMetadata.changes(in: request.fields, of: "container")
         let read = request.fields["x-remove-container-read"] == nil ? request.fields["x-container-read"] : ""
         let words = Set((read ?? "").split { $0 == "," || $0.isWhitespace })
@@ -151,18 +151,18 @@ extension SwiftCall {
 
     func createContainer(_ name: Name) async throws(S3Error) -> S3Response {
         guard call.caller.user == account else { throw .denied }
-        guard S3Store.isValidContainerName(name) else {
+        guard S3Bucket.isValidContainerName(name) else {
             throw S3Error(
                 .invalidBucketName, "A container's name has at most \(S3FormatLimits.bucketName) bytes, in one line")
         }
-        var documents: S3Store.Documents = [:]
+        var documents: BucketDocuments = [:]
         try stated()?(&documents)
         guard let old = try await call.create(name, documents) else { return S3Response(201) }
         try await change(old)
         return S3Response(202)
     }
 
-    func change(_ bucket: Bucket) async throws(S3Error) {
+    func change(_ bucket: S3Bucket) async throws(S3Error) {
         guard let edit = try stated() else { return }
         // A key for temporary URLs opens the container as an ACL does.
         guard isOwner, call.isAllowed(Access(.putBucketAcl), in: bucket) else { throw .denied }

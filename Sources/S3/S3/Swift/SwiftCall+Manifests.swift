@@ -5,8 +5,8 @@ import Wire
 /// Static large objects, and removing many objects at once.
 extension SwiftCall {
     /// The reader of a dynamic large object gets all objects under its prefix, so its writer must be able to read them.
-    func allowManifest(in bucket: Bucket, listing prefix: String?) async throws(S3Error) {
-        try await store.require(.swiftAPI, for: "a large object")
+    func allowManifest(in bucket: S3Bucket, listing prefix: String?) async throws(S3Error) {
+        try await store.index.require(.swiftAPI, for: "a large object")
         guard !bucket.record.hasLock else { throw S3Call.manifestWithLock }
         guard let prefix, !isOwner else { return }
         let resource = Resource(path: "/" + (PercentCoding.decode(prefix) ?? ""), bucketOfHost: nil)
@@ -18,7 +18,8 @@ extension SwiftCall {
     }
 
     /// Checks the client's manifest against its segments, and returns the manifest to store.
-    func manifest(for draft: inout ObjectDraft, of key: Name, in bucket: Bucket) async throws(S3Error) -> RequestBody {
+    func manifest(for draft: inout ObjectDraft, of key: Name, in bucket: S3Bucket) async throws(S3Error) -> RequestBody
+    {
         try await allowManifest(in: bucket, listing: nil)
         guard case .list(let list)? = JSONValue(parsing: try await call.body.document(within: store.memory)),
             !list.isEmpty
@@ -61,7 +62,7 @@ extension SwiftCall {
             throw invalid("has \(name), which is not supported")
         }
         try key.checkKey()
-        let object: S3Store.Object
+        let object: StoredObject
         do throws(S3Error) {
             object = try await call.object(Access(.getObject, key), in: try await call.bucket(container))
         } catch {
@@ -84,7 +85,7 @@ extension SwiftCall {
     }
 
     /// Nil unless the object is a static large object. The parts of an upload are no objects, so it has no segments.
-    func showManifest(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response? {
+    func showManifest(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response? {
         var object = try await call.open(access, in: bucket, hasContent: true, isRaw: true)
         guard object.entry.joined != nil || object.entry.tag.parts > 0 else { return nil }
         var manifest = object.entry.joined == nil ? Bytes("[]") : try await call.manifest(of: object)

@@ -15,7 +15,7 @@ extension SwiftCall {
         "wav": "audio/x-wav", "webp": "image/webp", "xml": "application/xml", "zip": "application/zip",
     ]
 
-    func get(_ key: Name, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func get(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let (access, isRaw) = (Access(.getObject, key), query["multipart-manifest"] == "get")
         if isRaw, let response = try await showManifest(access, in: bucket) { return response }
         return try await call.download(access, in: bucket, isRaw: isRaw) { object in
@@ -27,7 +27,7 @@ extension SwiftCall {
 
     /// An ETag is in quotes unless it is the MD5 of the content. Objects that S3 got in parts count as static large
     /// objects, so that clients do not compare theirs.
-    func fields(of object: S3Store.Object) -> ResponseFields {
+    func fields(of object: StoredObject) -> ResponseFields {
         let (entry, details) = (object.entry, object.details)
         let digest = entry.tag.digest.hexadecimal
         var fields: ResponseFields = [
@@ -65,7 +65,7 @@ extension SwiftCall {
     }
 
     /// What the headers give a new version.
-    func draft(of key: Name, in bucket: Bucket) async throws(S3Error) -> ObjectDraft {
+    func draft(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> ObjectDraft {
         var draft = try await call.draft(of: key, in: bucket)
         if let prefix = request.fields["x-object-manifest"], !prefix.isEmpty {
             let resource = Resource(path: "/" + (PercentCoding.decode(prefix) ?? ""), bucketOfHost: nil)
@@ -81,13 +81,13 @@ extension SwiftCall {
         try await call.authorize(Access(.deleteObject, key), in: bucket)
         // The sweep walks only buckets that have rules, or this mark.
         if bucket.settings.documents[.expiring] == nil {
-            try await store.configure(bucket) { $1[.expiring] = Bytes("1") }
+            try await store.catalog.configure(bucket) { $1[.expiring] = Bytes("1") }
         }
         return draft
     }
 
     private func expiry() throws(S3Error) -> UInt64? {
-        let (after, now) = (request.fields["x-delete-after"], store.now().seconds)
+        let (after, now) = (request.fields["x-delete-after"], store.clock.now().seconds)
         guard let text = after ?? request.fields["x-delete-at"], !text.isEmpty else { return nil }
         guard let number = Int64(text), (after == nil ? now + 1 : 1)..<10_000_000_000 ~= number else {
             throw S3Error(
@@ -96,7 +96,7 @@ extension SwiftCall {
         return UInt64(number + (after == nil ? 0 : now)) * 1000
     }
 
-    func put(_ key: Name, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func put(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         try call.checkLength()
         var draft = try await draft(of: key, in: bucket)
         let ending = key.text.split(atByte: ".").dropFirst().last?.lowercased() ?? ""
@@ -139,7 +139,7 @@ extension SwiftCall {
             }
             try await call.copyTags(of: object, source, to: &draft, to.key, in: bucket)
             // A client of Swift cannot ask for encryption.
-            if object.key != nil, draft.key == nil { try await store.encrypt(&draft, .cluster) }
+            if object.key != nil, draft.key == nil { try await store.masterKeys.encrypt(&draft, .cluster) }
             if from == to { draft.expires = stated.expires ?? object.entry.expires }
             return try await call.copy(object, source, to: to.key, draft, in: bucket)?.entry
         }
@@ -148,7 +148,7 @@ extension SwiftCall {
     }
 
     /// Replaces an object's metadata. In a bucket with versions, this makes a new version.
-    func describe(_ key: Name, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func describe(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let stated = try await draft(of: key, in: bucket)
         let source = CopySource(bucket: bucket, access: Access(.putObject, key), isRaw: true)
         _ = try await call.withSource(source) { object throws(S3Error) in
@@ -160,7 +160,7 @@ extension SwiftCall {
             // A client that sets one header does not mean to drop the content.
             if request.fields["x-object-manifest"] == nil { draft.details.segmentPrefix = object.details.segmentPrefix }
             if object.isManifest, bucket.record.hasLock { throw S3Call.manifestWithLock }
-            if object.key != nil, draft.key == nil { try await store.encrypt(&draft, .cluster) }
+            if object.key != nil, draft.key == nil { try await store.masterKeys.encrypt(&draft, .cluster) }
             return try await call.copy(object, source, to: key, draft, in: bucket)
         }
         return S3Response(202)

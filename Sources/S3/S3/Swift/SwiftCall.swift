@@ -5,8 +5,6 @@ import Wire
 /// A request of Swift whose caller is known. It acts through an `S3Call`, so that the same permissions, versions, locks
 /// and quotas apply.
 struct SwiftCall: Sendable {
-    typealias Bucket = S3Store.Bucket
-
     /// Has the request's headers in the words of S3.
     let call: S3Call
     let request: S3Request
@@ -59,7 +57,7 @@ struct SwiftCall: Sendable {
         guard Set(translated.fields.values("content-md5")).count <= 1 else {
             throw S3Error(.badDigest, "The ETag and Content-MD5 differ")
         }
-        var options = try RequestOptions(translated.fields, from: origin, at: store.now())
+        var options = try RequestOptions(translated.fields, from: origin, at: store.clock.now())
         if let container = resource.bucket, let key = resource.key {
             if request.method == "COPY" { options.source = .init(bucket: container, key: key) }
             if request.method == "PUT" { options.source = try request.fields["x-copy-from"].map(Self.object) }

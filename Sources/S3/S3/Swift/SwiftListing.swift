@@ -17,7 +17,7 @@ struct SwiftListing {
         }
     }
 
-    private(set) var listing = S3Store.Listing()
+    private(set) var listing = ListingQuery()
     let limit: Int
     private let statedLimit: Int?
     let format: Format

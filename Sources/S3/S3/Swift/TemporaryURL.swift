@@ -47,11 +47,13 @@ struct TemporaryURL {
 
     /// The account's user, with only the rights that the method needs. A container's key reaches no other container.
     func caller(in store: S3Store) async throws(S3Error) -> Caller {
-        guard expires >= store.now().seconds, account.utf8.count <= S3FormatLimits.text else { throw Self.invalid }
-        if isSigned(by: try await store.metadata(of: account)) {
+        guard expires >= store.clock.now().seconds, account.utf8.count <= S3FormatLimits.text else {
+            throw Self.invalid
+        }
+        if isSigned(by: try await store.userDirectory.metadata(of: account)) {
             return Caller(user: account, scope: KeyScope(bucket: nil, rights: rights))
         }
-        guard let bucket = try? await store.bucket(container), bucket.record.owner == account,
+        guard let bucket = try? await store.catalog.bucket(container), bucket.record.owner == account,
             isSigned(by: bucket.settings.documents[.metadata])
         else { throw Self.invalid }
         return Caller(user: account, scope: KeyScope(bucket: container, rights: rights))

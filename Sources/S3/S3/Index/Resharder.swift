@@ -35,14 +35,34 @@ package struct IndexShardSizes: Sendable {
 ///
 /// A move that cannot be finished, as in a full cluster, is aborted: first further copies are made impossible, then the
 /// part is unfrozen.
-extension S3Store {
-    struct BucketShard: Hashable, Sendable {
+final class Resharder: Sendable {
+    private struct BucketShard: Hashable, Sendable {
         var bucket: UniqueID
         var shardID: IndexShardID
     }
 
-    /// Splits a shard in the background.
-    func split(_ shardID: IndexShardID, of bucket: Bucket) {
+    private let index: IndexPool
+    private let shardMaps: IndexShardMaps
+    private let shardSizes: IndexShardSizes
+    private let report: @Sendable (String) -> Void
+
+    private let shardsBeingSplit = Mutex<Set<BucketShard>>([])
+    /// Moves between shards that are being finished.
+    private let moves = SingleFlight<BucketShard, Void>()
+
+    init(
+        index: IndexPool, shardMaps: IndexShardMaps, shardSizes: IndexShardSizes,
+        report: @escaping @Sendable (String) -> Void
+    ) {
+        self.index = index
+        self.shardMaps = shardMaps
+        self.shardSizes = shardSizes
+        self.report = report
+    }
+
+    /// Splits a shard in the background, if its totals exceed the thresholds.
+    func splitIfNeeded(_ shardID: IndexShardID, of bucket: S3Bucket, _ sums: IndexShardUsage) {
+        guard shardSizes.needsSplit(sums) else { return }
         let place = BucketShard(bucket: bucket.record.id, shardID: shardID)
         guard shardsBeingSplit.withLock({ $0.insert(place).inserted }) else { return }
         Task {
@@ -54,7 +74,7 @@ extension S3Store {
     }
 
     /// The range and totals of a shard; nil if it no longer exists.
-    func state(of shardID: IndexShardID, in bucket: Bucket) async throws(S3Error) -> (
+    func state(of shardID: IndexShardID, in bucket: S3Bucket) async throws(S3Error) -> (
         range: IndexShardRange, sums: IndexShardUsage
     )? {
         let what = "reading an index shard of bucket \(bucket.name)"
@@ -62,7 +82,7 @@ extension S3Store {
             .getAttribute(name: IndexShardRange.attribute), .getOmap(keys: [IndexShardRow.sums.prefix]),
         ]
         guard
-            let outputs = try await perform(
+            let outputs = try await index.perform(
                 steps, on: shardID.object(of: bucket.name), unless: [Errno.noEntry, Errno.noData], what)
         else { return nil }
         return try decode(what) { () throws(WireError) in
@@ -84,7 +104,7 @@ extension S3Store {
 
     /// Changes a shard's range, and adds the omap entries in `rows`.
     private func reshape(
-        _ shardID: IndexShardID, of bucket: Bucket, _ change: IndexShardReshape, adding rows: [KeyValue] = []
+        _ shardID: IndexShardID, of bucket: S3Bucket, _ change: IndexShardReshape, adding rows: [KeyValue] = []
     ) async throws(S3Error) -> Reshaping {
         var change = change
         change.new.changes = change.old.changes + 1
@@ -103,9 +123,9 @@ extension S3Store {
 
     /// Performs steps of a move. Returns 0, one of `errnos`, ENOSPC or EDQUOT, and throws on any other error.
     private func outcome(
-        of steps: [ObjectOperation], on shardID: IndexShardID, in bucket: Bucket, _ errnos: Set<Int32>
+        of steps: [ObjectOperation], on shardID: IndexShardID, in bucket: S3Bucket, _ errnos: Set<Int32>
     ) async throws(S3Error) -> Int32 {
-        do throws(RADOSError) { _ = try await index.perform(steps, on: shardID.object(of: bucket.name)) } catch {
+        do throws(RADOSError) { _ = try await index.pool.perform(steps, on: shardID.object(of: bucket.name)) } catch {
             guard error.isAnswer, errnos.contains(error.errno) || [Errno.noSpace, Errno.quota].contains(error.errno)
             else { throw S3Error(error, "dividing bucket \(bucket.name)") }
             return error.errno
@@ -115,12 +135,8 @@ extension S3Store {
 
     // MARK: Splitting
 
-    /// Splits a shard of the named bucket, if it is too large.
-    package func splitNow(_ shardID: IndexShardID, of name: Name) async throws(S3Error) {
-        try await splitNow(shardID, of: try await bucket(name))
-    }
-
-    private func splitNow(_ shardID: IndexShardID, of bucket: Bucket) async throws(S3Error) {
+    /// Splits a shard that is too large, or finishes its interrupted move.
+    func splitNow(_ shardID: IndexShardID, of bucket: S3Bucket) async throws(S3Error) {
         guard let (range, sums) = try await state(of: shardID, in: bucket), range.bucket == bucket.record.id else {
             return
         }
@@ -128,22 +144,22 @@ extension S3Store {
         guard shardSizes.needsSplit(sums), let middle = try await middle(of: shardID, in: bucket) else { return }
         // Create the new shard before any gateway can copy to it, so that a late copy cannot recreate it after removal.
         let heir = IndexShardID(UInt64.random(in: 1 ... .max))
-        _ = try await perform([.create(exclusive: true)], on: heir.object(of: bucket.name), "dividing a bucket")
+        _ = try await index.perform([.create(exclusive: true)], on: heir.object(of: bucket.name), "dividing a bucket")
         var frozen = range
         frozen.moving = IndexShardRange.Move(start: middle, other: heir, isArriving: false)
         guard case .done = try await reshape(shardID, of: bucket, IndexShardReshape(range, to: frozen)) else {
-            _ = try await perform([.remove], on: heir.object(of: bucket.name), unless: [Errno.noEntry], "")
+            _ = try await index.perform([.remove], on: heir.object(of: bucket.name), unless: [Errno.noEntry], "")
             return
         }
         try await finishMove(of: shardID, in: bucket)
     }
 
     /// The name that has about half of a shard's versions before it; nil if there are fewer than two names.
-    private func middle(of shardID: IndexShardID, in bucket: Bucket) async throws(S3Error) -> Bytes? {
+    private func middle(of shardID: IndexShardID, in bucket: S3Bucket) async throws(S3Error) -> Bytes? {
         let what = "dividing a bucket"
         var counts: [Bytes: UInt64] = [:]
         for kind in [IndexShardRow.entry, .history] {
-            for row in try await rows(of: shardID.object(of: bucket.name), prefix: kind.prefix, what) {
+            for row in try await index.rows(of: shardID.object(of: bucket.name), prefix: kind.prefix, what) {
                 counts[IndexShardRow.name(in: row.key), default: 0] += try decode(what) { () throws(WireError) in
                     kind == .entry ? 1 : UInt64(try VersionHistory(decoding: row.value).count)
                 }
@@ -160,12 +176,12 @@ extension S3Store {
 
     /// All omap entries of a shard for the names from `start` on, and their totals.
     private func rows(
-        of shardID: IndexShardID, in bucket: Bucket, from start: Bytes, _ kinds: [IndexShardRow]
+        of shardID: IndexShardID, in bucket: S3Bucket, from start: Bytes, _ kinds: [IndexShardRow]
     ) async throws(S3Error) -> (rows: [KeyValue], sums: IndexShardUsage) {
         var (found, sums): ([KeyValue], IndexShardUsage) = ([], IndexShardUsage())
         for kind in kinds {
-            let all = try await rows(
-                of: shardID.object(of: bucket.name), after: Self.predecessor(kind.key(start)), prefix: kind.prefix,
+            let all = try await index.rows(
+                of: shardID.object(of: bucket.name), after: Omap.predecessor(kind.key(start)), prefix: kind.prefix,
                 "dividing a bucket")
             for row in all {
                 found.append(row)
@@ -178,13 +194,13 @@ extension S3Store {
     }
 
     /// Finishes a shard's move. Concurrent callers share one attempt, because each would copy all omap entries.
-    func finishMove(of shardID: IndexShardID, in bucket: Bucket) async throws(S3Error) {
+    func finishMove(of shardID: IndexShardID, in bucket: S3Bucket) async throws(S3Error) {
         try await moves.answer(BucketShard(bucket: bucket.record.id, shardID: shardID)) { [self] () throws(S3Error) in
             try await finishMoveNow(of: shardID, in: bucket)
         }
     }
 
-    private func finishMoveNow(of shardID: IndexShardID, in bucket: Bucket) async throws(S3Error) {
+    private func finishMoveNow(of shardID: IndexShardID, in bucket: S3Bucket) async throws(S3Error) {
         guard let (range, _) = try await state(of: shardID, in: bucket), let move = range.moving else { return }
         if move.isArriving { return try await endMerge(into: shardID, range, move, in: bucket) }
         // The whole shard is merging into the preceding one.
@@ -212,7 +228,7 @@ extension S3Store {
     /// Fills the new shard and activates it. Returns nil if that shard is gone, or was removed for lack of space.
     private func copy(
         _ rows: [KeyValue], _ sums: IndexShardUsage, of range: IndexShardRange, _ move: IndexShardRange.Move,
-        in bucket: Bucket
+        in bucket: S3Bucket
     ) async throws(S3Error) -> IndexShardRange? {
         var heir = IndexShardRange(of: bucket.record.id)
         (heir.start, heir.end, heir.next) = (move.start, range.end, range.next)
@@ -257,7 +273,7 @@ extension S3Store {
     // MARK: Merging
 
     /// Merges small shards into their predecessors. Returns true if there was any work.
-    func mergeShards(of bucket: Bucket) async throws(S3Error) -> Bool {
+    func mergeShards(of bucket: S3Bucket) async throws(S3Error) -> Bool {
         var (shardID, hasMerged) = (IndexShardID.first, false)
         while let (range, sums) = try await state(of: shardID, in: bucket), range.bucket == bucket.record.id {
             if range.moving != nil {
@@ -293,7 +309,7 @@ extension S3Store {
 
     /// Moves all omap entries of a frozen shard to the preceding one. Returns false if the merge was aborted.
     private func merge(
-        _ shardID: IndexShardID, _ range: IndexShardRange, into heir: IndexShardID, in bucket: Bucket
+        _ shardID: IndexShardID, _ range: IndexShardRange, into heir: IndexShardID, in bucket: S3Bucket
     ) async throws(S3Error) -> Bool {
         let old = try await state(of: heir, in: bucket)?.range
         if let old, let move = old.moving, move.isArriving, move.other == shardID {
@@ -327,7 +343,7 @@ extension S3Store {
     /// again.
     private func release(
         _ shardID: IndexShardID, _ range: IndexShardRange, from heir: IndexShardID, _ old: IndexShardRange?,
-        in bucket: Bucket
+        in bucket: S3Bucket
     ) async throws(S3Error) -> Bool {
         if let old, old.changes == range.moving?.otherChanges {
             guard case .done = try await reshape(heir, of: bucket, IndexShardReshape(old, to: old)) else { return true }
@@ -340,9 +356,9 @@ extension S3Store {
 
     /// Ends a merge once this shard has the next shard's entries: removes the next shard, then unfreezes the range.
     private func endMerge(
-        into shardID: IndexShardID, _ range: IndexShardRange, _ move: IndexShardRange.Move, in bucket: Bucket
+        into shardID: IndexShardID, _ range: IndexShardRange, _ move: IndexShardRange.Move, in bucket: S3Bucket
     ) async throws(S3Error) {
-        _ = try await perform(
+        _ = try await index.perform(
             [.remove], on: move.other.object(of: bucket.name), unless: [Errno.noEntry], "dividing a bucket")
         shardMaps.forget(move.other, in: bucket.record.id)
         var free = range
@@ -357,7 +373,7 @@ extension S3Store {
     private static func hintKey(_ end: Bytes?) -> Bytes { IndexShardRow.shardHint.key(end ?? Bytes([0xff])) }
 
     /// Stores hints, which save other gateways a walk through all shards. Failures are ignored.
-    private func note(_ found: [(shardID: IndexShardID, end: Bytes?)], without end: Bytes? = nil, in bucket: Bucket)
+    private func note(_ found: [(shardID: IndexShardID, end: Bytes?)], without end: Bytes? = nil, in bucket: S3Bucket)
         async
     {
         let rows = found.map { shardID, end in
@@ -365,23 +381,24 @@ extension S3Store {
         }
         var steps: [ObjectOperation] = [
             .tryWhenFull, .assertExists,
-            Self.isUnchanged(bucket),
+            BucketCatalog.isUnchanged(bucket),
             .setOmap(entries: rows),
         ]
         if let end { steps.append(.removeOmap(keys: [Self.hintKey(end)])) }
-        _ = try? await perform(steps, on: BucketRecord.object(bucket.name), unless: [Errno.canceled], "")
+        _ = try? await index.perform(steps, on: BucketRecord.object(bucket.name), unless: [Errno.canceled], "")
     }
 
     /// The shard that the bucket's hints give for a name.
-    func hint(for name: Bytes, in bucket: Bucket) async throws(S3Error) -> IndexShardID? {
+    func hint(for name: Bytes, in bucket: S3Bucket) async throws(S3Error) -> IndexShardID? {
         let what = "finding an index shard of bucket \(bucket.name)"
         let step = ObjectOperation.listOmap(
             after: IndexShardRow.shardHint.key(name), prefix: IndexShardRow.shardHint.prefix, limit: 1)
         guard
-            let output = try await perform([step], on: BucketRecord.object(bucket.name), unless: [Errno.noEntry], what)
+            let output = try await index.perform(
+                [step], on: BucketRecord.object(bucket.name), unless: [Errno.noEntry], what)
         else { return nil }
         return try decode(what) { () throws(WireError) in
-            guard let row = try Self.page(output[0]).rows.first else { return nil }
+            guard let row = try Omap.page(output[0]).rows.first else { return nil }
             var reader = ByteReader(row.value)
             return IndexShardID(try reader.readU64())
         }

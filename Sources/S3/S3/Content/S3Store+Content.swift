@@ -28,12 +28,12 @@ struct ContentTarget: Sendable {
     var key: ObjectKey?
     var mayBeInline: Bool
 
-    init(object name: Name, in bucket: S3Store.Bucket, _ key: ObjectKey?) {
+    init(object name: Name, in bucket: S3Bucket, _ key: ObjectKey?) {
         (owner, mayBeInline) = (.object(bucket: bucket.name, key: name), true)
         (pool, self.key) = (bucket.settings.dataPool, key)
     }
 
-    init(partOf upload: UInt64, in bucket: S3Store.Bucket, _ key: ObjectKey?) {
+    init(partOf upload: UInt64, in bucket: S3Bucket, _ key: ObjectKey?) {
         (owner, mayBeInline) = (.part(upload: upload), false)
         (pool, self.key) = (bucket.settings.dataPool, key)
     }
@@ -91,7 +91,7 @@ extension S3Store {
     /// Stores a request's body. On return, it is durable on all replicas. On failure, its data is removed, unless the
     /// cluster cannot confirm that.
     func store(
-        _ body: RequestBody, to target: ContentTarget, within reservation: Reservation?
+        _ body: RequestBody, to target: ContentTarget, within reservation: QuotaEnforcer.Reservation?
     ) async throws(S3Error) -> StoredContent {
         func stored(at location: ContentLocation) -> StoredContent {
             let digest = target.key?.conceal(digest: body.digest) ?? body.digest
@@ -110,13 +110,13 @@ extension S3Store {
         var target = target
         let size = first?.isLast == true ? body.received : body.length ?? .max
         if size < S3Limits.minBytesInDataPool { target.pool = nil }
-        let id = try await newBody(in: target.pool)
+        let id = try await contentTracker.newBody(in: target.pool)
         let place = ContentLocation.body(id, order: target.order)
         if let failure = await write(&first, buffers, to: target, as: id, within: reservation) {
-            abandon(place, after: failure)
+            contentTracker.abandon(place, after: failure)
             throw failure
         }
-        noteStored(body.received)
+        reclaimer.noteStored(body.received)
         return stored(at: place)
     }
 
@@ -124,7 +124,7 @@ extension S3Store {
     /// memory is freed. Returns the failure, if any, once all requests have been answered.
     private func write(
         _ next: inout Buffer?, _ buffers: BodyBuffers, to target: ContentTarget, as id: BodyID,
-        within reservation: Reservation?
+        within reservation: QuotaEnforcer.Reservation?
     ) async -> S3Error? {
         await withTaskGroup(of: (piece: UInt64, error: S3Error?).self) { group in
             // The piece of each write in flight, in ascending order.
@@ -162,57 +162,36 @@ extension S3Store {
 
     private func write(_ buffer: Buffer, to target: ContentTarget, as id: BodyID) async -> S3Error? {
         defer { withExtendedLifetime(buffer) {} }
-        let (piece, start) = Self.locate(buffer.offset, order: target.order)
+        let (piece, start) = ContentPools.locate(buffer.offset, order: target.order)
         let bytes = target.key?.cipher(for: id).seal(buffer.bytes, at: buffer.offset) ?? buffer.bytes
         let isWhole = id.pool != nil && start == 0 && (buffer.isLast || buffer.bytes.count == target.transferBytes)
         let offset = target.key == nil ? start : ContentCipher.storedOffset(of: start)
         var steps: [ObjectOperation] = [isWhole ? .writeFull(data: bytes) : .write(offset: offset, data: bytes)]
         if buffer.offset == 0 { steps.append(.setAttribute(name: ContentOwner.attribute, value: target.owner.encoded)) }
         do throws(RADOSError) {
-            _ = try await perform(steps, onPiece: piece, of: id)
+            _ = try await contentPools.perform(steps, onPiece: piece, of: id)
             return nil
         } catch {
             return S3Error(error, "storing a content")
         }
     }
 
-    /// The piece that holds the byte at `offset`, and the byte's offset in it.
-    static func locate(_ offset: UInt64, order: UInt8) -> (piece: UInt64, offset: UInt64) {
-        (offset >> UInt64(order), offset & ((1 << UInt64(order)) - 1))
+    /// A range of the stored content of an unlocked object.
+    func content(of object: StoredObject, _ range: Range<UInt64>) async throws(S3Error) -> any ContentSource {
+        object.entry.location == .inline
+            ? SingleContent(object.inlineData[Int(range.lowerBound)..<Int(range.upperBound)])
+            : ContentReader(self, try await extents(of: object.entry, range), object.key)
     }
 
-    func perform(_ steps: [ObjectOperation], onPiece piece: UInt64, of body: BodyID) async throws(RADOSError) -> [Bytes]
-    {
-        guard let id = body.pool else { return try await data.perform(steps, on: body.object(piece: piece)) }
-        if let pool = dataPools.withLock({ $0[id] }) {
-            return try await pool.perform(steps, on: body.object(piece: piece))
+    /// Reads a part and computes its checksum.
+    func checksum(_ kind: ChecksumKind, of part: PartRecord, _ key: ObjectKey?) async throws(S3Error) -> String {
+        var extents: [ContentReader.Extent] = []
+        if case .body(let body, let order) = part.location {
+            extents = [ContentReader.Extent(body: body, order: order, offset: 0, length: part.size)]
         }
-        let pool = try await data.neighbour(id, namespace: "")
-        dataPools.withLock { $0[id] = pool }
-        return try await pool.perform(steps, on: body.object(piece: piece))
-    }
-
-    /// Removes content of at most `size` bytes. Returns true if nothing is left.
-    @discardableResult
-    func remove(_ place: ContentLocation, size: UInt64) async -> Bool {
-        switch place {
-        case .inline: return true
-        case .body(let id, let order):
-            do throws(RADOSError) { try await remove(pieces: (max(size, 1) - 1) >> UInt64(order) + 1, of: id) } catch {
-                report("unused data cannot be removed yet: \(error)")
-                return false
-            }
-            return true
-        case .upload(let number, _): return await removeUpload(number)
-        }
-    }
-
-    /// Removes the first piece last, so that its absence means that nothing is left.
-    func remove(pieces count: UInt64, of body: BodyID) async throws(RADOSError) {
-        for piece in (0..<count).reversed() {
-            do throws(RADOSError) { _ = try await perform([.remove], onPiece: piece, of: body) } catch {
-                guard error.isAnswer, error.errno == Errno.noEntry else { throw error }
-            }
-        }
+        let body = RequestBody(copying: ContentReader(self, extents, key), length: part.size)
+        body.compute(kind)
+        while try await body.next() != nil {}
+        return body.checksums[kind] ?? ""
     }
 }

@@ -1,33 +1,35 @@
 import S3Format
 import Wire
 
-/// Enforces quotas. Data stored through other gateways counts after a few seconds.
-extension S3Store {
+/// Enforces the quotas of users. A request reserves its share before it stores anything. Data stored through other
+/// gateways counts after `S3Limits.cacheLifetime` at the latest.
+final class QuotaEnforcer: Sendable {
     /// What a request stores.
     enum Addition: Sendable {
         case object(Name)
-        case part(UInt16, of: Upload)
+        case part(UInt16, of: OpenUpload)
         /// The object that an upload becomes. The upload has counted as one.
         case completion(Name)
     }
 
     /// A request's share of a quota, held as long as this object exists. Used by one task at a time.
     final class Reservation: @unchecked Sendable {
-        private let store: S3Store
+        private let enforcer: QuotaEnforcer
         private let addition: Addition
-        private let bucket: Bucket
+        private let bucket: S3Bucket
         /// Nil for a user without a quota.
         private let quota: StorageQuota?
         private var amount = QuotaEstimate.Amount()
         /// The usage of the data that the request replaces; nil until it is needed.
         private var old: QuotaEstimate.Amount?
 
-        fileprivate init(_ addition: Addition, in bucket: Bucket, _ quota: StorageQuota?, of store: S3Store) {
-            (self.addition, self.bucket, self.store) = (addition, bucket, store)
+        fileprivate init(_ addition: Addition, in bucket: S3Bucket, _ quota: StorageQuota?, of enforcer: QuotaEnforcer)
+        {
+            (self.addition, self.bucket, self.enforcer) = (addition, bucket, enforcer)
             self.quota = quota == StorageQuota() ? nil : quota
         }
 
-        deinit { if quota != nil { store.quotaEstimate.end(amount, for: bucket.record.owner) } }
+        deinit { if quota != nil { enforcer.quotaEstimate.end(amount, for: bucket.record.owner) } }
 
         /// Grows the reservation to `bytes`, for a body of unknown length. Throws QuotaExceeded.
         func cover(_ bytes: UInt64) async throws(S3Error) {
@@ -36,13 +38,13 @@ extension S3Store {
 
         fileprivate func add(_ more: QuotaEstimate.Amount) async throws(S3Error) {
             guard let quota else { return }
-            let (user, estimate) = (bucket.record.owner, store.quotaEstimate)
+            let (user, estimate) = (bucket.record.owner, enforcer.quotaEstimate)
             let none = QuotaEstimate.Amount()
-            if !estimate.isCounted(user, at: store.uptime())
+            if !estimate.isCounted(user, at: enforcer.clock.uptime())
                 || estimate.reserve(more, replacing: old ?? none, for: user, within: quota) != nil
             {
-                try await store.count(user, within: quota)
-                let old = try await store.amount(replacedBy: addition, in: bucket)
+                try await enforcer.count(user, within: quota)
+                let old = try await enforcer.amount(replacedBy: addition, in: bucket)
                 self.old = old
                 if let violation = estimate.reserve(more, replacing: old, for: user, within: quota) { throw violation }
             }
@@ -50,18 +52,41 @@ extension S3Store {
         }
     }
 
+    private let clock: GatewayClock
+    private let userDirectory: UserDirectory
+    private let uploadStore: UploadStore
+    private let bucketReader: BucketReader
+    private let usageScanner: UsageScanner
+    private let reclaimer: Reclaimer
+
+    private let quotaEstimate = QuotaEstimate()
+    private let usageScansInFlight = SingleFlight<Name, Void>()
+
+    init(
+        clock: GatewayClock, userDirectory: UserDirectory, uploadStore: UploadStore, bucketReader: BucketReader,
+        usageScanner: UsageScanner, reclaimer: Reclaimer
+    ) {
+        self.clock = clock
+        self.userDirectory = userDirectory
+        self.uploadStore = uploadStore
+        self.bucketReader = bucketReader
+        self.usageScanner = usageScanner
+        self.reclaimer = reclaimer
+    }
+
     /// Throws QuotaExceeded if the bucket's owner may not store `bytes` more.
-    func reserve(_ bytes: UInt64, for addition: Addition, in bucket: Bucket) async throws(S3Error) -> Reservation {
-        let reservation = Reservation(addition, in: bucket, try await user(bucket.record.owner)?.quota, of: self)
+    func reserve(_ bytes: UInt64, for addition: Addition, in bucket: S3Bucket) async throws(S3Error) -> Reservation {
+        let reservation = Reservation(
+            addition, in: bucket, try await userDirectory.user(bucket.record.owner)?.quota, of: self)
         let objects: UInt64 = if case .object = addition { 1 } else { 0 }
         try await reservation.add(QuotaEstimate.Amount(objects: objects, bytes: bytes))
         return reservation
     }
 
     /// A delete marker that hides an object needs no room, so that a user at the quota can still delete.
-    func reserveMarker(for key: Name, in bucket: Bucket) async throws(S3Error) -> Reservation? {
-        guard try await user(bucket.record.owner)?.quota.objectLimit != nil,
-            try await version(nil, of: key, in: bucket)?.entry.isMarker ?? true
+    func reserveMarker(for key: Name, in bucket: S3Bucket) async throws(S3Error) -> Reservation? {
+        guard try await userDirectory.user(bucket.record.owner)?.quota.objectLimit != nil,
+            try await bucketReader.version(nil, of: key, in: bucket)?.entry.isMarker ?? true
         else { return nil }
         return try await reserve(0, for: .object(key), in: bucket)
     }
@@ -70,8 +95,8 @@ extension S3Store {
     /// so this also bounds the user's replaced data.
     private func count(_ user: Name, within quota: StorageQuota) async throws(S3Error) {
         try await usageScansInFlight.answer(user) { [self] () async throws(S3Error) in
-            let mark = quotaEstimate.beginCount(of: user, at: uptime())
-            let buckets = try await usage(of: user)
+            let mark = quotaEstimate.beginCount(of: user, at: clock.uptime())
+            let buckets = try await usageScanner.usage(of: user)
             let amount = buckets.reduce(QuotaEstimate.Amount()) {
                 $0
                     + QuotaEstimate.Amount(
@@ -79,20 +104,21 @@ extension S3Store {
                         bytes: $1.bytes + $1.versionBytes + $1.uploadBytes)
             }
             quotaEstimate.counted(amount, of: user, since: mark)
-            if let limit = quota.bytes { try await reclaim(buckets.flatMap(\.replaced), downTo: limit) }
+            if let limit = quota.bytes { try await reclaimer.reclaim(buckets.flatMap(\.replaced), downTo: limit) }
         }
     }
 
     /// For a part, this includes the object that its upload will replace.
-    private func amount(replacedBy addition: Addition, in bucket: Bucket) async throws(S3Error) -> QuotaEstimate.Amount
+    private func amount(replacedBy addition: Addition, in bucket: S3Bucket) async throws(S3Error)
+        -> QuotaEstimate.Amount
     {
         switch addition {
         case .object(let key), .completion(let key):
             guard bucket.record.versioning != .enabled else { return QuotaEstimate.Amount() }
-            let entry = try await version(.null, of: key, in: bucket)?.entry
+            let entry = try await bucketReader.version(.null, of: key, in: bucket)?.entry
             return entry.map { QuotaEstimate.Amount(objects: 1, bytes: $0.size) } ?? QuotaEstimate.Amount()
         case .part(let number, let upload):
-            let row = try await row(ofPart: number, of: upload.number)
+            let row = try await uploadStore.row(ofPart: number, of: upload.number)
             let size = try decode("reading a part") { () throws(WireError) in
                 try row.map(PartRecord.init(decoding:))?.size
             }

@@ -2,15 +2,51 @@ import Protocol
 import RADOS
 import S3Format
 import Storage
+import Synchronization
 import Wire
 
-/// Tracks the content IDs that gateway instances have in use, so that a dead gateway's orphans can be found.
-extension S3Store {
+/// Allocates content IDs, and removes orphans: content that was written, but never entered the index.
+///
+/// An ID is reserved in the cluster before its content is written, and stays reserved until `settle` or `abandon` has
+/// resolved it. So any gateway can find the orphans of one that has crashed.
+package final class ContentTracker: Sendable {
+    private let instance: UInt64
+    private let index: IndexPool
+    private let clock: GatewayClock
+    private let catalog: BucketCatalog
+    private let contentPools: ContentPools
+    private let uploadStore: UploadStore
+    private let collector: GarbageCollector
+    private let resharder: Resharder
+    private let bucketReader: BucketReader
+
+    private let names = Mutex(ContentIDBlocks())
+    private let idReservationsInFlight = SingleFlight<UInt64, Void>()
+    /// Content that may or may not be indexed, because a request got no reply, with the uptime of the failure.
+    private let uncertainContent = Mutex<[ContentLocation: S3Timestamp]>([:])
+    /// The data pools that this instance's record lists.
+    private let recordedPools = Mutex<Set<PoolID>>([])
+
+    init(
+        instance: UInt64, index: IndexPool, clock: GatewayClock, catalog: BucketCatalog, contentPools: ContentPools,
+        uploadStore: UploadStore, collector: GarbageCollector, resharder: Resharder, bucketReader: BucketReader
+    ) {
+        self.instance = instance
+        self.index = index
+        self.clock = clock
+        self.catalog = catalog
+        self.contentPools = contentPools
+        self.uploadStore = uploadStore
+        self.collector = collector
+        self.resharder = resharder
+        self.bucketReader = bucketReader
+    }
+
     /// Allocates a unique content ID.
     func newBody(in pool: PoolID?) async throws(S3Error) -> BodyID {
         if let pool, !recordedPools.withLock({ $0.contains(pool) }) {
             let row = KeyValue(Bytes("\(InstanceRecord.pools)\(pool.rawValue)"), .empty)
-            _ = try await perform(
+            _ = try await index.perform(
                 [.create(exclusive: false), .setOmap(entries: [row])], on: InstanceRecord.object(instance),
                 "reserving content IDs")
             recordedPools.withLock { _ = $0.insert(pool) }
@@ -21,7 +57,7 @@ extension S3Store {
             }
             try await idReservationsInFlight.answer(instance) { [self] () async throws(S3Error) in
                 let start = names.withLock { $0.reserve() }
-                _ = try await perform(
+                _ = try await index.perform(
                     [.create(exclusive: false), .setOmap(entries: [KeyValue(InstanceRecord.key(start), .empty)])],
                     on: InstanceRecord.object(instance), "reserving content IDs")
                 names.withLock { $0.reserved(start) }
@@ -35,27 +71,27 @@ extension S3Store {
             let start = names.withLock({ $0.settle(body.number) })
         else { return }
         collector.run { [self] in
-            _ = try? await perform(
+            _ = try? await index.perform(
                 [.assertExists, .removeOmap(keys: [InstanceRecord.key(start)])], on: InstanceRecord.object(instance),
                 unless: [Errno.noEntry], "")
         }
     }
 
     /// Creates the object that shows other gateways that this one is alive. The gateway must watch it, and `announcements`.
-    public func beginInstance() async throws(S3Error) -> ObjectName {
+    package func beginInstance() async throws(S3Error) -> ObjectName {
         // A full cluster can be emptied only through a gateway.
         let steps: [ObjectOperation] = [.tryWhenFull, .create(exclusive: false)]
-        for object in [InstanceRecord.object(instance), Self.announcements] {
-            _ = try await perform(steps, on: object, "beginning to serve")
+        for object in [InstanceRecord.object(instance), BucketCatalog.announcements] {
+            _ = try await index.perform(steps, on: object, "beginning to serve")
         }
         return InstanceRecord.object(instance)
     }
 
     /// Ends this instance. Other gateways clean up content that is neither indexed nor removed.
-    public func endInstance() async {
+    package func endInstance() async {
         await collector.finish()
         guard names.withLock({ $0.isSettled }) else { return }
-        _ = try? await perform([.remove], on: InstanceRecord.object(instance), unless: [Errno.noEntry], "")
+        _ = try? await index.perform([.remove], on: InstanceRecord.object(instance), unless: [Errno.noEntry], "")
     }
 
     /// Removes the content of a failed request of this instance, unless an omap entry refers to it. A request may have
@@ -68,7 +104,7 @@ extension S3Store {
                 try await recover(body)
                 settle(place)
             } catch {
-                uncertainContent.withLock { $0[place] = uptime() }
+                uncertainContent.withLock { $0[place] = clock.uptime() }
             }
         }
     }
@@ -77,7 +113,7 @@ extension S3Store {
     func settleUncertain() async {
         for (place, since) in uncertainContent.withLock({ $0 }) {
             guard case .body(let body, _) = place,
-                since.milliseconds + S3Limits.uncertaintyWindow <= uptime().milliseconds
+                since.milliseconds + S3Limits.uncertaintyWindow <= clock.uptime().milliseconds
             else {
                 continue
             }
@@ -90,10 +126,10 @@ extension S3Store {
     /// Cleans up after crashed gateways. Returns the first error.
     func sweepInstances() async throws(S3Error) -> S3Error? {
         var failure: S3Error?
-        for object in try await objects(InstanceRecord.prefix) {
+        for object in try await index.objects(InstanceRecord.prefix) {
             guard let other = InstanceRecord.instance(object), other != instance else { continue }
             let steps: [ObjectOperation] = [.listWatchers, .stat]
-            guard let outputs = try await perform(steps, on: object, unless: [Errno.noEntry], "sweeping") else {
+            guard let outputs = try await index.perform(steps, on: object, unless: [Errno.noEntry], "sweeping") else {
                 continue
             }
             let (isWatched, status) = try decode("sweeping") { () throws(WireError) in
@@ -101,7 +137,7 @@ extension S3Store {
                 return (try reader.readU32() > 0, try ObjectStatus(decoding: outputs[1]))
             }
             // A starting gateway watches its object shortly after creating it.
-            guard !isWatched, status.modified / 1_000_000 + S3Limits.instanceTimeout < now().milliseconds else {
+            guard !isWatched, status.modified / 1_000_000 + S3Limits.instanceTimeout < clock.now().milliseconds else {
                 continue
             }
             do throws(S3Error) { try await recover(other) } catch { failure = failure ?? error }
@@ -113,26 +149,28 @@ extension S3Store {
     package func recover(_ other: UInt64) async throws(S3Error) {
         let object = InstanceRecord.object(other)
         // The gateway may be alive but partitioned. None of its requests may take effect later.
-        do throws(RADOSError) { try await index.blocklist(other, seconds: S3Limits.instanceBlocklistSeconds) } catch {
+        do throws(RADOSError) {
+            try await index.pool.blocklist(other, seconds: S3Limits.instanceBlocklistSeconds)
+        } catch {
             throw S3Error(error, "blocklisting a gateway that has ended")
         }
         let what = "cleaning up after a gateway that has exited"
-        let pools = try await rows(of: object, prefix: Bytes(InstanceRecord.pools), what).compactMap {
+        let pools = try await index.rows(of: object, prefix: Bytes(InstanceRecord.pools), what).compactMap {
             Int64(String($0.key).dropFirst()).map { PoolID($0) }
         }
-        for row in try await rows(of: object, prefix: InstanceRecord.rows, what) {
+        for row in try await index.rows(of: object, prefix: InstanceRecord.rows, what) {
             let start = try decode("sweeping") { () throws(WireError) in try InstanceRecord.start(in: row.key) }
-            for number in start..<start + NameBlocks.size {
+            for number in start..<start + ContentIDBlocks.size {
                 for pool in [nil] + pools { try await recover(BodyID(instance: other, number: number, pool: pool)) }
             }
         }
-        _ = try await perform([.remove], on: object, unless: [Errno.noEntry], "sweeping")
+        _ = try await index.perform([.remove], on: object, unless: [Errno.noEntry], "sweeping")
     }
 
     private func recover(_ body: BodyID) async throws(S3Error) {
         let output: Bytes
         let step = ObjectOperation.getAttribute(name: ContentOwner.attribute)
-        do throws(RADOSError) { output = try await perform([step], onPiece: 0, of: body)[0] } catch {
+        do throws(RADOSError) { output = try await contentPools.perform([step], onPiece: 0, of: body)[0] } catch {
             if error.isAnswer, error.errno == Errno.noEntry { return }
             // The first write never arrived, so the content is incomplete and no omap entry refers to it.
             guard error.isAnswer, error.errno == Errno.noData else { throw S3Error(error, "sweeping") }
@@ -148,14 +186,16 @@ extension S3Store {
         var (count, next): (UInt64, UInt64) = (0, 0)
         while next < count + UInt64(S3Limits.transfersInFlight) {
             do throws(RADOSError) {
-                _ = try await perform([.stat], onPiece: next, of: body)
+                _ = try await contentPools.perform([.stat], onPiece: next, of: body)
                 count = next + 1
             } catch {
                 guard error.isAnswer, error.errno == Errno.noEntry else { throw S3Error(error, "sweeping") }
             }
             next += 1
         }
-        do throws(RADOSError) { try await remove(pieces: count, of: body) } catch { throw S3Error(error, "sweeping") }
+        do throws(RADOSError) { try await contentPools.remove(pieces: count, of: body) } catch {
+            throw S3Error(error, "sweeping")
+        }
     }
 
     /// Whether any omap entry refers to the content. Omap entries are read in the order in which content moves between
@@ -163,12 +203,12 @@ extension S3Store {
     private func isReferenced(_ body: BodyID, by owner: ContentOwner) async throws(S3Error) -> Bool {
         func isThisBody(_ place: ContentLocation) -> Bool { if case .body(body, _) = place { true } else { false } }
         func isGarbage(of object: ObjectName) async throws(S3Error) -> Bool {
-            try await garbage(of: object).contains { isThisBody($0.location) }
+            try await index.garbage(of: object).contains { isThisBody($0.location) }
         }
         switch owner {
         case .object(let name, let key):
-            guard let bucket = try await findBucket(name) else { return false }
-            if try await firstVersion(of: key, in: bucket, where: { isThisBody($0.location) }) != nil {
+            guard let bucket = try await catalog.findBucket(name) else { return false }
+            if try await bucketReader.firstVersion(of: key, in: bucket, where: { isThisBody($0.location) }) != nil {
                 return true
             }
             // Replaced content counts too, because a download may still read it. Check every shard, because a split
@@ -176,12 +216,12 @@ extension S3Store {
             var next: IndexShardID? = .first
             while let shardID = next {
                 if try await isGarbage(of: shardID.object(of: name)) { return true }
-                next = try await state(of: shardID, in: bucket)?.range.next
+                next = try await resharder.state(of: shardID, in: bucket)?.range.next
             }
             return false
         case .part(let upload):
-            if try await parts(of: upload).contains(where: { isThisBody($0.part.location) }) { return true }
-            if try await keptBodies(of: upload).contains(body) { return true }
+            if try await uploadStore.parts(of: upload).contains(where: { isThisBody($0.part.location) }) { return true }
+            if try await uploadStore.keptBodies(of: upload).contains(body) { return true }
             return try await isGarbage(of: UploadRecord.object(upload))
         }
     }

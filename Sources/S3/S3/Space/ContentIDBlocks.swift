@@ -2,7 +2,7 @@
 ///
 /// IDs are reserved in blocks of 1000. A block is released once all of its content is indexed or removed. So the search
 /// for a crashed gateway's orphans covers only a few IDs.
-struct NameBlocks {
+struct ContentIDBlocks {
     static let size: UInt64 = 1000
 
     private struct Block {

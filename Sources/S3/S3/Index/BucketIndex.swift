@@ -2,79 +2,55 @@ import Protocol
 import RADOS
 import S3Format
 import Storage
-import Synchronization
 import Wire
 
-/// Caches the known index shards of buckets.
-final class IndexShardMaps: Sendable {
-    private let maps = Mutex<[UniqueID: IndexShardMap]>([:])
-
-    /// The shard that probably holds a name.
-    func shardID(of name: Bytes, in bucket: UniqueID) -> IndexShardID {
-        maps.withLock { $0[bucket]?.shardID(of: name) } ?? .first
-    }
-
-    /// Records that a shard begins at `start`.
-    func note(_ shardID: IndexShardID, from start: Bytes, in bucket: UniqueID) {
-        guard shardID != .first else { return }
-        maps.withLock { maps in
-            if maps.count >= S3Limits.maxCachedRecords || maps[bucket]?.count ?? 0 >= S3Limits.cachedShards {
-                maps = [:]
-            }
-            maps[bucket, default: IndexShardMap()].note(shardID, from: start)
-        }
-    }
-
-    /// Forgets a shard that no longer exists.
-    func forget(_ shardID: IndexShardID, in bucket: UniqueID) { maps.withLock { $0[bucket]?.forget(shardID) } }
-
-    func forget(_ bucket: UniqueID) { maps.withLock { $0[bucket] = nil } }
+/// The RADOS object of an index shard, and the ID of the bucket that it must belong to.
+struct ShardAddress: Hashable, Sendable {
+    var shardObject: ObjectName
+    var bucket: UniqueID
 }
 
-/// The shards of one bucket, sorted by first name. Every request searches them, and there may be thousands.
-private struct IndexShardMap {
-    private var shards: [(start: Bytes, shardID: IndexShardID)] = []
-
-    var count: Int { shards.count }
-
-    /// The number of shards that begin at or before `name`.
-    private func count(upTo name: Bytes) -> Int {
-        var (low, high) = (0, shards.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if shards[middle].start <= name { low = middle + 1 } else { high = middle }
-        }
-        return low
-    }
-
-    func shardID(of name: Bytes) -> IndexShardID {
-        let count = count(upTo: name)
-        return count == 0 ? .first : shards[count - 1].shardID
-    }
-
-    mutating func note(_ shardID: IndexShardID, from start: Bytes) {
-        let count = count(upTo: start)
-        if count > 0, shards[count - 1].start == start {
-            shards[count - 1].shardID = shardID
-        } else {
-            shards.insert((start, shardID), at: count)
-        }
-    }
-
-    mutating func forget(_ shardID: IndexShardID) { shards.removeAll { $0.shardID == shardID } }
+/// The index entry that an object must have for a change to be applied.
+enum ExpectedEntry: Sendable {
+    case any
+    /// Exactly this encoded entry; nil if the object must not exist.
+    case exactly(Bytes?)
 }
 
-/// Requests to the index shard that holds an object's omap entries.
-extension S3Store {
+/// Sends each read or change to the index shard that holds the object's name, and batches concurrent changes.
+///
+/// Callers never see a split or a merge: a request that reaches the wrong shard is sent again to the right one.
+final class BucketIndex: Sendable {
     /// A shard's reply to a read.
-    struct ShardAnswer: Sendable {
+    struct ShardOutput: Sendable {
         var shardID: IndexShardID
         var range: IndexShardRange
         var outputs: [Bytes]
     }
 
+    private let index: IndexPool
+    private let clock: GatewayClock
+    private let catalog: BucketCatalog
+    private let collector: GarbageCollector
+    private let resharder: Resharder
+    private let shardMaps: IndexShardMaps
+
+    private let changeQueue = ChangeQueue()
+
+    init(
+        index: IndexPool, clock: GatewayClock, catalog: BucketCatalog, collector: GarbageCollector,
+        resharder: Resharder, shardMaps: IndexShardMaps
+    ) {
+        self.index = index
+        self.clock = clock
+        self.catalog = catalog
+        self.collector = collector
+        self.resharder = resharder
+        self.shardMaps = shardMaps
+    }
+
     /// Performs read-only steps on the shard that holds `name`.
-    func read(_ steps: [ObjectOperation], at name: Bytes, of bucket: Bucket) async throws(S3Error) -> ShardAnswer {
+    func read(_ steps: [ObjectOperation], at name: Bytes, of bucket: S3Bucket) async throws(S3Error) -> ShardOutput {
         let what = "reading bucket \(bucket.name)"
         let steps = [.getAttribute(name: IndexShardRange.attribute)] + steps
         var bucket = bucket
@@ -82,7 +58,7 @@ extension S3Store {
         var missing: Set<IndexShardID> = []
         for round in 0..<S3Limits.shardLookups {
             guard
-                let outputs = try await perform(
+                let outputs = try await index.perform(
                     steps, on: shardID.object(of: bucket.name), unless: [Errno.noEntry, Errno.noData], what)
             else {
                 guard shardID != .first else { throw evictRemoved(bucket) }
@@ -97,8 +73,8 @@ extension S3Store {
                 shardID = .first
             } else if range.contains(name) {
                 shardMaps.note(shardID, from: range.start, in: bucket.record.id)
-                return ShardAnswer(shardID: shardID, range: range, outputs: Array(outputs.dropFirst()))
-            } else if round == 1 || shardID == .first, let hint = try await hint(for: name, in: bucket),
+                return ShardOutput(shardID: shardID, range: range, outputs: Array(outputs.dropFirst()))
+            } else if round == 1 || shardID == .first, let hint = try await resharder.hint(for: name, in: bucket),
                 hint != shardID,
                 !missing.contains(hint)
             {
@@ -117,10 +93,10 @@ extension S3Store {
     /// effect.
     @discardableResult
     func apply(
-        _ changes: [IndexShardChange], at name: Bytes, of bucket: Bucket, expecting expected: ExpectedEntry = .any
+        _ changes: [IndexShardChange], at name: Bytes, of bucket: S3Bucket, expecting expected: ExpectedEntry = .any
     ) async throws(S3Error) -> Bool {
         // A request that has waited too long must not overwrite its client's later changes.
-        let began = now()
+        let began = clock.now()
         let what = "changing bucket \(bucket.name)"
         var bucket = bucket
         for _ in 0..<S3Limits.shardLookups {
@@ -136,7 +112,7 @@ extension S3Store {
             let shardID = shardMaps.shardID(of: name, in: bucket.record.id)
             let object = shardID.object(of: bucket.name)
             do throws(RADOSError) {
-                followUp(try await index.perform(steps, on: object), from: shardID, of: bucket)
+                followUp(try await index.pool.perform(steps, on: object), from: shardID, of: bucket)
                 return true
             } catch {
                 guard error.isAnswer else { throw S3Error(error, what) }
@@ -149,8 +125,8 @@ extension S3Store {
                     for change in changes { try await apply([change], at: change.name ?? name, of: bucket) }
                     return true
                 case Errno.noEntry, Errno.range: _ = try await read([], at: name, of: bucket)
-                case Errno.busy: try await finishMove(of: shardID, in: bucket)
-                case Errno.noData: throw Self.noSuchUpload
+                case Errno.busy: try await resharder.finishMove(of: shardID, in: bucket)
+                case Errno.noData: throw .noSuchUpload
                 case Errno.timedOut: throw Self.timeoutError
                 case Errno.notSupported:
                     throw S3Error(.internalError, "An OSD runs a release without S3 support: upgrade it")
@@ -176,12 +152,12 @@ extension S3Store {
     /// Batches changes with those of other tasks, if a request to the shard is in flight. Returns false if they must be
     /// sent alone.
     private func applyBatched(
-        _ changes: [IndexShardChange], at name: Bytes, of bucket: Bucket, since: S3Timestamp
+        _ changes: [IndexShardChange], at name: Bytes, of bucket: S3Bucket, since: S3Timestamp
     ) async throws(S3Error) -> Bool {
         let shardID = shardMaps.shardID(of: name, in: bucket.record.id)
-        let place = Collector.GarbageShard(shardObject: shardID.object(of: bucket.name), bucket: bucket.record.id)
+        let place = ShardAddress(shardObject: shardID.object(of: bucket.name), bucket: bucket.record.id)
         let others: [ChangeQueue.Member]
-        switch await changing.join(place, changes, since: since) {
+        switch await changeQueue.join(place, changes, since: since) {
         case .ended(.done): return true
         case .ended(.retrySingly): return false
         case .ended(.failed(let error)): throw error
@@ -192,12 +168,13 @@ extension S3Store {
             bucket: bucket.record.id, now: oldest, changes: changes + others.flatMap(\.changes))
         var outcome = ChangeQueue.Outcome.done
         do throws(RADOSError) {
-            followUp(try await index.perform(Self.steps(of: request), on: place.shardObject), from: shardID, of: bucket)
+            followUp(
+                try await index.pool.perform(Self.steps(of: request), on: place.shardObject), from: shardID, of: bucket)
         } catch {
             // An error may concern only one of the changes. After a timeout, all may have been applied.
             outcome = error.isAnswer ? .retrySingly : .failed(S3Error(error, "changing bucket \(bucket.name)"))
         }
-        changing.finish(place, after: outcome)
+        changeQueue.finish(place, after: outcome)
         for other in others { other.end(outcome) }
         switch outcome {
         case .done: return true
@@ -208,18 +185,11 @@ extension S3Store {
 
     /// Collects garbage and starts a split, as the shard's reply requires. A resent request has no output, so the sweep
     /// finds its garbage.
-    private func followUp(_ outputs: [Bytes], from shardID: IndexShardID, of bucket: Bucket) {
+    private func followUp(_ outputs: [Bytes], from shardID: IndexShardID, of bucket: S3Bucket) {
         guard let output = outputs.last, let outcome = try? IndexShardOutcome(decoding: output) else { return }
-        let place = Collector.GarbageShard(shardObject: shardID.object(of: bucket.name), bucket: bucket.record.id)
-        collector.add(outcome.garbage, of: place, in: self)
-        if shardSizes.needsSplit(outcome.sums) { split(shardID, of: bucket) }
-    }
-
-    /// The index entry that an object must have for a change to be applied.
-    enum ExpectedEntry: Sendable {
-        case any
-        /// Exactly this encoded entry; nil if the object must not exist.
-        case exactly(Bytes?)
+        let place = ShardAddress(shardObject: shardID.object(of: bucket.name), bucket: bucket.record.id)
+        collector.add(outcome.garbage, of: place)
+        resharder.splitIfNeeded(shardID, of: bucket, outcome.sums)
     }
 
     private static let contentionError = S3Error(.slowDown, "The bucket is changing too much: try again")
@@ -227,24 +197,34 @@ extension S3Store {
     private static let timeoutError = S3Error(
         uncertain: .slowDown,
         "The change came too late to the cluster and was not made, or the clocks of its hosts differ: try again")
-    static let noSuchUpload = S3Error(
-        .noSuchUpload,
-        "The specified multipart upload does not exist. The upload ID might be invalid, or the multipart upload might have "
-            + "been aborted or completed.")
+
+    /// Drops a removed bucket from the caches.
+    func evict(_ bucket: S3Bucket) {
+        catalog.evict(bucket.name)
+        shardMaps.forget(bucket.record.id)
+    }
 
     /// Drops a removed bucket from the caches, and returns NoSuchBucket.
-    private func evictRemoved(_ bucket: Bucket) -> S3Error {
-        buckets.forget(bucket.name)
-        shardMaps.forget(bucket.record.id)
-        return Self.noSuchBucket
+    private func evictRemoved(_ bucket: S3Bucket) -> S3Error {
+        evict(bucket)
+        return S3Error.noSuchBucket
     }
 
     /// The bucket that was created again under the same name. Throws if other rules apply to it.
-    private func successor(of bucket: Bucket) async throws(S3Error) -> Bucket {
+    private func successor(of bucket: S3Bucket) async throws(S3Error) -> S3Bucket {
         let gone = evictRemoved(bucket)
-        guard let new = try await findBucket(bucket.name) else { throw gone }
+        guard let new = try await catalog.findBucket(bucket.name) else { throw gone }
         guard new.record.owner == bucket.record.owner else { throw .denied }
-        guard new.succeeds(bucket) else { throw Self.recreated }
+        guard new.succeeds(bucket) else { throw .bucketRecreated }
         return new
+    }
+
+    /// Groups names by their probable shard, for one request each.
+    func groups(of keys: [Name], in bucket: S3Bucket) -> [[Name]] {
+        var groups: [IndexShardID: [Name]] = [:]
+        for key in keys {
+            groups[shardMaps.shardID(of: Bytes(key.text), in: bucket.record.id), default: []].append(key)
+        }
+        return groups.sorted { $0.key < $1.key }.map(\.value)
     }
 }

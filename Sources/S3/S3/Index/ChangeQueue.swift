@@ -30,9 +30,9 @@ final class ChangeQueue: Sendable {
     }
 
     /// The waiting changes of each shard with a request in flight.
-    private let waiting = Mutex<[Collector.GarbageShard: [Member]]>([:])
+    private let waiting = Mutex<[ShardAddress: [Member]]>([:])
 
-    func join(_ place: Collector.GarbageShard, _ changes: [IndexShardChange], since: S3Timestamp) async -> NextStep {
+    func join(_ place: ShardAddress, _ changes: [IndexShardChange], since: S3Timestamp) async -> NextStep {
         await withCheckedContinuation { continuation in
             let isFirst = waiting.withLock { waiting in
                 guard waiting[place] != nil else {
@@ -48,7 +48,7 @@ final class ChangeQueue: Sendable {
 
     /// Ends a request, and lets the first waiting task send the next one. If the shard did not answer, all tasks fail,
     /// because otherwise each would wait for the same timeout in turn.
-    func finish(_ place: Collector.GarbageShard, after outcome: Outcome) {
+    func finish(_ place: ShardAddress, after outcome: Outcome) {
         if case .failed(let error) = outcome {
             let members = waiting.withLock { $0.removeValue(forKey: place) ?? [] }
             for member in members { member.end(.failed(error.forUnsentRequest)) }

@@ -1,23 +1,10 @@
+import RADOS
 import S3Format
+import Synchronization
 import Wire
 
-/// Data that was replaced or removed, and the RADOS object that holds its garbage entry.
-struct Replaced: Sendable {
-    enum Holder: Hashable, Sendable {
-        case shard(Collector.GarbageShard)
-        case upload(UInt64)
-    }
-
-    var garbage: Garbage
-    var holder: Holder
-}
-
-extension [Replaced] {
-    var bytes: UInt64 { reduce(0) { $0 + $1.garbage.size } }
-}
-
 /// Decides when a gateway scans all replaced data. That data grows only when other data is stored.
-struct ReclaimSchedule {
+private struct ReclaimSchedule {
     /// Bytes until the next scan.
     private var remaining = S3Limits.storedBetweenReclaims
     private var isRunning = false
@@ -47,21 +34,44 @@ struct ReclaimSchedule {
     }
 }
 
-/// Frees replaced data before it is due, if there is too much of it. Downloads of that data then fail.
-extension S3Store {
+/// Frees replaced data before its grace period ends, if there is too much of it. Downloads of that data then fail.
+final class Reclaimer: Sendable {
+    private let clock: GatewayClock
+    private let services: ClusterServices
+    private let catalog: BucketCatalog
+    private let collector: GarbageCollector
+    private let usageScanner: UsageScanner
+    private let report: @Sendable (String) -> Void
+
+    private let reclaimSchedule = Mutex(ReclaimSchedule())
+
+    init(
+        clock: GatewayClock, services: ClusterServices, catalog: BucketCatalog, collector: GarbageCollector,
+        usageScanner: UsageScanner, report: @escaping @Sendable (String) -> Void
+    ) {
+        self.clock = clock
+        self.services = services
+        self.catalog = catalog
+        self.collector = collector
+        self.usageScanner = usageScanner
+        self.report = report
+    }
+
     /// Removes the oldest data until at most `limit` bytes are left, and all that is due.
     func reclaim(_ replaced: [Replaced], downTo limit: UInt64) async throws(S3Error) {
         var (left, chosen): (UInt64, [Replaced.Holder: [Garbage]]) = (replaced.bytes, [:])
         for item in replaced.sorted(by: { $0.garbage.due < $1.garbage.due }) {
             // The garbage entry for the parts of an aborted upload has no size.
-            guard left > limit || item.garbage.size == 0 && item.garbage.due <= now().milliseconds else { continue }
+            guard left > limit || item.garbage.size == 0 && item.garbage.due <= clock.now().milliseconds else {
+                continue
+            }
             left -= item.garbage.size
             chosen[item.holder, default: []].append(item.garbage)
         }
         for (holder, garbage) in chosen {
             switch holder {
-            case .shard(let place): try await remove(garbage, of: place)
-            case .upload(let number): try await removeReplacedParts(garbage, of: number)
+            case .shard(let place): try await collector.remove(garbage, of: place)
+            case .upload(let number): try await collector.removeReplacedParts(garbage, of: number)
             }
         }
     }
@@ -92,12 +102,9 @@ extension S3Store {
     @discardableResult
     func reclaimAll(downTo limit: UInt64) async throws(S3Error) -> UInt64 {
         var replaced: [Replaced] = []
-        for object in try await objects("bucket.") {
-            guard let name = Name(object.description).dropping("bucket."), let bucket = try await findBucket(name)
-            else {
-                continue
-            }
-            replaced += try await usage(of: bucket).replaced
+        for name in try await catalog.bucketNames() {
+            guard let bucket = try await catalog.findBucket(name) else { continue }
+            replaced += try await usageScanner.usage(of: bucket).replaced
         }
         try await reclaim(replaced, downTo: limit)
         return min(replaced.bytes, limit)
