@@ -79,7 +79,7 @@ struct IndexShardDraft {
             }
             if newest.kind == .entry { try move(newest, to: .version) }
             let older = try rows.history(name).count
-            // An object can always be deleted.
+            // One delete marker may exceed the limit, so that an object can always be deleted.
             guard older < S3FormatLimits.versions || entry.isMarker && !newest.entry.isMarker else {
                 throw VersionRefusal.tooMany.failure
             }

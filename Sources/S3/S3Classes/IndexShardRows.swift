@@ -26,7 +26,7 @@ struct IndexShardRows {
     private var known: [Bytes: Bytes?] = [:]
     /// The keys whose changes are not written yet.
     private var pending: Set<Bytes> = []
-    /// The names whose `version` rows are among them.
+    /// The object names with unwritten changes to `version` rows.
     private var pendingNames: Set<Bytes> = []
     private var hasChanged = false
 

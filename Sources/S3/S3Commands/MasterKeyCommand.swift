@@ -23,7 +23,8 @@ struct MasterKeyCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await clientOptions.s3 { s3 in
-                let counts = try await s3.withStore { store throws(S3Error) in try await store.masterKeys.masterKeyUse()
+                let counts = try await s3.withStore { store throws(S3Error) in
+                    try await store.masterKeys.versionCounts()
                 }
                 let rows = counts.sorted { $0.key < $1.key }.map { Row(number: $0.key, versions: $0.value) }
                 s3.output.show(rows, as: XMLNames("keys", "key")) { rows in
@@ -44,7 +45,8 @@ struct MasterKeyCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await clientOptions.s3 { s3 in
-                let counts = try await s3.withStore { store throws(S3Error) in try await store.masterKeys.masterKeyUse()
+                let counts = try await s3.withStore { store throws(S3Error) in
+                    try await store.masterKeys.versionCounts()
                 }
                 guard let count = counts[number] else {
                     throw CommandError(errno: ENOENT, "the cluster knows no master key \(number)")

@@ -34,7 +34,7 @@ extension S3Administration {
                     errno: EPERM,
                     "pool '\(name)' is not for s3: enable that with `nacre osd pool application enable \(name) s3`")
             }
-            // Neither must a cluster that cannot store the setting yet.
+            // Check the format level first, so that a refusal does not leave the pool protected.
             try await withStore { store throws(S3Error) in try await store.index.require(.bucketSettings) }
             try await S3Pools.protect(name, in: cluster)
         }

@@ -17,7 +17,7 @@ package struct S3Administration: Sendable {
     /// What a store needs from this cluster.
     package static func services(of cluster: Cluster, _ index: RADOSPool) -> ClusterServices {
         var services = ClusterServices()
-        services.noteFailure = cluster.noteFailure
+        services.reportFailure = cluster.noteFailure
         services.freeSpace = { await freeSpace(in: cluster) }
         services.settings = { await cluster.clientSettings() ?? DaemonSettings() }
         services.announce = { bucket throws(RADOSError) in
@@ -122,7 +122,7 @@ package struct S3Administration: Sendable {
 
     private func show(_ user: Name, _ key: S3Users.User.Key, _ endpoint: String) {
         let report = S3KeyReport(user, key)
-        output.show(report, as: XMLNames("key")) { S3ClientLines.text($0, endpoint) }
+        output.show(report, as: XMLNames("key")) { S3ClientExamples.text($0, endpoint) }
     }
 
     /// Shows the names of all users.

@@ -10,16 +10,16 @@ package struct S3Pools: Sendable {
     package let index: RADOSPool
     package let data: RADOSPool
 
-    /// Opens the pools. Missing ones are created, but never beside one that is in use.
+    /// Opens the pools. A missing pool is created only if the other one holds no buckets or content.
     package init(of cluster: Cluster) async throws(CommandError) {
         do throws(any Error) {
-            index = try await Self.open(S3Store.indexPool, groups: 32, beside: S3Store.dataPool, "body.", in: cluster)
+            index = try await Self.open(S3Store.indexPool, pgCount: 32, beside: S3Store.dataPool, "body.", in: cluster)
             let registry = S3Registry(index: index), recorded = try await registry.value(.dataPool)
             // The data pool may have been renamed.
             let name = try await cluster.pools().first { Bytes("\($0.id.rawValue)") == recorded }?.name
             data = try await Self.open(
-                name ?? S3Store.dataPool, groups: 64, beside: S3Store.indexPool, "bucket.", in: cluster)
-            // A key that may only read leaves this to the gateways.
+                name ?? S3Store.dataPool, pgCount: 64, beside: S3Store.indexPool, "bucket.", in: cluster)
+            // Errors are ignored, because the caller's key may be read-only. A gateway then records the pool.
             if name == nil {
                 _ = try? await registry.record(.dataPool, Bytes("\(data.id.rawValue)"), replacing: recorded)
                 if await registry.isAvailable {
@@ -31,8 +31,8 @@ package struct S3Pools: Sendable {
         }
     }
 
-    /// The `other` pool is in use if it has an object with this prefix.
-    private static func open(_ name: Name, groups: Int, beside other: Name, _ prefix: String, in cluster: Cluster)
+    /// Opens or creates a pool. Creation is refused if the pool `other` has an object with this prefix.
+    private static func open(_ name: Name, pgCount: Int, beside other: Name, _ prefix: String, in cluster: Cluster)
         async throws -> RADOSPool
     {
         let pools = try await cluster.pools()
@@ -45,7 +45,7 @@ package struct S3Pools: Sendable {
                     "pool '\(name)' is missing, but '\(other)' is in use: give it its name back. If it is lost, create it with the application s3"
                 )
             }
-            return try await create(name, groups: groups, in: cluster)
+            return try await create(name, pgCount: pgCount, in: cluster)
         }
         guard pool.application == "s3" else {
             throw CommandError(
@@ -66,9 +66,9 @@ package struct S3Pools: Sendable {
         return false
     }
 
-    private static func create(_ name: Name, groups: Int, in cluster: Cluster) async throws -> RADOSPool {
+    private static func create(_ name: Name, pgCount: Int, in cluster: Cluster) async throws -> RADOSPool {
         let reply = try await cluster.command(
-            ["osd", "pool", "create"], arguments: ["pool": name.text, "pg_num": "\(groups)", "application": "s3"])
+            ["osd", "pool", "create"], arguments: ["pool": name.text, "pg_num": "\(pgCount)", "application": "s3"])
         guard reply.errno == 0 else {
             throw CommandError(errno: reply.errno, "pool '\(name)' cannot be made: \(reply.message)")
         }

@@ -130,9 +130,9 @@ package enum S3Subcommands {
     struct Key: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "key", abstract: "Add and remove keys of a user.",
-            subcommands: [Create.self, Remove.self, RemoveForURLs.self])
+            subcommands: [Create.self, Remove.self, RemoveTemporaryURLKeys.self])
 
-        struct RemoveForURLs: AsyncParsableCommand {
+        struct RemoveTemporaryURLKeys: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "rm-temp-url", abstract: "Remove all keys of a user's temporary URLs of Swift.")
             @Argument(help: "The user's name.") var name: Name
@@ -159,9 +159,9 @@ package enum S3Subcommands {
             @OptionGroup var clientOptions: ClientOptions
             private func scope() throws(CommandError) -> KeyScope? {
                 guard bucket != nil || prefix != nil || !allow.isEmpty else { return nil }
-                let words = allow.flatMap { $0.split { $0 == "," || $0.isWhitespace } }.map { $0.lowercased() }
-                let rights = words.compactMap(KeyScope.Right.init)
-                guard rights.count == words.count, allow.isEmpty || !rights.isEmpty else {
+                let tokens = allow.flatMap { $0.split { $0 == "," || $0.isWhitespace } }.map { $0.lowercased() }
+                let rights = tokens.compactMap(KeyScope.Right.init)
+                guard rights.count == tokens.count, allow.isEmpty || !rights.isEmpty else {
                     let known = KeyScope.Right.allCases.map(\.rawValue).joined(separator: ", ")
                     throw CommandError(
                         errno: EINVAL, "--allow '\(allow.joined(separator: ","))' is not a list of: \(known)")

@@ -163,8 +163,8 @@ public struct KeyRecord: Hashable, Sendable, CustomStringConvertible {
 
     /// The RADOS object whose omap holds an access key.
     public static func object(_ accessKey: String) -> ObjectName {
-        let place = String(Checksum.crc32c(Bytes(accessKey)) & 0xff, radix: 16)
-        return ObjectName("keys.\(place.count < 2 ? "0" : "")\(place)")
+        let suffix = String(Checksum.crc32c(Bytes(accessKey)) & 0xff, radix: 16)
+        return ObjectName("keys.\(suffix.count < 2 ? "0" : "")\(suffix)")
     }
 
     public init(decoding bytes: Bytes) throws(WireError) {

@@ -31,7 +31,7 @@ public struct BodyID: Hashable, Sendable {
 public enum ContentLocation: Hashable, Sendable {
     /// Inline in the index shard's omap. An empty object has no content entry.
     case inline
-    /// In RADOS objects of its own, cut into pieces of 2^`order` bytes.
+    /// In RADOS objects of its own, split into pieces of 2^`order` bytes.
     case body(BodyID, order: UInt8)
     /// In the parts listed by one attempt to complete the upload with this number.
     case upload(UInt64, attempt: UInt32)

@@ -13,7 +13,7 @@ public struct IndexShardUsage: Hashable, Sendable {
 
     public init() {}
 
-    /// The share of one version, whose entry is in a row of the kind `entry` or `version`.
+    /// The usage of one version, whose entry is in a row of the kind `entry` or `version`.
     public init(_ entry: ObjectEntry, _ name: Bytes, in kind: IndexShardRow) {
         rows = entry.rowBytes(name)
         if kind == .entry { (objects, bytes) = (1, entry.size) } else { (versions, versionBytes) = (1, entry.size) }
@@ -29,7 +29,8 @@ public struct IndexShardUsage: Hashable, Sendable {
         }
     }
 
-    /// An older gateway cannot read the totals of a shard with versions, and so never starts to move its rows.
+    /// The stored totals. A gateway without support for versions cannot decode those of a shard that has any, so it
+    /// never splits or merges that shard.
     public var encoded: Bytes {
         .encoding(capacity: 48) { writer in
             writer.record(isExtended: versions > 0) { writer in

@@ -25,7 +25,8 @@ public struct EntityTag: Hashable, Sendable, CustomStringConvertible {
 
 /// The entry of an object's version in the bucket index. The version exists only if it has one.
 public struct ObjectEntry: Hashable, Sendable {
-    /// What a static large object's segments add up to. The entry's own size and ETag are those of the manifest.
+    /// The combined size and ETag of a static large object's segments. The entry's own size and ETag are those of the
+    /// manifest.
     public struct Joined: Hashable, Sendable {
         public var size: UInt64
         public var tag: EntityTag
@@ -42,7 +43,7 @@ public struct ObjectEntry: Hashable, Sendable {
     /// The size of the omap entry with the headers and metadata; 0 if there is none.
     public var detailBytes: UInt32 = 0
 
-    /// The stamp, unless it follows from `modified`.
+    /// The version's stamp; nil if it is derived from `modified`.
     public var ownStamp: UInt64?
     /// False for the null version.
     public var isNumbered = false
@@ -51,7 +52,7 @@ public struct ObjectEntry: Hashable, Sendable {
     public var lock = ObjectLock()
     /// Counts changes of the details, because conditional changes compare only the entry.
     public var revision: UInt32 = 0
-    /// When the object stops being the current one, in milliseconds since 1970.
+    /// When the object expires, in milliseconds since 1970.
     public var expires: UInt64?
     public var joined: Joined?
 

@@ -3,9 +3,9 @@ import Wire
 /// The period in which a version cannot be removed.
 public struct Retention: Hashable, Sendable {
     public enum Mode: String, Sendable {
-        /// Yields to the permission to bypass it.
+        /// A caller with the bypass permission can shorten or ignore the retention.
         case governance = "GOVERNANCE"
-        /// Yields to nobody.
+        /// No caller can shorten or ignore the retention.
         case compliance = "COMPLIANCE"
     }
 
@@ -25,7 +25,7 @@ public struct Retention: Hashable, Sendable {
     }
 }
 
-/// What a request may do to locks.
+/// The time and the permission against which a lock is checked.
 public struct LockAuthority: Hashable, Sendable {
     /// A time that the monitors have confirmed, in milliseconds since 1970. With 0, no retention counts as expired.
     public var time: UInt64

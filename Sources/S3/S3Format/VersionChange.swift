@@ -13,7 +13,7 @@ public struct VersionChange: Hashable, Sendable {
         case hold(Bool)
     }
 
-    /// Where the version must be among those of its name.
+    /// The position that the version must have among the object's versions.
     public enum Rank: UInt8, Sendable { case any, newest, older, only }
 
     public var version: VersionID
@@ -83,8 +83,8 @@ public enum VersionRefusal: Int32, Sendable {
     case notInline = 75
 }
 
-/// The input of the method `lookup`, which reads a version in one request. Its output is an array with the encoded entry,
-/// details and inline content, or an empty array.
+/// The input of the method `lookup`, which reads a version in one request. Its output is an array with the encoded
+/// entry, details and inline content, or an empty array.
 public struct VersionLookup: Hashable, Sendable {
     public static let method = "lookup"
 

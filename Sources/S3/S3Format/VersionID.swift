@@ -29,7 +29,7 @@ public enum VersionID: Hashable, Sendable, CustomStringConvertible {
         return String(repeating: "0", count: 16 - digits.count) + digits
     }
 
-    /// What the keys of the version's details and inline content have after their first byte.
+    /// The omap key of the version's details and inline content, without the byte for the row's kind.
     public func rowName(_ name: Bytes) -> Bytes {
         guard case .numbered(let stamp) = self else { return name }
         return VersionPosition(name, stamp).bytes
@@ -45,7 +45,7 @@ public enum VersionID: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// The place of a version in a listing: by name, and then newest first.
+/// The position of a version in a listing: by name, and then newest first.
 public struct VersionPosition: Hashable, Comparable, Sendable {
     public var name: Bytes
     public var stamp: UInt64
@@ -84,11 +84,11 @@ public struct VersionPosition: Hashable, Comparable, Sendable {
 
 /// The `history` row, which a name has while it has `version` rows.
 public struct VersionHistory: Hashable, Sendable {
-    /// The number of those rows.
+    /// The number of `version` rows.
     public var count: UInt32 = 0
-    /// The stamp of the first of them. A search for it would have to skip all removed rows.
+    /// The stamp of the newest `version` row. It is stored because a search would have to skip all removed rows.
     public var topStamp: UInt64 = 0
-    /// The stamp of the null version, if it is among them.
+    /// The stamp of the null version, if it is in a `version` row.
     public var nullStamp: UInt64?
 
     public init() {}

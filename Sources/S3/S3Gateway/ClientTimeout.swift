@@ -25,7 +25,8 @@ package struct ClientTimeout {
 
     /// Whether the client has timed out. `transferred` counts all bytes that it has sent or received. Idle connections
     /// time out sooner under memory pressure.
-    package mutating func isOver(in phase: Phase, transferred: Int, isUnderPressure: Bool, at now: NIODeadline) -> Bool
+    package mutating func hasTimedOut(in phase: Phase, transferred: Int, isUnderPressure: Bool, at now: NIODeadline)
+        -> Bool
     {
         let hasProgress =
             phase == .transferring && transferred - transferredAtLastCheck >= GatewayLimits.minTransferBytes

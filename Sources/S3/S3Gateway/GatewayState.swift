@@ -50,24 +50,24 @@ final class GatewayState {
     }
 
     /// Creates the response writer and the handler for an accepted connection. Returns nil if there are too many.
-    func accept() throws -> (outlet: ResponseWriter, connection: S3Connection)? {
+    func accept() throws -> (responseWriter: ResponseWriter, connection: S3Connection)? {
         guard !isStopping else { return nil }
         let size = GatewayLimits.connectionMemory + (encryption == nil ? 0 : GatewayLimits.encryptionMemory)
         guard connections.count < maxConnections, let lease = service.memory.admit(size) else {
-            refusedClient()
+            logRefusedClient()
             return nil
         }
         let session = try encryption.map { context in
             try TLSSession(acceptor: context, choose: { $0.firstIndex(of: "http/1.1") })
         }
-        let outlet = ResponseWriter(session)
-        let connection = S3Connection(self, outlet, lease)
+        let responseWriter = ResponseWriter(session)
+        let connection = S3Connection(self, responseWriter, lease)
         connections[ObjectIdentifier(connection)] = connection
-        return (outlet, connection)
+        return (responseWriter, connection)
     }
 
     /// Logs that the gateway is overloaded, at most once per timeout check.
-    func refusedClient() {
+    func logRefusedClient() {
         if !hasReportedRefusal {
             report("clients are refused: the limit of \(connections.count) connections is reached")
         }

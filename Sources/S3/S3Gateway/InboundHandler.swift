@@ -6,22 +6,24 @@ final class InboundHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
-    private let outlet: ResponseWriter
+    private let responseWriter: ResponseWriter
     /// Called with the number of received bytes. Returning false discards them.
     private let admits: (Int) -> Bool
 
-    init(_ outlet: ResponseWriter, admits: @escaping (Int) -> Bool) { (self.outlet, self.admits) = (outlet, admits) }
+    init(_ responseWriter: ResponseWriter, admits: @escaping (Int) -> Bool) {
+        (self.responseWriter, self.admits) = (responseWriter, admits)
+    }
 
-    func handlerAdded(context: ChannelHandlerContext) { outlet.begin(below: context) }
+    func handlerAdded(context: ChannelHandlerContext) { responseWriter.begin(below: context) }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes = unwrapInboundIn(data)
-        guard let session = outlet.session else { return pass(bytes, on: context) }
+        guard let session = responseWriter.session else { return pass(bytes, on: context) }
         var plaintext = ByteBuffer()
         let result = bytes.withUnsafeReadableBytes { bytes in
             Result { () throws(TLSError) in try session.receive(bytes) { plaintext.writeBytes($0) } }
         }
-        outlet.sendEncrypted(on: context)
+        responseWriter.sendEncrypted(on: context)
         pass(plaintext, on: context)
         if case .failure = result { return context.close(promise: nil) }
         if session.isEnded { context.fireUserInboundEventTriggered(ChannelEvent.inputClosed) }

@@ -16,14 +16,14 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         var expectsContinue: Bool
         let isLast: Bool
         /// An HTTP/1.0 client needs an explicit `keep-alive` header.
-        let isOld: Bool
+        let isHTTP10: Bool
         /// The memory lease for reading the body ahead of the task that consumes it.
         var buffer: MemoryBudget.Lease?
 
         init(_ stream: RequestStream, _ head: HTTPRequestHead, _ fields: HeaderFields) {
             self.stream = stream
             expectsContinue = fields["expect"]?.lowercased() == "100-continue" && head.version != .http1_0
-            (isLast, isOld) = (!head.isKeepAlive || fields["upgrade"] != nil, head.version == .http1_0)
+            (isLast, isHTTP10) = (!head.isKeepAlive || fields["upgrade"] != nil, head.version == .http1_0)
         }
 
         /// The number of reads that may be queued. Each is copied once more.
@@ -32,7 +32,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
 
     private let server: GatewayState
     private var context: ChannelHandlerContext?
-    private let outlet: ResponseWriter
+    private let responseWriter: ResponseWriter
     private var exchange: Exchange?
     private var pipelinedParts: [HTTPServerRequestPart] = []
     /// Why the decoder failed. It is sent to the client once all earlier requests are answered.
@@ -51,8 +51,8 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     /// The request's memory lease, held from its first byte to the end of its response.
     private var requestLease: MemoryBudget.Lease?
 
-    init(_ server: GatewayState, _ outlet: ResponseWriter, _ lease: MemoryBudget.Lease) {
-        (self.server, self.outlet, self.lease) = (server, outlet, lease)
+    init(_ server: GatewayState, _ responseWriter: ResponseWriter, _ lease: MemoryBudget.Lease) {
+        (self.server, self.responseWriter, self.lease) = (server, responseWriter, lease)
     }
 
     /// Accounts for received bytes. Returns false if they must not be decoded.
@@ -61,7 +61,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         receivedBytes += count
         if requestLease == nil { requestLease = server.service.memory.admit(GatewayLimits.requestMemory) }
         guard requestLease == nil else { return true }
-        server.refusedClient()
+        server.logRefusedClient()
         refusal = MemoryBudget.slowDown
         refuse()
         return false
@@ -71,7 +71,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        outlet.begin(below: context)
+        responseWriter.begin(below: context)
         if context.channel.isActive { context.read() }
     }
 
@@ -153,8 +153,8 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         var fields = HeaderFields()
         for (name, value) in head.headers { fields.add(name, value) }
         var request = S3Request(method: head.method.rawValue, target: head.uri, fields: fields)
-        (request.isEncrypted, request.peer) = (outlet.session != nil, peer)
-        request.tlsVersion = outlet.session.map { String($0.version.trimmingPrefix("TLS ")) }
+        (request.isEncrypted, request.peer) = (responseWriter.session != nil, peer)
+        request.tlsVersion = responseWriter.session.map { String($0.version.trimmingPrefix("TLS ")) }
         let stream = RequestStream { [weak self] in self?.receive() }
         let exchange = Exchange(stream, head, fields)
         self.exchange = exchange
@@ -167,7 +167,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
             setReads(exchange.reads)
         }
         Task(executorPreference: server.executor) { [request] in
-            await self.answer(await service.answer(request, stream), to: exchange)
+            await self.handle(await service.handle(request, stream), to: exchange)
         }
     }
 
@@ -199,12 +199,12 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
 
     // MARK: Responses
 
-    private func answer(_ response: S3Response, to exchange: Exchange) async {
+    private func handle(_ response: S3Response, to exchange: Exchange) async {
         let closes = exchange.isLast || !exchange.stream.isEnded || server.isStopping
         if exchange.buffer.take() != nil { setReads(1) }
         // The body was empty. Without this, botocore misreads the next response on the connection, and hangs.
         if exchange.expectsContinue, !closes { sendContinue(for: exchange) }
-        send(response, connection: closes ? "close" : exchange.isOld ? "keep-alive" : nil)
+        send(response, connection: closes ? "close" : exchange.isHTTP10 ? "keep-alive" : nil)
         var isWhole = true
         switch response.content {
         case .stream(let count, let source): isWhole = await send(count, of: source)
@@ -251,7 +251,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
                 send(Payload(part))
             } catch {
                 server.report("an answer was cut off: \(error)")
-                server.service.noteFailure(error)
+                server.service.reportFailure(error)
                 return false
             }
             await flush()
@@ -260,7 +260,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     }
 
     private func send(_ payload: Payload) {
-        if let context { outlet.send(payload, on: context) }
+        if let context { responseWriter.send(payload, on: context) }
     }
 
     /// Returns when all data is written to the socket, or the client is gone. `holding` is the number of bytes that the
@@ -277,7 +277,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     private func closeGracefully() {
         guard let context, !isClosing else { return }
         (isClosing, pipelinedParts, requestLease) = (true, [], nil)
-        outlet.end(on: context)
+        responseWriter.end(on: context)
         closeWhenSent()
     }
 
@@ -303,16 +303,18 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     /// Ends the request or the connection if the client has timed out.
     func checkTimeout(_ now: NIODeadline, isUnderPressure: Bool) {
         guard let context else { return }
-        if acknowledgedBytes < outlet.sentBytes {
-            acknowledgedBytes = outlet.sentBytes - outlet.unacknowledgedBytes(on: context)
+        if acknowledgedBytes < responseWriter.sentBytes {
+            acknowledgedBytes = responseWriter.sentBytes - responseWriter.unacknowledgedBytes(on: context)
         }
-        let (isSending, isReceiving) = (acknowledgedBytes < outlet.sentBytes, exchange?.stream.isAwaited == true)
+        let (isSending, isReceiving) = (
+            acknowledgedBytes < responseWriter.sentBytes, exchange?.stream.isAwaited == true
+        )
         let phase: ClientTimeout.Phase =
             if isSending || isReceiving { .transferring } else if isClosing { .closing } else if exchange != nil {
                 .working
             } else { .idle }
         guard
-            timeout.isOver(
+            timeout.hasTimedOut(
                 in: phase, transferred: receivedBytes + acknowledgedBytes, isUnderPressure: isUnderPressure, at: now)
         else { return }
         guard isReceiving, !isSending else {

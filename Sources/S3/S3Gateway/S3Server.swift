@@ -49,9 +49,10 @@ public final class S3Server: Sendable {
             .childChannelOption(.writeBufferWaterMark, value: marks)
             .childChannelInitializer { [limits] channel in
                 channel.eventLoop.makeCompletedFuture {
-                    guard let (outlet, connection) = try state.value.accept() else { throw RejectionReason() }
+                    guard let (responseWriter, connection) = try state.value.accept() else { throw RejectionReason() }
                     let pipeline = channel.pipeline.syncOperations
-                    try pipeline.addHandler(InboundHandler(outlet) { [unowned connection] in connection.admits($0) })
+                    try pipeline.addHandler(
+                        InboundHandler(responseWriter) { [unowned connection] in connection.admits($0) })
                     try pipeline.addHandler(ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: limits)))
                     try pipeline.addHandler(connection)
                 }

@@ -115,7 +115,7 @@ public struct S3Error: Error, Sendable, CustomStringConvertible {
     /// The HTTP status.
     package let status: Int
 
-    /// An error with the code's status, unless Swift has another one for it.
+    /// Creates an error. `status` overrides the code's HTTP status, where Swift uses another one.
     public init(_ code: Code, _ description: String, status: Int? = nil) {
         (self.code, self.description, self.status) = (code, description, status ?? code.status)
     }

@@ -31,9 +31,9 @@ def bucket(s3):
 
 
 @pytest.fixture
-def guest(cluster, bucket):
+def other_user(cluster, bucket):
     """The key of another user."""
-    return cluster.nacre.json("s3", "user", "create", f"guest-of-{bucket}")
+    return cluster.nacre.json("s3", "user", "create", f"other-of-{bucket}")
 
 
 @pytest.fixture(scope="session")

@@ -19,10 +19,10 @@ from harness.web import request
 
 
 @pytest.fixture
-def limited(cluster, gateway, bucket, guest):
+def limited(cluster, gateway, bucket, other_user):
     """The client and the bucket of a user who may store three objects."""
-    cluster.nacre("s3", "user", "quota", guest["user"], "--max-objects", 3)
-    client = s3_client(gateway.url, guest)
+    cluster.nacre("s3", "user", "quota", other_user["user"], "--max-objects", 3)
+    client = s3_client(gateway.url, other_user)
     client.create_bucket(Bucket=f"{bucket}-limited")
     yield client, f"{bucket}-limited"
     client.close()
@@ -43,9 +43,9 @@ def test_delete_markers_stay_within_the_quota(limited, versioning):
 
 def test_uploads_stay_within_the_quota_and_can_be_completed(limited):
     client, bucket = limited
-    place = {"Bucket": bucket, "Key": "k"}
-    uploads = [place | {"UploadId": client.create_multipart_upload(**place)["UploadId"]} for _ in range(3)]
-    assert error_code(client.create_multipart_upload, **place) == "QuotaExceeded"
+    target = {"Bucket": bucket, "Key": "k"}
+    uploads = [target | {"UploadId": client.create_multipart_upload(**target)["UploadId"]} for _ in range(3)]
+    assert error_code(client.create_multipart_upload, **target) == "QuotaExceeded"
     part = {"PartNumber": 1, "ETag": client.upload_part(**uploads[0], PartNumber=1, Body=b"x")["ETag"]}
     client.complete_multipart_upload(**uploads[0], MultipartUpload={"Parts": [part]})
     client.abort_multipart_upload(**uploads[1])
@@ -53,13 +53,13 @@ def test_uploads_stay_within_the_quota_and_can_be_completed(limited):
 
 
 @pytest.mark.soak("clients")
-def test_removal_of_a_key_names_the_other_ways_in(cluster, guest):
+def test_removal_of_a_key_names_the_other_ways_in(cluster, other_user):
     gateway, nacre = S3Gateway(cluster, "leaked"), cluster.nacre
     user, account = gateway.key["user"], SwiftAccount(gateway)
     assert account("POST", "", {"X-Account-Meta-Temp-URL-Key": "for-all", "X-Account-Meta-Color": "blue"}) == 204
     assert account("PUT", "/leaked", {"X-Container-Meta-Temp-URL-Key-2": "for-one"}) == 201
     assert account("PUT", "/leaked/k") == 201
-    set_policy(gateway.client(), "leaked", [statement("leaked", guest["user"], "s3:GetObject")])
+    set_policy(gateway.client(), "leaked", [statement("leaked", other_user["user"], "s3:GetObject")])
     urls = [account.temporary_url("/leaked/k", secret) for secret in ("for-all", "for-one")]
 
     nacre("s3", "key", "create", user)
@@ -67,7 +67,7 @@ def test_removal_of_a_key_names_the_other_ways_in(cluster, guest):
     assert [request(url)[0] for url in urls] == [200, 200]
     shown = follow(nacre, message, "s3 user info")
     assert all(text in shown for text in ("for-all for all buckets", "for-one for bucket leaked", "or ACL leaked"))
-    assert guest["user"] in nacre("s3", "bucket", "info", "leaked")
+    assert other_user["user"] in nacre("s3", "bucket", "info", "leaked")
     for _ in range(2):
         follow(nacre, message, "s3 key rm-temp-url")
         assert [request(url)[0] for url in urls] == [401, 401]
@@ -75,7 +75,7 @@ def test_removal_of_a_key_names_the_other_ways_in(cluster, guest):
     gateway.stop()
 
 
-def test_restricted_key_learns_what_backup_programs_ask(gateway, s3, bucket):
+def test_restricted_key_may_read_the_settings_that_backup_programs_need(gateway, s3, bucket):
     vault = {"Bucket": f"{bucket}-vault"}
     s3.create_bucket(**vault, ObjectLockEnabledForBucket=True)
     s3.put_object(**vault, Key="host1", Body=b"outside")
@@ -88,7 +88,7 @@ def test_restricted_key_learns_what_backup_programs_ask(gateway, s3, bucket):
     assert not is_allowed(client.get_object, **vault, Key="host1")
 
 
-def test_key_that_reaches_nothing_gets_a_warning(cluster, gateway):
+def test_key_whose_scope_matches_nothing_gets_a_warning(cluster, gateway):
     create = ("s3", "key", "create", gateway.key["user"], "--bucket", "misspelt", "--prefix", "host1/*")
     message = printed(cluster.nacre, *create)
     assert "'misspelt' does not exist" in message and "no pattern" in message
@@ -97,29 +97,29 @@ def test_key_that_reaches_nothing_gets_a_warning(cluster, gateway):
 @pytest.mark.soak("clients")
 def test_name_with_the_most_versions_can_be_deleted(cluster, s3, account, bucket):
     set_versioning(s3, bucket)
-    place = {"Bucket": bucket, "Key": "lock"}
+    target = {"Bucket": bucket, "Key": "lock"}
     # Markers are the quickest versions to make.
     for count in [1000] * 9 + [999]:
         assert "Errors" not in s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": "lock"}] * count})
-    s3.put_object(**place)
-    refusal = error_code(s3.put_object, **place)
+    s3.put_object(**target)
+    refusal = error_code(s3.put_object, **target)
 
     def expire():
         set_rules(s3, bucket, {"Expiration": {"Date": PAST}})
         cluster.nacre("s3", "sweep")
         s3.delete_bucket_lifecycle(Bucket=bucket)
 
-    for delete in lambda: s3.delete_object(**place), lambda: account("DELETE", f"/{bucket}/lock"), expire:
+    for delete in lambda: s3.delete_object(**target), lambda: account("DELETE", f"/{bucket}/lock"), expire:
         assert all_keys(s3, bucket) == ["lock"]
         delete()
         assert all_keys(s3, bucket) == []
-        assert error_code(s3.delete_object, **place) == refusal
+        assert error_code(s3.delete_object, **target) == refusal
         (marker,) = s3.list_object_versions(Bucket=bucket, MaxKeys=1)["DeleteMarkers"]
-        s3.delete_object(**place, VersionId=marker["VersionId"])
+        s3.delete_object(**target, VersionId=marker["VersionId"])
 
 
 @pytest.mark.soak("clients")
-def test_ways_in_are_closed_in_a_full_pool(s3_cluster):
+def test_keys_can_be_removed_from_a_full_pool(s3_cluster):
     gateway, nacre = S3Gateway(s3_cluster), s3_cluster.nacre
     user, account = gateway.key["user"], SwiftAccount(gateway)
     account("POST", "", {"X-Account-Meta-Temp-URL-Key": "for-all", "X-Account-Meta-Color": "blue"})

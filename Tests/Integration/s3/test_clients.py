@@ -16,12 +16,12 @@ direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 def test_a_presigned_url_takes_a_plain_put(gateway, s3, bucket, signature):
     # With version 4, boto3 expects metadata in the headers.
     metadata = {"a": "b"} if signature == "s3" else {}
-    place = {"Bucket": bucket, "Key": "k"}
-    url = gateway.client(signature).generate_presigned_url("put_object", Params=place | {"Metadata": metadata})
+    target = {"Bucket": bucket, "Key": "k"}
+    url = gateway.client(signature).generate_presigned_url("put_object", Params=target | {"Metadata": metadata})
     with gateway.begin("PUT", url, "Content-Length: 5") as connection:
         connection.sendall(b"hello")
         assert connection.recv(12) == b"HTTP/1.1 200"
-    stored = s3.get_object(**place)
+    stored = s3.get_object(**target)
     assert (stored["Body"].read(), stored["Metadata"]) == (b"hello", metadata)
 
 

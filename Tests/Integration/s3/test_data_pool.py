@@ -67,13 +67,13 @@ def test_backup_takes_less_space_and_is_read_while_an_osd_is_down(gateway, works
 @pytest.mark.soak("clients")
 def test_sweep_removes_only_the_orphans_of_a_killed_gateway(gateway):
     cluster, s3, data = gateway.cluster, gateway.client(), random_bytes(30 * MIB)
-    place = {"Bucket": BUCKET, "Key": "k"}
+    target = {"Bucket": BUCKET, "Key": "k"}
     s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
-    old = s3.put_object(**place, Body=data[: 9 * MIB])["VersionId"]
-    s3.put_object(**place, Body=data[-5 * MIB :])
+    old = s3.put_object(**target, Body=data[: 9 * MIB])["VersionId"]
+    s3.put_object(**target, Body=data[-5 * MIB :])
     needed = pieces(cluster)
-    part = place | {"UploadId": s3.create_multipart_upload(**place)["UploadId"], "PartNumber": 1}
-    urls = [s3.generate_presigned_url(*each) for each in (("put_object", place), ("upload_part", part))]
+    part = target | {"UploadId": s3.create_multipart_upload(**target)["UploadId"], "PartNumber": 1}
+    urls = [s3.generate_presigned_url(*each) for each in (("put_object", target), ("upload_part", part))]
     with (
         gateway.begin("PUT", urls[0], f"Content-Length: {64 * MIB}") as first,
         gateway.begin("PUT", urls[1], f"Content-Length: {64 * MIB}") as second,

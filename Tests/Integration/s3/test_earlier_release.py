@@ -99,8 +99,8 @@ def test_bucket_of_an_earlier_release_gets_versions(workspace):
     # These are in different index shards. Each comes back when what covers it is removed.
     covers = []
     for name in ("many/00000", "many/10400", "größe 70000+&", "parts"):
-        place, data = bucket | {"Key": name}, read(s3, "mail", name)
-        covers += [place | {"VersionId": call(**place)["VersionId"]} for call in (s3.put_object, s3.delete_object)]
+        target, data = bucket | {"Key": name}, read(s3, "mail", name)
+        covers += [target | {"VersionId": call(**target)["VersionId"]} for call in (s3.put_object, s3.delete_object)]
         assert_same(read(s3, "mail", name, VersionId="null"), data)
     nacre("s3", "sweep", "--include-all")
     for cover in covers:
@@ -149,10 +149,10 @@ def test_gateway_of_an_earlier_release_leaves_a_bucket_with_versions_alone(works
         s3.put_object(Bucket="history", Key="k", Body=data)
     before = all_versions(s3, "history")
     old.process.resume()
-    place = {"Bucket": "history", "Key": "k"}
+    target = {"Bucket": "history", "Key": "k"}
     for change in (
-        lambda: old_s3.put_object(**place, Body=b"overwritten"),
-        lambda: old_s3.delete_object(**place),
+        lambda: old_s3.put_object(**target, Body=b"overwritten"),
+        lambda: old_s3.delete_object(**target),
         lambda: old_s3.delete_bucket(Bucket="history"),
         lambda: old.client(key=restricted).create_bucket(Bucket="forbidden"),
     ):

@@ -71,7 +71,7 @@ def test_disks_get_neither_plain_text_nor_keys(own_cluster, workspace):
 
 
 def test_key_of_the_client_needs_tls_and_is_needed_to_read(cluster, gateway, s3, bucket):
-    place = {"Bucket": bucket, "Key": "k"}
+    location = {"Bucket": bucket, "Key": "k"}
     proxied = S3Gateway(cluster, "behind-tls", gateway.key, ("--trusted-proxy", "127.0.0.1"))
 
     def forwarded(target, scheme):
@@ -80,13 +80,13 @@ def test_key_of_the_client_needs_tls_and_is_needed_to_read(cluster, gateway, s3,
         return client
 
     for client in (s3, forwarded(gateway, "https"), forwarded(proxied, "http")):
-        assert error_code(client.put_object, **place, Body=b"secret", **CLIENT_KEY) == "InvalidRequest"
+        assert error_code(client.put_object, **location, Body=b"secret", **CLIENT_KEY) == "InvalidRequest"
     client = forwarded(proxied, "https")
-    assert hashlib.md5(b"secret").hexdigest() not in client.put_object(**place, Body=b"secret", **CLIENT_KEY)["ETag"]
+    assert hashlib.md5(b"secret").hexdigest() not in client.put_object(**location, Body=b"secret", **CLIENT_KEY)["ETag"]
     assert read(client, bucket, "k", **CLIENT_KEY) == b"secret"
     for wrong in ({}, CLIENT_KEY | {"SSECustomerKey": bytes(32)}):
         with pytest.raises(ClientError) as failure:
-            client.get_object(**place, **wrong)
+            client.get_object(**location, **wrong)
         assert failure.value.response["ResponseMetadata"]["HTTPStatusCode"] in (400, 403)
     proxied.stop()
 
@@ -99,12 +99,12 @@ def test_master_key_is_rotated(s3_cluster, workspace):
     s3.create_bucket(Bucket=bucket)
     keys = workspace / "keys"
     keys.write_text(key_line(1))
-    keeper = S3Gateway(s3_cluster, "keeper", gateway.key, ("--master-keys", keys))
-    client = keeper.client()
+    gateway = S3Gateway(s3_cluster, "gateway", gateway.key, ("--master-keys", keys))
+    client = gateway.client()
 
     def reload(*lines):
         keys.write_text("".join(lines))
-        keeper.process.child.send_signal(signal.SIGHUP)
+        gateway.process.child.send_signal(signal.SIGHUP)
 
     def is_readable(key):
         try:
@@ -127,12 +127,12 @@ def test_master_key_is_rotated(s3_cluster, workspace):
     wait_until("the first key is back", lambda: is_readable("old"))
     client.copy_object(Bucket=bucket, Key="renewed", CopySource=f"{bucket}/renewed", **CLUSTER_KEY)
     reload("2 damaged\n")
-    keeper.process.wait_for_output("line 1")
+    gateway.process.wait_for_output("line 1")
     assert is_readable("old")
     reload(key_line(2))
     wait_until("the first key is gone", lambda: not is_readable("old"))
     assert is_readable("renewed")
-    keeper.stop()
+    gateway.stop()
     gateway.stop()
 
 

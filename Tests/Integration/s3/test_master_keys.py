@@ -17,7 +17,7 @@ ONE, TWO, OTHER_ONE = key_line(1), key_line(2), key_line(1, seed=99)
 ENCRYPTED = {"Bucket": "safe", "ServerSideEncryption": "AES256"}
 
 
-class Keeper(S3Gateway):
+class KeyedGateway(S3Gateway):
     """A gateway with its own file of master keys."""
 
     def __init__(self, cluster, name, lines, key=None):
@@ -52,10 +52,10 @@ def versions_by_key(cluster):
 
 
 def test_gateway_with_another_key_replaces_nothing(s3_cluster):
-    good = Keeper(s3_cluster, "good", ONE)
+    good = KeyedGateway(s3_cluster, "good", ONE)
     good.put()
     good.s3.put_object(Bucket="safe", Key="plain", Body=b"plain")
-    bad = Keeper(s3_cluster, "bad", OTHER_ONE, good.key)
+    bad = KeyedGateway(s3_cluster, "bad", OTHER_ONE, good.key)
     assert (
         error_code(bad.put) == error_code(bad.s3.create_multipart_upload, **ENCRYPTED, Key="k") == "ServiceUnavailable"
     )
@@ -69,46 +69,46 @@ def test_gateway_with_another_key_replaces_nothing(s3_cluster):
 
 
 def test_check_value_is_recorded_only_for_a_key_that_opens_stored_objects(s3_cluster):
-    good = Keeper(s3_cluster, "good", ONE)
+    good = KeyedGateway(s3_cluster, "good", ONE)
     good.put()
     good.stop()
     # Earlier releases have recorded nothing.
     s3_cluster.nacre("rados", "-p", "s3.index", "rm", "registry")
-    first = Keeper(s3_cluster, "first", OTHER_ONE, good.key)
+    first = KeyedGateway(s3_cluster, "first", OTHER_ONE, good.key)
     assert error_code(first.put) == "ServiceUnavailable"
     first.wait_for_fault("master key 1 is not")
-    Keeper(s3_cluster, "second", ONE, good.key).put()
+    KeyedGateway(s3_cluster, "second", ONE, good.key).put()
 
 
 def test_old_key_is_needed_until_its_last_version_is_gone(s3_cluster):
-    keeper, forget = Keeper(s3_cluster, "keeper", ONE), s3_cluster.nacre.extended("s3", "master-key", "forget")
-    s3, place = keeper.s3, {"Bucket": "safe", "Key": "k"}
+    gateway, forget = KeyedGateway(s3_cluster, "gateway", ONE), s3_cluster.nacre.extended("s3", "master-key", "forget")
+    s3, target = gateway.s3, {"Bucket": "safe", "Key": "k"}
     set_versioning(s3, "safe")
-    version = keeper.put()["VersionId"]
+    version = gateway.put()["VersionId"]
     for old, new in (1, 2), (2, 3):
         upload = s3.create_multipart_upload(**ENCRYPTED, Key="k")["UploadId"]
-        keeper.switch(key_line(new) + key_line(old))
+        gateway.switch(key_line(new) + key_line(old))
         copy = s3.copy_object(**ENCRYPTED, Key="k", CopySource="safe/k")["VersionId"]
         assert versions_by_key(s3_cluster) == {old: 2, new: 1}
-        keeper.reload(key_line(new))
-        keeper.wait_for_fault(f"lacks master key {old}")
-        assert read(s3, "safe", "k") == b"keeper"
+        gateway.reload(key_line(new))
+        gateway.wait_for_fault(f"lacks master key {old}")
+        assert read(s3, "safe", "k") == b"gateway"
         forget.error(old, status=errno.EBUSY)
 
-        s3.delete_object(**place, VersionId=version)
-        s3.abort_multipart_upload(**place, UploadId=upload)
+        s3.delete_object(**target, VersionId=version)
+        s3.abort_multipart_upload(**target, UploadId=upload)
         assert versions_by_key(s3_cluster) == {old: 0, new: 1}
         forget(old)
-        keeper.wait_until_sound()
+        gateway.wait_until_sound()
         forget.error(old, status=errno.ENOENT)
         version = copy
 
 
-def test_gateway_that_has_missed_a_new_key_is_named_before_a_read_fails(s3_cluster):
-    first = Keeper(s3_cluster, "first", ONE + TWO)
+def test_gateway_without_the_new_key_is_unhealthy_before_a_read_fails(s3_cluster):
+    first = KeyedGateway(s3_cluster, "first", ONE + TWO)
     wait_until("both keys are known", lambda: versions_by_key(s3_cluster) == {1: 0, 2: 0})
     # The end of a fault shows that the gateway has looked at all keys.
-    second = Keeper(s3_cluster, "second", OTHER_ONE, first.key)
+    second = KeyedGateway(s3_cluster, "second", OTHER_ONE, first.key)
     second.wait_for_fault("master key 1 is not")
     second.reload(ONE)
     second.wait_until_sound()
@@ -119,23 +119,23 @@ def test_gateway_that_has_missed_a_new_key_is_named_before_a_read_fails(s3_clust
 
 
 def test_lost_key_is_forgotten(s3_cluster):
-    keeper, nacre = Keeper(s3_cluster, "keeper", OTHER_ONE), s3_cluster.nacre
+    gateway, nacre = KeyedGateway(s3_cluster, "gateway", OTHER_ONE), s3_cluster.nacre
     wait_until("the key is known", lambda: versions_by_key(s3_cluster) == {1: 0})
-    keeper.reload(ONE)
-    follow(nacre, keeper.wait_for_fault("master key 1 is not"), "s3 master-key forget")
-    keeper.wait_until_sound()
-    keeper.put()
+    gateway.reload(ONE)
+    follow(nacre, gateway.wait_for_fault("master key 1 is not"), "s3 master-key forget")
+    gateway.wait_until_sound()
+    gateway.put()
 
-    keeper.reload(TWO)
-    forget = recommended(keeper.wait_for_fault("lacks master key 1"), "s3 master-key forget")
+    gateway.reload(TWO)
+    forget = recommended(gateway.wait_for_fault("lacks master key 1"), "s3 master-key forget")
     assert "--force" in nacre.error(*forget, status=errno.EBUSY)
     nacre(*forget, "--force")
-    assert error_code(keeper.s3.get_object, Bucket="safe", Key="k") == "InternalError"
-    keeper.wait_until_sound()
-    keeper.put("new")
+    assert error_code(gateway.s3.get_object, Bucket="safe", Key="k") == "InternalError"
+    gateway.wait_until_sound()
+    gateway.put("new")
     # It turns up again.
-    keeper.reload(TWO + ONE)
-    wait_until("the object opens", lambda: signed_request(keeper, "GET", "/safe/k") == (200, "keeper"))
+    gateway.reload(TWO + ONE)
+    wait_until("the object opens", lambda: signed_request(gateway, "GET", "/safe/k") == (200, "gateway"))
 
 
 def test_keys_are_checked_below_level_11_and_recorded_then(workspace):
@@ -146,8 +146,8 @@ def test_keys_are_checked_below_level_11_and_recorded_then(workspace):
     delay(0)
     wait_until("the level is 9", lambda: nacre.succeeds("config", "set", "global", "s3_anonymous_access", "false"))
     delay(86400)
-    good = Keeper(cluster, "good", ONE)
-    bad = Keeper(cluster, "bad", OTHER_ONE, good.key)
+    good = KeyedGateway(cluster, "good", ONE)
+    bad = KeyedGateway(cluster, "bad", OTHER_ONE, good.key)
     good.put()
     newer = [denial("safe", "s3:PutObject", NumericLessThan={"s3:TlsVersion": 1.2})]
     assert error_code(set_policy, s3=good.s3, bucket="safe", statements=newer) == "NotImplemented"

@@ -67,26 +67,28 @@ class Writer:
         assert not found or found[0] in self.states[key], f"{key} has a state that nobody gave it"
         return found
 
-    def upload(self, client, place, data, metadata):
-        number = client.create_multipart_upload(**place, Metadata=metadata)["UploadId"]
+    def upload(self, client, location, data, metadata):
+        number = client.create_multipart_upload(**location, Metadata=metadata)["UploadId"]
         for body in (b"replaced", data):
-            part = client.upload_part(**place, UploadId=number, PartNumber=2, Body=body)
+            part = client.upload_part(**location, UploadId=number, PartNumber=2, Body=body)
         parts = {"Parts": [{"PartNumber": 2, "ETag": part["ETag"]}]}
-        return client.complete_multipart_upload(**place, UploadId=number, MultipartUpload=parts)
+        return client.complete_multipart_upload(**location, UploadId=number, MultipartUpload=parts)
 
     def step(self):
         key, other = self.random.sample([key for key, states in self.states.items() if len(states) == 1], 2)
-        place, (data, metadata), source = {"Bucket": BUCKET, "Key": key}, self.content(), self.states[other][0]
+        location, (data, metadata), source = {"Bucket": BUCKET, "Key": key}, self.content(), self.states[other][0]
         kind = self.random.choices(("put", "upload", "copy", "delete", "read"), (45, 8, 12, 15, 20))[0]
         if kind == "put":
-            self.change(key, (data, metadata), lambda client: client.put_object(**place, Body=data, Metadata=metadata))
+            self.change(
+                key, (data, metadata), lambda client: client.put_object(**location, Body=data, Metadata=metadata)
+            )
         elif kind == "upload":
-            self.change(key, (data, metadata), lambda client: self.upload(client, place, data, metadata))
+            self.change(key, (data, metadata), lambda client: self.upload(client, location, data, metadata))
         elif kind == "copy" and source:
             origin = {"Bucket": BUCKET, "Key": other}
-            self.change(key, source, lambda client: client.copy_object(**place, CopySource=origin))
+            self.change(key, source, lambda client: client.copy_object(**location, CopySource=origin))
         elif kind == "delete":
-            self.change(key, None, lambda client: client.delete_object(**place))
+            self.change(key, None, lambda client: client.delete_object(**location))
         else:
             self.check(key)
 

@@ -39,9 +39,9 @@ def test_metrics_count_requests_and_name_no_objects(cluster, gateway, bucket, wo
 def test_access_log_has_a_line_for_each_request_and_no_secrets(cluster, gateway, bucket, workspace):
     log, key = workspace / "access.log", gateway.key
     logged = S3Gateway(cluster, "logged", key, ("--access-log", log))
-    s3, place = logged.client(), {"Bucket": bucket, "Key": 'a "name"\n'}
-    number = s3.put_object(**place, Body=b"hello")["ResponseMetadata"]["RequestId"]
-    url = s3.generate_presigned_url("get_object", Params=place)
+    s3, target = logged.client(), {"Bucket": bucket, "Key": 'a "name"\n'}
+    number = s3.put_object(**target, Body=b"hello")["ResponseMetadata"]["RequestId"]
+    url = s3.generate_presigned_url("get_object", Params=target)
     request(url)
     request(f"{logged.url}/{bucket}")
     request(f"{logged.url}/auth/v1.0", headers={"X-Auth-User": f"{key['user']}:swift", "X-Auth-Key": key["secret_key"]})
@@ -58,5 +58,5 @@ def test_access_log_has_a_line_for_each_request_and_no_secrets(cluster, gateway,
 
     log.rename(workspace / "rotated")
     logged.process.child.send_signal(signal.SIGHUP)
-    wait_until("the log is opened again", lambda: s3.head_object(**place) and log.exists() and log.read_text())
+    wait_until("the log is opened again", lambda: s3.head_object(**target) and log.exists() and log.read_text())
     logged.stop()

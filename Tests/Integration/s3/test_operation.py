@@ -79,7 +79,7 @@ def test_renamed_pool_is_not_replaced(s3_cluster):
     assert read(second, "box", "old") == read(s3, "box", "new") == data
 
 
-def test_wrong_clock_is_named_and_does_not_outlive_its_correction(s3_cluster, workspace):
+def test_wrong_clock_is_reported_and_has_no_effect_once_corrected(s3_cluster, workspace):
     nacre, clock = s3_cluster.nacre, Clock(workspace, YEAR)
     nacre("config", "set", "global", "s3_lifecycle_day_seconds", 4)
     gateway = clock.gateway(s3_cluster, nacre.json("s3", "user", "create", "alice"))
@@ -118,7 +118,7 @@ def test_expired_certificate_gets_a_warning(cluster, gateway, workspace):
     secure.stop()
 
 
-def test_invalid_stored_rule_deletes_nothing_and_is_named(s3_cluster):
+def test_invalid_stored_rule_deletes_nothing_and_is_reported(s3_cluster):
     gateway, nacre = S3Gateway(s3_cluster), s3_cluster.nacre
     s3 = gateway.client()
     for bucket in "expiring", "guarded":

@@ -12,7 +12,7 @@ from harness.workspace import TOP
 
 ENCRYPTION = "x-amz-server-side-encryption"
 # The action, the end of the resource, and the conditions.
-IDLE_DENIALS = {
+INEFFECTIVE_DENIALS = {
     "objects-without-slash": ("s3:DeleteObject", "", {}),
     "bucket-with-slash": ("s3:DeleteBucket", "/*", {}),
     "one-of-two-actions": (["s3:DeleteBucket", "s3:DeleteObject"], "", {}),
@@ -77,9 +77,9 @@ def test_listings_of_both_apis_are_tested(gateway, s3, account, bucket, conditio
         assert signed_request(gateway, "GET", f"/{bucket}{end}")[0] == account("GET", f"/{bucket}{end}") == status
 
 
-@pytest.mark.parametrize("case", IDLE_DENIALS)
+@pytest.mark.parametrize("case", INEFFECTIVE_DENIALS)
 def test_denial_that_can_never_apply_is_refused(s3, bucket, case):
-    action, resource, conditions = IDLE_DENIALS[case]
+    action, resource, conditions = INEFFECTIVE_DENIALS[case]
     assert (
         error_code(lambda: set_policy(s3, bucket, [denial(bucket, action, resource, **conditions)]))
         == "MalformedPolicy"
@@ -102,11 +102,11 @@ def test_variables_need_the_newer_language(s3, bucket, version):
     set_policy(s3, bucket, statements)
 
 
-def test_new_user_inherits_rights_only_on_request(cluster, gateway, s3, bucket, guest):
+def test_new_user_inherits_rights_only_on_request(cluster, gateway, s3, bucket, other_user):
     s3.put_object(Bucket=bucket, Key="k", Body=b"x")
-    set_policy(s3, bucket, [statement(bucket, guest["user"], "s3:GetObject")])
-    cluster.nacre("s3", "user", "rm", guest["user"])
-    create = cluster.nacre.extended("s3", "user", "create", guest["user"])
+    set_policy(s3, bucket, [statement(bucket, other_user["user"], "s3:GetObject")])
+    cluster.nacre("s3", "user", "rm", other_user["user"])
+    create = cluster.nacre.extended("s3", "user", "create", other_user["user"])
     message = create.error(status=errno.EEXIST)
     assert f"'{bucket}'" in message and "--inherit-policies" in message
     assert read(s3_client(gateway.url, create.json("--inherit-policies")), bucket, "k") == b"x"
@@ -118,15 +118,15 @@ def test_policy_of_the_manual_bounds_retention(gateway, s3, bucket):
     s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=lock)
     example = re.search("--policy '([^']*)'", (TOP / "docs/s3-protection.md").read_text())[1]
     s3.put_bucket_policy(Bucket=bucket, Policy=example.replace("vault", bucket))
-    client, place = s3_client(gateway.url, gateway.restricted_key("--bucket", bucket)), {"Bucket": bucket, "Key": "k"}
-    client.put_object(**place)
+    client, target = s3_client(gateway.url, gateway.restricted_key("--bucket", bucket)), {"Bucket": bucket, "Key": "k"}
+    client.put_object(**target)
 
     def outcomes(mode, days):
         until = datetime.now(UTC) + timedelta(days=days)
-        new = place | {"ObjectLockMode": mode, "ObjectLockRetainUntilDate": until}
+        new = target | {"ObjectLockMode": mode, "ObjectLockRetainUntilDate": until}
         fields = {"x-amz-object-lock-mode": mode, "x-amz-object-lock-retain-until-date": f"{until:%FT%TZ}"}
         return {
-            is_allowed(client.put_object_retention, **place, Retention={"Mode": mode, "RetainUntilDate": until}),
+            is_allowed(client.put_object_retention, **target, Retention={"Mode": mode, "RetainUntilDate": until}),
             is_allowed(client.put_object, **new),
             is_allowed(client.copy_object, **new | {"Key": "copy"}, CopySource=f"{bucket}/k"),
             is_allowed(client.create_multipart_upload, **new),
@@ -145,13 +145,13 @@ def test_policy_demands_that_nothing_is_replaced(gateway, s3, account, bucket):
     assert [signed_request(gateway, "PUT", path, "x", new)[0], account("PUT", path, new)] == [200, 412]
 
 
-def test_parts_can_be_exempt_from_that_demand(gateway, s3, bucket):
+def test_policy_can_exempt_parts_from_if_none_match(gateway, s3, bucket):
     conditions = {"Null": {"s3:if-none-match": "true"}, "Bool": {"s3:ObjectCreationOperation": "true"}}
     set_policy(s3, bucket, [denial(bucket, "s3:PutObject", **conditions)])
-    place = {"Bucket": bucket, "Key": "k"}
-    assert not is_allowed(s3.put_object, **place)
-    upload = s3.create_multipart_upload(**place)["UploadId"]
-    tag = s3.upload_part(**place, UploadId=upload, PartNumber=1, Body=b"x")["ETag"]
+    target = {"Bucket": bucket, "Key": "k"}
+    assert not is_allowed(s3.put_object, **target)
+    upload = s3.create_multipart_upload(**target)["UploadId"]
+    tag = s3.upload_part(**target, UploadId=upload, PartNumber=1, Body=b"x")["ETag"]
     body = (
         f"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>{tag}</ETag></Part></CompleteMultipartUpload>"
     )

@@ -57,9 +57,9 @@ def stated(values):
 class World:
     """A bucket and two users. Each kind of request returns its status, and the permissions that it needs."""
 
-    def __init__(self, gateway, bucket, guest, seed):
+    def __init__(self, gateway, bucket, other_user, seed):
         self.gateway, self.bucket, self.random = gateway, bucket, random.Random(seed)
-        self.keys = {key["user"]: key for key in (gateway.key, guest)}
+        self.keys = {key["user"]: key for key in (gateway.key, other_user)}
         self.clients = {user: s3_client(gateway.url, key) for user, key in self.keys.items()}
         self.accounts = {user: SwiftAccount(gateway, key) for user, key in self.keys.items()}
         self.arns = {user: f"arn:aws:iam:::user/{user}" for user in self.keys}
@@ -169,12 +169,12 @@ class World:
 
 
 @pytest.mark.parametrize("policies", [10, pytest.param(300, marks=pytest.mark.soak("clients"))])
-def test_policies_decide_as_the_model_does(gateway, s3, bucket, guest, pytestconfig, policies):
+def test_policies_decide_as_the_model_does(gateway, s3, bucket, other_user, pytestconfig, policies):
     seed, policies = pytestconfig.getoption("seed"), pytestconfig.getoption("steps") or policies
     print(f"repeat with --seed {seed} --steps {policies}")
     for key, tag in OBJECTS.items():
         s3.put_object(Bucket=bucket, Key=key, Tagging=f"class={tag}" if tag else "")
-    world, outcomes = World(gateway, bucket, guest, seed), collections.Counter()
+    world, outcomes = World(gateway, bucket, other_user, seed), collections.Counter()
     requests = [(kind, way) for kind in (world.read, world.listing, world.write, world.copy) for way in ("s3", "swift")]
     requests += [(world.write, "form"), (world.write, "parts")]
     for _ in range(policies):

@@ -52,14 +52,14 @@ def test_restricted_key_has_only_its_right_under_its_prefix(gateway, s3, bucket,
     client = s3_client(gateway.url, gateway.restricted_key("--bucket", bucket, "--prefix", "mine/", "--allow", right))
 
     def rights(name, key):
-        place = {"Bucket": name, "Key": key}
-        version = s3.put_object(**place, Body=b"x").get("VersionId", "null")
+        target = {"Bucket": name, "Key": key}
+        version = s3.put_object(**target, Body=b"x").get("VersionId", "null")
         allowed = (
-            is_allowed(client.get_object, **place),
+            is_allowed(client.get_object, **target),
             is_allowed(client.list_objects_v2, Bucket=name, Prefix=key),
-            is_allowed(client.put_object, **place, Body=b"y"),
-            is_allowed(client.delete_object, **place),
-            is_allowed(client.delete_object, **place, VersionId=version),
+            is_allowed(client.put_object, **target, Body=b"y"),
+            is_allowed(client.delete_object, **target),
+            is_allowed(client.delete_object, **target, VersionId=version),
         )
         return [each for each, is_granted in zip(RIGHTS, allowed, strict=True) if is_granted]
 
@@ -98,8 +98,8 @@ def test_restricted_key_may_run_its_examples(gateway, s3, bucket, workspace, pre
     text = gateway.cluster.nacre("s3", "key", "create", gateway.key["user"], *options)
     lines = [line.strip() for line in text.splitlines() if line.startswith("    ")]
     aws = [shlex.split(line)[4:] for line in lines if line.startswith("aws ")]
-    assert [words[0] for words in aws] + ["restic" for line in lines if line.startswith("restic ")] == examples
-    assert {word for words in aws for word in words[1:]} <= {
+    assert [arguments[0] for arguments in aws] + ["restic" for line in lines if line.startswith("restic ")] == examples
+    assert {argument for arguments in aws for argument in arguments[1:]} <= {
         "FILE",
         *(f"s3://{bucket}/{prefix}{end}" for end in ("", "FILE")),
     }
@@ -120,16 +120,16 @@ def test_unknown_right_is_refused(cluster, gateway):
     assert "delete-versions" in cluster.nacre.error(*create, status=errno.EINVAL)
 
 
-def test_policy_shares_a_prefix_with_another_user(gateway, s3, bucket, guest):
-    client = s3_client(gateway.url, guest)
+def test_policy_shares_a_prefix_with_another_user(gateway, s3, bucket, other_user):
+    client = s3_client(gateway.url, other_user)
     for key, tags in (("shared/a", ""), ("shared/draft", "state=draft"), ("private", "")):
         s3.put_object(Bucket=bucket, Key=key, Body=b"x", Tagging=tags)
     assert not is_allowed(client.get_object, Bucket=bucket, Key="shared/a")
     drafts = {"StringEquals": {"s3:ExistingObjectTag/state": "draft"}}
     statements = [
-        statement(bucket, guest["user"], ["s3:GetObject", "s3:PutObject"], "/shared/*"),
-        statement(bucket, guest["user"], "s3:ListBucket", "", Condition={"StringLike": {"s3:prefix": "shared/*"}}),
-        statement(bucket, guest["user"], "s3:GetObject", effect="Deny", Condition=drafts),
+        statement(bucket, other_user["user"], ["s3:GetObject", "s3:PutObject"], "/shared/*"),
+        statement(bucket, other_user["user"], "s3:ListBucket", "", Condition={"StringLike": {"s3:prefix": "shared/*"}}),
+        statement(bucket, other_user["user"], "s3:GetObject", effect="Deny", Condition=drafts),
     ]
     set_policy(s3, bucket, statements)
     client.put_object(Bucket=bucket, Key="shared/b", Body=b"gift")
@@ -140,19 +140,19 @@ def test_policy_shares_a_prefix_with_another_user(gateway, s3, bucket, guest):
     for key in ("private", "shared/draft", "missing"):
         assert not is_allowed(client.get_object, Bucket=bucket, Key=key)
 
-    unknown = statement(bucket, guest["user"], "s3:*", Condition={"Bool": {"aws:MultiFactorAuthPresent": "true"}})
+    unknown = statement(bucket, other_user["user"], "s3:*", Condition={"Bool": {"aws:MultiFactorAuthPresent": "true"}})
     assert error_code(set_policy, s3=s3, bucket=bucket, statements=[unknown]) == "MalformedPolicy"
     assert json.loads(s3.get_bucket_policy(Bucket=bucket)["Policy"])["Statement"] == statements
 
 
-def test_only_a_trusted_proxy_names_the_address_of_the_client(cluster, gateway, s3, bucket, guest):
-    proxied = S3Gateway(cluster, "proxied", guest, ("--trusted-proxy", "127.0.0.0/8"))
+def test_only_a_trusted_proxy_names_the_address_of_the_client(cluster, gateway, s3, bucket, other_user):
+    proxied = S3Gateway(cluster, "proxied", other_user, ("--trusted-proxy", "127.0.0.0/8"))
     s3.put_object(Bucket=bucket, Key="k", Body=b"x")
     office = {"IpAddress": {"aws:SourceIp": "192.0.2.0/24"}}
-    set_policy(s3, bucket, [statement(bucket, guest["user"], "s3:GetObject", Condition=office)])
+    set_policy(s3, bucket, [statement(bucket, other_user["user"], "s3:GetObject", Condition=office)])
 
     def status(url, forwarded):
-        signed = s3_client(url, guest).generate_presigned_url("get_object", Params={"Bucket": bucket, "Key": "k"})
+        signed = s3_client(url, other_user).generate_presigned_url("get_object", Params={"Bucket": bucket, "Key": "k"})
         return request(signed, headers={"X-Forwarded-For": forwarded})[0]
 
     assert status(proxied.url, "192.0.2.7") == 200
@@ -162,19 +162,19 @@ def test_only_a_trusted_proxy_names_the_address_of_the_client(cluster, gateway, 
     proxied.stop()
 
 
-def test_change_of_settings_holds_at_once_on_another_gateway(cluster, gateway, s3, bucket, guest):
+def test_change_of_settings_holds_at_once_on_another_gateway(cluster, gateway, s3, bucket, other_user):
     other = S3Gateway(cluster, "other", gateway.key)
-    owner, client = other.client(), other.client(key=guest)
-    place = {"Bucket": bucket, "Key": "k"}
-    owner.put_object(**place, Body=b"x")
+    owner, client = other.client(), other.client(key=other_user)
+    target = {"Bucket": bucket, "Key": "k"}
+    owner.put_object(**target, Body=b"x")
     for _ in range(5):
-        set_policy(s3, bucket, [statement(bucket, guest["user"], "s3:GetObject")])
-        assert is_allowed(client.get_object, **place)
+        set_policy(s3, bucket, [statement(bucket, other_user["user"], "s3:GetObject")])
+        assert is_allowed(client.get_object, **target)
         s3.delete_bucket_policy(Bucket=bucket)
-        assert not is_allowed(client.get_object, **place)
+        assert not is_allowed(client.get_object, **target)
         for status in ("Enabled", "Suspended"):
             set_versioning(s3, bucket, status)
-            assert (owner.put_object(**place, Body=b"x").get("VersionId", "null") == "null") == (status == "Suspended")
+            assert (owner.put_object(**target, Body=b"x").get("VersionId", "null") == "null") == (status == "Suspended")
     other.stop()
 
 

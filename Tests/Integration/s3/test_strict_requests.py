@@ -20,15 +20,15 @@ def content_md5(data):
 def test_empty_version_is_not_the_current_one(s3, bucket):
     set_versioning(s3, bucket)
     s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration={"ObjectLockEnabled": "Enabled"})
-    place = {"Bucket": bucket, "Key": "k"}
-    s3.put_object(**place, ObjectLockLegalHoldStatus="ON")
-    empty = place | {"VersionId": ""}
+    target = {"Bucket": bucket, "Key": "k"}
+    s3.put_object(**target, ObjectLockLegalHoldStatus="ON")
+    empty = target | {"VersionId": ""}
     for call in s3.get_object, s3.delete_object, s3.delete_object_tagging, s3.get_object_retention:
         assert error_code(call, **empty) == "InvalidArgument"
     assert error_code(s3.head_object, **empty) == "400"
     assert error_code(s3.copy_object, Bucket=bucket, Key="copy", CopySource=empty) == "InvalidArgument"
     assert error_code(s3.put_object_legal_hold, **empty, LegalHold={"Status": "OFF"}) == "InvalidArgument"
-    assert s3.get_object_legal_hold(**place)["LegalHold"]["Status"] == "ON"
+    assert s3.get_object_legal_hold(**target)["LegalHold"]["Status"] == "ON"
 
 
 def test_swift_refuses_what_it_would_ignore(s3, account, bucket):
@@ -87,7 +87,7 @@ def test_bucket_is_created_with_tags(gateway, s3, bucket):
     assert s3.get_bucket_tagging(Bucket=name)["TagSet"] == [{"Key": "team", "Value": "one"}]
 
 
-def test_bucket_is_not_created_with_an_unknown_wish(gateway, bucket):
+def test_bucket_is_not_created_with_an_unknown_element(gateway, bucket):
     body = "<CreateBucketConfiguration><ObjectLockEnabled>true</ObjectLockEnabled></CreateBucketConfiguration>"
     assert signed_request(gateway, "PUT", f"/{bucket}-locked", body)[0] == 400
 

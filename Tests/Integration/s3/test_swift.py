@@ -138,7 +138,7 @@ def test_bulk_delete_reports_each_name(swift, send, s3, bucket):
     assert all_keys(s3, bucket) == ["b"]
 
 
-def test_object_ends_at_its_time_for_both_apis(cluster, swift, send, s3, bucket, workspace):
+def test_expired_object_is_gone_in_both_apis(cluster, swift, send, s3, bucket, workspace):
     (workspace / "later").write_text("x")
     swift("upload", bucket, "later", "-H", f"X-Delete-At: {int(FUTURE.timestamp())}")
     assert f"X-Delete-At: {int(FUTURE.timestamp())}" in swift("stat", bucket, "later")
@@ -152,7 +152,7 @@ def test_object_ends_at_its_time_for_both_apis(cluster, swift, send, s3, bucket,
     assert [entry["Key"] for entry in all_versions(s3, bucket)[0]] == ["later"]
 
 
-def test_swift_leaves_a_locked_version(send, s3, bucket):
+def test_swift_cannot_remove_a_locked_version(send, s3, bucket):
     bucket += "-locked"
     s3.create_bucket(Bucket=bucket, ObjectLockEnabledForBucket=True)
     lock = {"ObjectLockMode": "COMPLIANCE", "ObjectLockRetainUntilDate": FUTURE}

@@ -33,8 +33,8 @@ def locked(s3, bucket):
 
 def put_version(s3, bucket, key="k", body=b"data", **options):
     """Returns the arguments that name the new version."""
-    place = {"Bucket": bucket, "Key": key}
-    return place | {"VersionId": s3.put_object(**place, Body=body, **options)["VersionId"]}
+    target = {"Bucket": bucket, "Key": key}
+    return target | {"VersionId": s3.put_object(**target, Body=body, **options)["VersionId"]}
 
 
 def test_deleted_object_comes_back_with_all_its_versions(cluster, s3, bucket):
@@ -90,7 +90,7 @@ def test_legal_hold_can_be_off_from_the_start(s3, locked):
     s3.delete_object(**put_version(s3, locked, ObjectLockLegalHoldStatus="OFF"))
 
 
-def test_governance_yields_only_to_the_permission_to_bypass_it(gateway, s3, locked):
+def test_governance_retention_is_bypassed_only_with_permission(gateway, s3, locked):
     rule = {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}
     configuration = {"ObjectLockEnabled": "Enabled", "Rule": rule}
     s3.put_object_lock_configuration(Bucket=locked, ObjectLockConfiguration=configuration)

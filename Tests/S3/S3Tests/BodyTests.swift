@@ -12,16 +12,16 @@ import Wire
     private static let seventy = String(repeating: "x", count: 70)
 
     private func read(
-        _ text: String, _ form: String, _ fields: [String: String] = [:], decoded: Int = 74, pieces: Int = 7
+        _ text: String, _ format: String, _ fields: [String: String] = [:], decoded: Int = 74, pieces: Int = 7
     ) async throws -> String {
         var request = S3Request(method: "PUT", target: "/", fields: HeaderFields())
-        if form.hasPrefix("STREAMING") { request.fields.add("x-amz-decoded-content-length", "\(decoded)") }
+        if format.hasPrefix("STREAMING") { request.fields.add("x-amz-decoded-content-length", "\(decoded)") }
         for (name, value) in fields { request.fields.add(name, value) }
         let signer = SignatureV4(
             secret: "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY", date: "20270131T120000Z",
             scope: "20270131/eu-central-1/s3/aws4_request")
         let body = try RequestBody(
-            Pieces(Array(text.utf8), pieces), of: request, try RequestBody.Form(form),
+            Pieces(Array(text.utf8), pieces), of: request, try RequestBody.Format(format),
             ChunkDecoder.Signatures(by: signer, previous: String(repeating: "a", count: 64)))
         return String(try await body.document(within: MemoryBudget()))
     }
@@ -30,12 +30,12 @@ import Wire
         let (s, x) = (Self.signatures, Self.seventy)
         let text =
             "46;chunk-signature=\(s[0])\r\n\(x)\r\n4;chunk-signature=\(s[1])\r\ntail\r\n0;chunk-signature=\(s[2])\r\n\r\n"
-        let form = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"
-        #expect(try await read(text, form, pieces: pieces) == x + "tail")
-        await #expect(throws: S3Error.self) { try await read(text.replacing("tail", with: "tale"), form) }
-        await #expect(throws: S3Error.self) { try await read(String(text.dropLast(100)), form) }
-        await #expect(throws: S3Error.self) { try await read(text, form, decoded: 73) }
-        await #expect(throws: S3Error.self) { try await read(text, form, decoded: 75) }
+        let format = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"
+        #expect(try await read(text, format, pieces: pieces) == x + "tail")
+        await #expect(throws: S3Error.self) { try await read(text.replacing("tail", with: "tale"), format) }
+        await #expect(throws: S3Error.self) { try await read(String(text.dropLast(100)), format) }
+        await #expect(throws: S3Error.self) { try await read(text, format, decoded: 73) }
+        await #expect(throws: S3Error.self) { try await read(text, format, decoded: 75) }
     }
 
     @Test func trailerSignatureIsVerified() async throws {
@@ -44,29 +44,29 @@ import Wire
         let text =
             "46;chunk-signature=\(s[0])\r\n\(x)\r\n4;chunk-signature=\(s[1])\r\ntail\r\n0;chunk-signature=\(s[2])\r\n"
             + "x-amz-checksum-crc32:AAAAAA==\n\r\nx-amz-trailer-signature:\(signature)\r\n\r\n"
-        let form = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER"
+        let format = "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER"
         let announced = ["x-amz-trailer": "x-amz-checksum-crc32"]
         // The signature is right, and the checksum that it covers is wrong.
-        let signed = await #expect(throws: S3Error.self) { try await read(text, form, announced) }
+        let signed = await #expect(throws: S3Error.self) { try await read(text, format, announced) }
         #expect(signed?.code == .badDigest)
         let forged = await #expect(throws: S3Error.self) {
-            try await read(text.replacing(signature, with: s[0]), form, announced)
+            try await read(text.replacing(signature, with: s[0]), format, announced)
         }
         #expect(forged?.code == .signatureDoesNotMatch)
-        let unannounced = await #expect(throws: S3Error.self) { try await read(text, form) }
+        let unannounced = await #expect(throws: S3Error.self) { try await read(text, format) }
         #expect(unannounced?.code == .invalidRequest)
     }
 
     @Test func unsignedChunksHaveChecksumTrailer() async throws {
-        let form = "STREAMING-UNSIGNED-PAYLOAD-TRAILER"
+        let format = "STREAMING-UNSIGNED-PAYLOAD-TRAILER"
         let announced = ["x-amz-trailer": "x-amz-checksum-crc32"]
         // Computed with `zlib.crc32`.
         let text = "5\r\nhello\r\n0\r\nx-amz-checksum-crc32:NhCmhg==\r\n\r\n"
-        #expect(try await read(text, form, announced, decoded: 5) == "hello")
+        #expect(try await read(text, format, announced, decoded: 5) == "hello")
         await #expect(throws: S3Error.self) {
-            try await read(text.replacing("hello", with: "hallo"), form, announced, decoded: 5)
+            try await read(text.replacing("hello", with: "hallo"), format, announced, decoded: 5)
         }
-        await #expect(throws: S3Error.self) { try await read("5\r\nhello\r\n0\r\n\r\n", form, announced, decoded: 5) }
+        await #expect(throws: S3Error.self) { try await read("5\r\nhello\r\n0\r\n\r\n", format, announced, decoded: 5) }
     }
 
     @Test(arguments: [

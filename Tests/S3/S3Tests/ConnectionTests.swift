@@ -50,8 +50,8 @@ import Testing
     @Test func http10AndProxyRequestsAreAccepted() async throws {
         let request = put("a", "hello").replacing(
             "/mails/a HTTP/1.1", with: "http://s3.example.com/mails/a HTTP/1.0\r\nConnection: keep-alive")
-        let answer = try await answers(to: request, closingOutput: true)
-        #expect(answer.hasPrefix("HTTP/1.1 200") && answer.contains("Connection: keep-alive"))
+        let response = try await answers(to: request, closingOutput: true)
+        #expect(response.hasPrefix("HTTP/1.1 200") && response.contains("Connection: keep-alive"))
     }
 
     @Test func requestWithoutMemoryGetsSlowDown() async throws {

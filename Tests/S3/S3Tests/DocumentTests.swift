@@ -25,10 +25,10 @@ import Wire
     }
 
     @Test func timesAreParsedAndFormatted() throws {
-        let moment = try #require(S3Timestamp(signed: "20280229T235959Z"))
-        #expect(moment.text == "2028-02-29T23:59:59.000Z" && moment.header == "Tue, 29 Feb 2028 23:59:59 GMT")
-        #expect(moment.signed == "20280229T235959Z" && S3Timestamp(header: moment.header) == moment)
-        #expect(S3Timestamp(header: "29 Feb 2028 23:59:59 +0000") == moment)
+        let timestamp = try #require(S3Timestamp(signed: "20280229T235959Z"))
+        #expect(timestamp.text == "2028-02-29T23:59:59.000Z" && timestamp.header == "Tue, 29 Feb 2028 23:59:59 GMT")
+        #expect(timestamp.signed == "20280229T235959Z" && S3Timestamp(header: timestamp.header) == timestamp)
+        #expect(S3Timestamp(header: "29 Feb 2028 23:59:59 +0000") == timestamp)
         for text in ["20270229T000000Z", "20271301T000000Z", "2027-01-01", "20270101T240000Z", "-0270101T000000Z"] {
             #expect(S3Timestamp(signed: text) == nil, "\(text)")
         }
@@ -37,7 +37,9 @@ import Wire
     /// The values are from `zlib`, for `hello`, ` world`, and both together.
     @Test func partChecksumsCombineIntoWholeChecksum() {
         let parts = [(value: "NhCmhg==", size: UInt64(5)), (value: "SjtCyw==", size: 6)]
-        #expect(JoinedChecksum.ofWhole(parts, .crc32) == "DUoRhQ==")
-        #expect(JoinedChecksum.ofWhole([("x", 1)], .crc32) == nil && JoinedChecksum.ofWhole(parts, .sha1) == nil)
+        #expect(MultipartChecksum.fullObject(parts, .crc32) == "DUoRhQ==")
+        #expect(
+            MultipartChecksum.fullObject([("x", 1)], .crc32) == nil && MultipartChecksum.fullObject(parts, .sha1) == nil
+        )
     }
 }

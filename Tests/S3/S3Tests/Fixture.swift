@@ -93,7 +93,7 @@ struct Fixture {
         _ method: String, _ target: String, _ body: [UInt8] = [], _ fields: [String: String] = [:], pieces: Int = 1000,
         source: (any ContentSource)? = nil
     ) async -> S3Response {
-        await service.answer(
+        await service.handle(
             signed(method, target, fields, length: body.count), source ?? Pieces(body, pieces))
     }
 
@@ -131,7 +131,7 @@ struct Fixture {
         request.fields.add("host", "s3.example.com")
         request.fields.add("content-length", "\(body.utf8.count)")
         for (name, value) in fields { request.fields.add(name, value) }
-        return await service.answer(request, Pieces(Array(body.utf8), pieces))
+        return await service.handle(request, Pieces(Array(body.utf8), pieces))
     }
 
     /// The same gateway, with a new key of a user, who is created if that is not alice.
@@ -161,11 +161,14 @@ struct Fixture {
             let text = try await must("GET", "/mails?versions&max-keys=\(pageSize)\(markers)\(query)").text
             let page = try XMLElement(document: Bytes(text))
             for item in page.children where item["VersionId"] != nil {
-                let marks = (item.name == "DeleteMarker" ? "x" : "") + (item.word("IsLatest") == "true" ? "*" : "")
-                all.append("\(item.word("Key") ?? "") \(item.word("VersionId") ?? "")\(marks)")
+                let marks =
+                    (item.name == "DeleteMarker" ? "x" : "") + (item.trimmedText("IsLatest") == "true" ? "*" : "")
+                all.append("\(item.trimmedText("Key") ?? "") \(item.trimmedText("VersionId") ?? "")\(marks)")
             }
-            all += page.all("CommonPrefixes").compactMap { $0.word("Prefix") }
-            guard let key = page.word("NextKeyMarker"), let id = page.word("NextVersionIdMarker") else { return all }
+            all += page.all("CommonPrefixes").compactMap { $0.trimmedText("Prefix") }
+            guard let key = page.trimmedText("NextKeyMarker"), let id = page.trimmedText("NextVersionIdMarker") else {
+                return all
+            }
             markers = "&key-marker=\(key)&version-id-marker=\(id)"
         }
     }
@@ -182,8 +185,8 @@ struct Fixture {
 
     /// Begins an upload, and returns the target of its requests.
     func beginUpload(_ path: String, _ fields: [String: String] = [:]) async throws -> String {
-        let answer = try await text("POST", "\(path)?uploads", "", fields)
-        return "\(path)?uploadId=\(try #require(answer.firstMatch(of: #/<UploadId>([^<]*)</#)).1)"
+        let response = try await text("POST", "\(path)?uploads", "", fields)
+        return "\(path)?uploadId=\(try #require(response.firstMatch(of: #/<UploadId>([^<]*)</#)).1)"
     }
 
     /// Completes an upload with the part 1. `more` are further elements of that part.

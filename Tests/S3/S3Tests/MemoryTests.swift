@@ -45,7 +45,7 @@ import Testing
         var timeout = ClientTimeout()
         return stride(from: 0, to: 3600, by: 2).first { second in
             let now = NIODeadline.uptimeNanoseconds(0) + .seconds(Int64(second))
-            return timeout.isOver(in: phase, transferred: second * rate, isUnderPressure: false, at: now)
+            return timeout.hasTimedOut(in: phase, transferred: second * rate, isUnderPressure: false, at: now)
         }
     }
 

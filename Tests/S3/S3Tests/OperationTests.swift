@@ -23,8 +23,8 @@ import Wire
         "POST /mails/a?restore", "PUT /mails/a?acl&tagging", "GET /mails/a?uploads", "GET /mails/a?torrent=true",
     ])
     func unknownQueryParametersAreRejected(line: String) async throws {
-        let words = line.split(separator: " ").map(String.init)
-        #expect(await fixture.ask(words[0], words[1], Array("note".utf8)).status == 501)
+        let tokens = line.split(separator: " ").map(String.init)
+        #expect(await fixture.ask(tokens[0], tokens[1], Array("note".utf8)).status == 501)
         try await expectUnchanged()
     }
 
@@ -103,9 +103,9 @@ import Wire
     @Test func metadataCannotInjectHeaders() async throws {
         #expect(await fixture.ask("PUT", "/mails/a?x-amz-meta-a%0Ab=c", [1]).status == 400)
         #expect(await fixture.ask("PUT", "/mails/a?x-amz-meta-note=a%0D%0Ab", [1]).status == 200)
-        let answer = await fixture.ask("GET", "/mails/a?response-content-disposition=a%0Ab")
-        #expect(answer["x-amz-meta-note"] == "=?UTF-8?B?YQ0KYg==?=")
-        #expect(answer["content-disposition"] == "=?UTF-8?B?YQpi?=")
+        let response = await fixture.ask("GET", "/mails/a?response-content-disposition=a%0Ab")
+        #expect(response["x-amz-meta-note"] == "=?UTF-8?B?YQ0KYg==?=")
+        #expect(response["content-disposition"] == "=?UTF-8?B?YQpi?=")
     }
 
     @Test func cachedBucketIsReloadedForNewOwner() async throws {
@@ -143,8 +143,8 @@ import Wire
 
     @Test(arguments: ["/", "/swift/healthcheck"]) func healthCheckNeedsNoAuthentication(path: String) async {
         let request = S3Request(method: "GET", target: path, fields: HeaderFields())
-        #expect(await fixture.service.answer(request, Pieces([], 1)).status != 403)
+        #expect(await fixture.service.handle(request, Pieces([], 1)).status != 403)
         fixture.index.begin(stopsBefore: 0)
-        #expect(await fixture.service.answer(request, Pieces([], 1)).status == 503)
+        #expect(await fixture.service.handle(request, Pieces([], 1)).status == 503)
     }
 }

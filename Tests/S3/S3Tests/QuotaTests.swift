@@ -61,9 +61,9 @@ import Wire
         let upload = try await fixture.beginUpload("/mails/a")
         var tag: String?
         for _ in 0..<16 {
-            let answer = await put(asPart ? upload + "&partNumber=1" : "/mails/a", units: 1)
-            tag = answer["etag"]
-            #expect(answer.status == 200 && fixture.data.objects.names.count <= 9)
+            let response = await put(asPart ? upload + "&partNumber=1" : "/mails/a", units: 1)
+            tag = response["etag"]
+            #expect(response.status == 200 && fixture.data.objects.names.count <= 9)
         }
         if asPart { #expect(await fixture.complete(upload, tag).status == 200) }
         #expect(try await fixture.ask("GET", "/mails/a").bytes.count == Self.unit)

@@ -41,7 +41,7 @@ import Wire
     private static let removeEverything =
         "<Expiration><Days>1</Days></Expiration><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>"
 
-    @Test func complianceYieldsOnlyToTime() async throws {
+    @Test func complianceRetentionHoldsUntilItExpires() async throws {
         let version = try await locked("COMPLIANCE")
         #expect(await fixture.status("DELETE", version, "", Self.bypass) == 403)
         for document in [retention("COMPLIANCE", days: 5), retention("GOVERNANCE", days: 20), "<Retention/>"] {
@@ -60,7 +60,7 @@ import Wire
         #expect(try await fixture.versions().isEmpty)
     }
 
-    @Test func governanceYieldsToThePermission() async throws {
+    @Test func governanceRetentionCanBeBypassedWithPermission() async throws {
         let version = try await locked("GOVERNANCE")
         let restricted = try await fixture.with(scope: .init(bucket: nil, rights: [.delete, .deleteVersions, .write]))
         #expect(await fixture.status("DELETE", version) == 403)
@@ -105,11 +105,11 @@ import Wire
         let objects = try await fixture.versions().map {
             "<Object><Key>\($0.prefix(1))</Key><VersionId>\($0.dropFirst(2).dropLast())</VersionId></Object>"
         }
-        let answer = try XMLElement(
+        let response = try XMLElement(
             document: Bytes(try await other.text("POST", "/mails?delete", "<Delete>\(objects.joined())</Delete>")))
         #expect(
-            answer.all("Deleted").map { $0.word("Key") } == ["a"]
-                && answer.all("Error").map { $0.word("Key") } == ["b", "c"])
+            response.all("Deleted").map { $0.trimmedText("Key") } == ["a"]
+                && response.all("Error").map { $0.trimmedText("Key") } == ["b", "c"])
     }
 
     @Test func ruleRemovesOnlyWhatItsFilterMatches() async throws {
@@ -146,7 +146,7 @@ import Wire
         }
     }
 
-    @Test func newestOlderVersionsStay() async throws {
+    @Test func ruleKeepsNewestNoncurrentVersions() async throws {
         for number in 0..<5 { try await fixture.must("PUT", "/mails/a", "\(number)") }
         let all = try await fixture.versions()
         try await setRule(

@@ -98,11 +98,11 @@ import Wire
 
     @Test func multiDeleteRemovesObjects() async throws {
         for name in ["a", "b", "c"] { #expect(await fixture.ask("PUT", "/mails/\(name)", [1]).status == 200) }
-        let answer = try await fixture.text(
+        let response = try await fixture.text(
             "POST", "/mails?delete",
             "<Delete><Object><Key>a</Key></Object><Object><Key>x&amp;y</Key></Object><Object><Key>c</Key></Object></Delete>"
         )
-        #expect(keys(answer) == ["a", "x&amp;y", "c"])
+        #expect(keys(response) == ["a", "x&amp;y", "c"])
         #expect(try await keys(fixture.text("GET", "/mails")) == ["b"])
         #expect(await fixture.ask("POST", "/mails?delete", Array("<Delete></Delete>".utf8)).status == 400)
     }

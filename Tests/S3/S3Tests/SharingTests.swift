@@ -101,7 +101,7 @@ import Wire
         #expect(S3Service.operationNames.filter { !log.contains("\"\($0)\"") } == [])
     }
 
-    @Test func denyBindsEveryOperation() async throws {
+    @Test func denyAppliesToEveryOperation() async throws {
         let bob = try await fixture.with(user: "bob")
         #expect(await setPolicy(statement("Allow"), statement("Deny", user: "bob")) == 204)
         for (method, target, body, fields, _) in try await requests(on: "in/a") {
@@ -125,7 +125,7 @@ import Wire
         #expect([await fixture.status("HEAD", "/mails/a"), await fixture.status("HEAD", "/mails/b")] == [404, 200])
     }
 
-    @Test func policyHoldsAtOnceOnOtherGateways() async throws {
+    @Test func newPolicyAppliesImmediatelyOnOtherGateways() async throws {
         let bob = try await fixture.another().with(user: "bob")
         #expect(await bob.status("GET", "/mails/in/a") == 403)
         #expect(await setPolicy(statement("Allow", "s3:Get*", resource: "mails/in/*")) == 204)
@@ -146,7 +146,7 @@ import Wire
         #expect(await fixture.status("GET", "/mails?policy") == 404)
     }
 
-    @Test func onlyTrustedProxySpeaksForClients() async throws {
+    @Test func forwardedAddressCountsOnlyFromTrustedProxy() async throws {
         var bob = try await fixture.with(user: "bob")
         #expect(
             await setPolicy(
@@ -160,7 +160,7 @@ import Wire
         #expect(await bob.status("GET", "/mails/out", "", ["x-forwarded-for": "192.0.2.7"]) == 403)
     }
 
-    @Test func publicBucketNeedsTheSwitch() async throws {
+    @Test func publicBucketRequiresAnonymousAccess() async throws {
         let acl = ["x-amz-acl": "public-read"]
         #expect(
             [await fixture.status("PUT", "/mails?acl", "", acl), await setPolicy(statement("Allow", user: "*"))] == [
@@ -196,7 +196,7 @@ import Wire
     }
 
     private func post(
-        _ fields: [String: String], _ file: String, by signer: Fixture, pieces: Int = 1000, isCut: Bool = false
+        _ fields: [String: String], _ file: String, by signer: Fixture, pieces: Int = 1000, isTruncated: Bool = false
     ) async -> Int {
         let conditions =
             #"{"bucket": "mails"}, ["starts-with", "$key", ""], ["starts-with", "$x-amz-meta-a", ""], ["content-length-range", 1, 5000]"#
@@ -206,7 +206,7 @@ import Wire
         let head = all.map { "--cut\r\nContent-Disposition: form-data; name=\"\($0.0)\"\r\n\r\n\($0.1)\r\n" }.joined()
         let body =
             head + "--cut\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a;b.txt\"\r\n\r\n" + file
-            + (isCut ? "" : "\r\n--cut--\r\n")
+            + (isTruncated ? "" : "\r\n--cut--\r\n")
         return await fixture.unsigned(
             "POST", "/mails", body, ["content-type": "multipart/form-data; boundary=cut"], pieces: pieces
         ).status
@@ -226,7 +226,7 @@ import Wire
         for size in [0, 5001] {
             #expect(await post(["key": "new"], String(repeating: "x", count: size), by: fixture) == 400)
         }
-        #expect(await post(["key": "new"], String(repeating: "x", count: 4000), by: fixture, isCut: true) == 400)
+        #expect(await post(["key": "new"], String(repeating: "x", count: 4000), by: fixture, isTruncated: true) == 400)
         #expect(await fixture.status("GET", "/mails/new") == 404)
     }
 }

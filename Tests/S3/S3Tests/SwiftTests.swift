@@ -39,7 +39,7 @@ import Wire
         #expect(await ask("PUT", "/mails/dynamic", "", ["x-object-manifest": "mails_segments/a/"]).status == 201)
     }
 
-    @Test func tokenEndsWithItsTimeAndItsKey() async throws {
+    @Test func tokenIsRejectedAfterExpiryOrKeyRemoval() async throws {
         #expect(
             await fixture.unsigned("GET", "/auth/v1.0", "", ["x-auth-user": "alice:swift", "x-auth-key": "wrong"])
                 .status == 401)
@@ -74,8 +74,7 @@ import Wire
         #expect([await ask("DELETE", "/mails/a").status, await ask("DELETE", "/mails/a").status] == [204, 404])
     }
 
-    @Test(arguments: ["static", "dynamic"]) func largeObjectIsJoinedForWhoMayReadItsSegments(name: String) async throws
-    {
+    @Test(arguments: ["static", "dynamic"]) func largeObjectRequiresReadAccessToItsSegments(name: String) async throws {
         await addLargeObjects()
         #expect(await ask("POST", "/mails/\(name)", "", ["x-object-meta-a": "b"]).status == 202)
         #expect(try await ask("GET", "/mails/\(name)").text == "one two")
@@ -103,10 +102,10 @@ import Wire
         #expect(try await ask("GET", "/mails/b").text == "one twoone two")
         #expect(await ask("DELETE", "/mails/b?multipart-manifest=delete&async=yes").status == 501)
         #expect(try await ask("DELETE", "/mails/b?multipart-manifest=delete").text.contains("Number Deleted: 4"))
-        let answer = try await ask(
+        let response = try await ask(
             "POST", "?bulk-delete", "mails_segments\nmails/dynamic\nmails/gone\n", ["accept": "application/json"]
         ).text
-        #expect(answer.contains(#""Number Deleted":2,"Number Not Found":1"#))
+        #expect(response.contains(#""Number Deleted":2,"Number Not Found":1"#))
     }
 
     @Test(arguments: 0..<16) func everyRequestObeysTheScope(mask: Int) async throws {
@@ -141,7 +140,7 @@ import Wire
         #expect(await ask("HEAD", "/mails", token: token)["x-container-meta-temp-url-key"] == nil)
     }
 
-    @Test func temporaryURLAllowsOneMethodUntilItsTime() async throws {
+    @Test func temporaryURLAllowsOneMethodUntilItExpires() async throws {
         await addLargeObjects()
         #expect(await ask("POST", "/mails", "", ["x-container-meta-temp-url-key": "near"]).status == 204)
         #expect(await ask("POST", "", "", ["x-account-meta-temp-url-key-2": "far"]).status == 204)
@@ -160,7 +159,7 @@ import Wire
         #expect(await fixture.unsigned("GET", url("far")).status == 401)
     }
 
-    @Test func manifestReachesNoFurtherThanItsWriter() async throws {
+    @Test func manifestWriterNeedsAccessToAllSegments() async throws {
         await addLargeObjects()
         let token = try await logIn(
             try await fixture.with(scope: KeyScope(bucket: "mails", rights: [.read, .list, .write])))

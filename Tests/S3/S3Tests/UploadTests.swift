@@ -13,8 +13,8 @@ import Wire
     }
 
     private func begin() async throws -> String {
-        let answer = try await fixture.text("POST", "/mails/a?uploads")
-        return String(try #require(answer.firstMatch(of: #/<UploadId>([^<]*)</#)).1)
+        let response = try await fixture.text("POST", "/mails/a?uploads")
+        return String(try #require(response.firstMatch(of: #/<UploadId>([^<]*)</#)).1)
     }
 
     private func put(_ content: [UInt8], in upload: String) async -> S3Response {

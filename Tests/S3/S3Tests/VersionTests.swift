@@ -28,13 +28,13 @@ import Wire
         func add(_ version: Version, _ name: String) {
             model[name] = [version] + model[name, default: []].filter { $0.id != version.id }
         }
-        for round in 0..<300 {
+        for step in 0..<300 {
             let (gateway, name) = (gateways[Int(generator.next() % 2)], "k\(generator.next() % 25)")
             let some = model[name]?.randomElement(using: &generator)
             if generator.oneIn(3) { first.clock.advance(seconds: 1) }
             switch generator.next() % 10 {
             case 0..<4:
-                let content = "\(round)" + String(repeating: ".", count: generator.oneIn(3) ? 3000 : 0)
+                let content = "\(step)" + String(repeating: ".", count: generator.oneIn(3) ? 3000 : 0)
                 let id = try await gateway.must("PUT", "/mails/\(name)", content)["x-amz-version-id"]
                 #expect((id != nil) == (state == "Enabled"), "seed \(seed)")
                 add(Version(id: id ?? "null", content: content), name)
@@ -63,14 +63,14 @@ import Wire
             let current = await gateway.ask("GET", "/mails/\(name)")
             #expect(
                 (current.status == 404 ? nil : try await current.text) == model[name]?.first?.content,
-                "seed \(seed), round \(round)")
-            guard round % 20 == 19 else { continue }
+                "seed \(seed), round \(step)")
+            guard step % 20 == 19 else { continue }
             let expected = model.sorted { $0.key < $1.key }.flatMap { name, versions in
                 versions.enumerated().map { "\(name) \($1.id)\($1.content == nil ? "x" : "")\($0 == 0 ? "*" : "")" }
             }
             #expect(
                 try await gateway.versions(pageSize: Int(generator.next() % 9) + 1) == expected,
-                "seed \(seed), round \(round)")
+                "seed \(seed), round \(step)")
         }
         let usage = try #require(try await first.store.usageScanner.usage(of: "alice").first)
         #expect(Int(usage.objects + usage.versions) == model.values.joined().count, "seed \(seed)")
@@ -106,7 +106,7 @@ import Wire
         }
     }
 
-    @Test func manyVersionsOfSmallObjectLeaveTheShard() async throws {
+    @Test func inlineVersionsPerNameAreLimited() async throws {
         let fixture = try await bucket()
         for number in 0..<103 {
             try await fixture.must("PUT", "/mails/a", "\(number)", ["x-amz-server-side-encryption": "AES256"])
@@ -151,7 +151,7 @@ import Wire
         #expect(await fixture.status("DELETE", "/mails/a") == 204)
     }
 
-    @Test func newFormatsWaitForTheLevel() async throws {
+    @Test func newFormatsAreRefusedBelowTheirFormatLevel() async throws {
         let fixture = try await Fixture(level: FormatLevel(rawValue: 8))
         try await fixture.must("PUT", "/mails")
         try await fixture.must("PUT", "/mails/a", "x")

@@ -165,18 +165,18 @@ private actor S3Daemon {
         do throws(S3ListenFailure) {
             let endpoint = try await server.listen(at: configuration.listen)
             let jobs = Task {
-                async let checks: Void = store.health.keepChecking(among: cluster.jobs)
-                await store.keepSweeping(among: cluster.jobs)
+                async let checks: Void = store.health.runChecks(among: cluster.jobs)
+                await store.runSweeps(among: cluster.jobs)
                 await checks
             }
-            var place = GatewayReport(
+            var gatewayReport = GatewayReport(
                 name: "\(HostName.current):\(endpoint.port)",
                 addresses: ["\(encryption == nil ? "http" : "https")://\(endpoint)"])
-            place.followsCephClients = false
+            gatewayReport.followsCephClients = false
             let instance = Instance(
                 cluster: cluster, store: store, server: server, watches: watches, jobs: jobs,
-                reporter: GatewayReporter(cluster, place),
-                troubleReporter: DaemonReporter(cluster, kind: "s3", name: place.name) {
+                reporter: GatewayReporter(cluster, gatewayReport),
+                troubleReporter: DaemonReporter(cluster, kind: "s3", name: gatewayReport.name) {
                     .init(faults: store.health.faults, invalidRules: store.health.invalidRules)
                 })
             return (instance, endpoint)

@@ -122,9 +122,9 @@ package struct ChunkDecoder {
         var signed = ""
         var claimed: String?
         for line in text.split(whereSeparator: { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }) {
-            let words = String(decoding: line, as: UTF8.self).split(separator: ":", maxSplits: 1)
-            guard words.count == 2 else { throw Self.malformedBodyError }
-            let name = words[0].lowercased(), value = String(words[1].drop { $0 == " " })
+            let tokens = String(decoding: line, as: UTF8.self).split(separator: ":", maxSplits: 1)
+            guard tokens.count == 2 else { throw Self.malformedBodyError }
+            let name = tokens[0].lowercased(), value = String(tokens[1].drop { $0 == " " })
             if name == "x-amz-trailer-signature" {
                 claimed = value
             } else {

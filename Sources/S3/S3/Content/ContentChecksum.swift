@@ -38,7 +38,7 @@ package enum ChecksumKind: String, CaseIterable, Sendable {
 
 extension HeaderFields {
     /// The checksum that the request's headers declare.
-    func statedChecksum() throws(S3Error) -> (kind: ChecksumKind, value: String)? {
+    func declaredChecksum() throws(S3Error) -> (kind: ChecksumKind, value: String)? {
         let stated = ChecksumKind.allCases.flatMap { kind in Set(values(kind.field)).map { (kind: kind, value: $0) } }
         guard stated.count <= 1 else {
             throw S3Error(

@@ -10,7 +10,7 @@ package final class FormReader: ContentSource, @unchecked Sendable {
     private var buffer = Array("\r\n".utf8)
     private var fieldBytes = 0
     private var fileBytes: UInt64 = 0
-    private var isOver = false
+    private var hasTimedOut = false
     /// The sizes that the file may have.
     package var sizes: ClosedRange<UInt64> = 0 ... .max
 
@@ -32,10 +32,10 @@ package final class FormReader: ContentSource, @unchecked Sendable {
             return byte == UInt8(ascii: ";") && !isQuoted
         }
         for item in items {
-            let words = String(decoding: item, as: UTF8.self).split(
+            let tokens = String(decoding: item, as: UTF8.self).split(
                 atByte: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            guard words.count == 2, words[0].filter({ !$0.isWhitespace }).lowercased() == name else { continue }
-            let value = words[1].utf8.drop { $0 == UInt8(ascii: " ") }
+            guard tokens.count == 2, tokens[0].filter({ !$0.isWhitespace }).lowercased() == name else { continue }
+            let value = tokens[1].utf8.drop { $0 == UInt8(ascii: " ") }
             let isInQuotes = value.first == UInt8(ascii: "\"")
             return String(
                 decoding: value.dropFirst(isInQuotes ? 1 : 0).prefix { $0 != UInt8(ascii: isInQuotes ? "\"" : " ") },
@@ -106,7 +106,7 @@ package final class FormReader: ContentSource, @unchecked Sendable {
     }
 
     package func next() async throws(S3Error) -> Bytes? {
-        while !isOver {
+        while !hasTimedOut {
             let end = position(of: delimiter)
             // The last bytes may be the start of the delimiter.
             let count = end ?? max(0, buffer.count - delimiter.count + 1)
@@ -125,7 +125,7 @@ package final class FormReader: ContentSource, @unchecked Sendable {
 
     /// Skips what follows the file, as S3 does. That is usually the submit button.
     private func finish() async throws(S3Error) {
-        isOver = true
+        hasTimedOut = true
         guard fileBytes >= sizes.lowerBound else {
             throw S3Error(.entityTooSmall, "The form needs at least \(sizes.lowerBound) bytes")
         }

@@ -8,7 +8,7 @@ import Wire
 /// Used by one task at a time.
 package final class RequestBody: ContentSource, @unchecked Sendable {
     /// The body format that `x-amz-content-sha256` declares.
-    package enum Form: Hashable {
+    package enum Format: Hashable {
         /// Not chunked, with an optional SHA-256 in hexadecimal.
         case whole(String?)
         case chunks(isSigned: Bool, hasTrailers: Bool)
@@ -36,7 +36,7 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
     private(set) var received: UInt64 = 0
     private var decoder: ChunkDecoder?
     private var decodedBuffers: [Bytes] = []
-    private var isOver = false
+    private var hasTimedOut = false
 
     private let md5 = Digest(.md5)
     private let sha256: Digest?
@@ -55,12 +55,12 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
 
     /// `signatures` verifies the chunk signatures of a request that is signed in its header.
     package init(
-        _ source: any ContentSource, of request: S3Request, _ form: Form, _ signatures: ChunkDecoder.Signatures?,
+        _ source: any ContentSource, of request: S3Request, _ format: Format, _ signatures: ChunkDecoder.Signatures?,
         hasChecksum: Bool = true
     ) throws(S3Error) {
         self.source = source
         let fields = request.fields
-        switch form {
+        switch format {
         case .whole(let digest):
             expectedSHA256 = digest
             sha256 = digest == nil ? nil : Digest(.sha256)
@@ -104,7 +104,7 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
     }
 
     private func findChecksum(_ fields: HeaderFields) throws(S3Error) {
-        if let (kind, value) = try fields.statedChecksum() {
+        if let (kind, value) = try fields.declaredChecksum() {
             guard kind.isValue(value) else { throw S3Error(.badDigest, "Value for \(kind.field) header is invalid.") }
             declaredChecksum = (kind, value)
         } else if let trailer = fields["x-amz-trailer"]?.lowercased() {
@@ -116,11 +116,11 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
             throw S3Error(
                 .invalidRequest, "The algorithm type you specified in x-amz-sdk-checksum-algorithm is invalid.")
         }
-        if let statedKind { compute(statedKind) }
+        if let declaredKind { compute(declaredKind) }
     }
 
     /// The kind of the checksum that the client sends.
-    var statedKind: ChecksumKind? { declaredChecksum?.kind }
+    var declaredKind: ChecksumKind? { declaredChecksum?.kind }
 
     /// Adds an algorithm to `checksums`. Call it before reading the content.
     func compute(_ kind: ChecksumKind) {
@@ -128,9 +128,9 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
     }
 
     package func next() async throws(S3Error) -> Bytes? {
-        while decodedBuffers.isEmpty, !isOver {
+        while decodedBuffers.isEmpty, !hasTimedOut {
             guard let bytes = try await source.next() else {
-                isOver = true
+                hasTimedOut = true
                 try finish()
                 return nil
             }
@@ -185,7 +185,7 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
     }
 
     private func checkStated(_ trailers: HeaderFields) throws(S3Error) {
-        for (name, _) in trailers.all where name != statedKind?.field {
+        for (name, _) in trailers.all where name != declaredKind?.field {
             throw S3Error(.invalidRequest, "The trailer \(name) is not the one that x-amz-trailer announces")
         }
         guard let (kind, inHeader) = declaredChecksum else { return }

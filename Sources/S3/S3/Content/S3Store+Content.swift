@@ -10,7 +10,7 @@ struct StoredContent: Sendable {
     var location: ContentLocation
     /// The plain data, if it is to be stored inline in the index shard.
     var inlineData = Bytes.empty
-    /// The MD5, unless the client's key hides it.
+    /// The MD5 of the content. With SSE-C, a keyed hash of it.
     var digest: Bytes
     var checksums: [ChecksumKind: String] = [:]
 
@@ -54,7 +54,7 @@ private struct Buffer: Sendable {
     var isLast: Bool { bytes.count < lease.size }
 }
 
-/// Cuts a body into the buffers that are written to the cluster. Used by one task at a time.
+/// Splits a body into the buffers that are written to the cluster. Used by one task at a time.
 private final class BodyBuffers: @unchecked Sendable {
     private let body: RequestBody
     private let memory: MemoryBudget
@@ -65,8 +65,8 @@ private final class BodyBuffers: @unchecked Sendable {
 
     init(_ body: RequestBody, _ memory: MemoryBudget) { (self.body, self.memory) = (body, memory) }
 
-    /// The next bytes, limited by the end of their piece and by available memory. Empty at the end of the body. All but the last
-    /// buffer hold whole segments of encryption.
+    /// The next bytes, limited by the end of their piece and by available memory. Empty at the end of the body. All but
+    /// the last buffer hold whole segments of encryption.
     func next(for target: ContentTarget) async throws(S3Error) -> Buffer {
         let piece: UInt64 = 1 << UInt64(target.order)
         // Ask for one byte more than the declared length, so that the end of the body is read and verified.
@@ -110,14 +110,14 @@ extension S3Store {
         var target = target
         let size = first?.isLast == true ? body.received : body.length ?? .max
         if size < S3Limits.minBytesInDataPool { target.pool = nil }
-        let id = try await contentTracker.newBody(in: target.pool)
-        let place = ContentLocation.body(id, order: target.order)
+        let id = try await contentTracker.allocateID(in: target.pool)
+        let location = ContentLocation.body(id, order: target.order)
         if let failure = await write(&first, buffers, to: target, as: id, within: reservation) {
-            contentTracker.abandon(place, after: failure)
+            contentTracker.abandon(location, after: failure)
             throw failure
         }
-        reclaimer.noteStored(body.received)
-        return stored(at: place)
+        reclaimer.recordStored(body.received)
+        return stored(at: location)
     }
 
     /// Writes a body as it arrives, a few requests at a time. `next` is the first buffer; it is taken so that its
@@ -130,7 +130,7 @@ extension S3Store {
             // The piece of each write in flight, in ascending order.
             var (inFlight, failure): ([UInt64], S3Error?) = ([], nil)
             // An error with an uncertain outcome takes precedence, because it determines the cleanup.
-            func note(_ error: S3Error?) {
+            func recordFailure(_ error: S3Error?) {
                 if let error, failure == nil || error.isUncertain { failure = error }
             }
             do throws(S3Error) {
@@ -138,10 +138,11 @@ extension S3Store {
                     let piece = (next?.offset ?? 0) >> UInt64(target.order)
                     // The request's own memory covers one small buffer in flight.
                     let window = next?.lease.isSmall == true ? 1 : S3Limits.transfersInFlight
-                    // The search for orphans needs the first piece, and stops at a gap of a whole window.
+                    // Limit the gaps that a crash can leave: the orphan search needs the first piece, and stops after
+                    // `transfersInFlight` missing ones.
                     let lastPiece = inFlight.first.map { $0 == 0 && id.pool != nil ? 0 : $0 + UInt64(window - 1) }
                     if inFlight.count >= window || piece > lastPiece ?? piece, let ended = await group.next() {
-                        note(ended.error)
+                        recordFailure(ended.error)
                         if let index = inFlight.firstIndex(of: ended.piece) { inFlight.remove(at: index) }
                         continue
                     }
@@ -153,9 +154,9 @@ extension S3Store {
                     next = try await buffers.next(for: target)
                 }
             } catch {
-                note(error)
+                recordFailure(error)
             }
-            for await ended in group { note(ended.error) }
+            for await ended in group { recordFailure(ended.error) }
             return failure
         }
     }

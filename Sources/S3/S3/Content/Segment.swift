@@ -16,7 +16,7 @@ struct Segment: Sendable {
         (self.bucket, self.key, size, digest) = (bucket, key, entry.presented.size, entry.presented.tag.digest)
     }
 
-    /// The segments in the stored manifest of a static large object, which is what Swift's clients get.
+    /// Parses the stored manifest of a static large object. It is stored in the JSON format that Swift clients read.
     static func all(in manifest: Bytes) throws(S3Error) -> [Segment] {
         let segments = JSONValue(parsing: manifest)?.elements.map(Segment.init)
         guard let all = segments?.compactMap({ $0 }), all.count == segments?.count else {
@@ -36,7 +36,8 @@ struct Segment: Sendable {
 }
 
 extension [Segment] {
-    /// The size and ETag of the whole. The ETag has a number of parts, so that clients of S3 do not take it for an MD5.
+    /// The combined size and ETag of the segments. The ETag includes a part count, so that S3 clients do not check it
+    /// as an MD5.
     func joined() throws(S3Error) -> ObjectEntry.Joined {
         let size = reduce(0) { Swift.min($0 + $1.size, S3Limits.maxJoinedBytes + 1) }
         guard size <= S3Limits.maxJoinedBytes else {

@@ -13,7 +13,7 @@ enum Encryption: Sendable {
     static let algorithm = "AES256"
 
     /// The encryption of a new object; nil if the request names none.
-    init?(_ options: RequestOptions, namesKeyID: Bool) throws(S3Error) {
+    init?(_ options: RequestOptions, hasKMSKeyID: Bool) throws(S3Error) {
         let (method, key) = (options.encryption, try options.clientKey?.secret.get())
         guard method == nil || key == nil else {
             throw S3Error(.invalidArgument, "\(Self.header) does not go with your own encryption key")
@@ -21,7 +21,7 @@ enum Encryption: Sendable {
         guard method?.hasPrefix("aws:kms") != true else {
             throw S3Error(.notImplemented, "There is no key management service: use the algorithm \(Self.algorithm)")
         }
-        guard method ?? Self.algorithm == Self.algorithm, !namesKeyID else {
+        guard method ?? Self.algorithm == Self.algorithm, !hasKMSKeyID else {
             throw S3Error(.invalidArgument, "The encryption method must be \(Self.algorithm), without the ID of a key")
         }
         if let key { self = .client(key) } else if method != nil { self = .cluster } else { return nil }

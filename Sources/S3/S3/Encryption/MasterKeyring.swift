@@ -8,21 +8,21 @@ import Wire
 /// It encrypts only with a master key whose check value matches the one in the registry, so all gateways encrypt alike.
 /// Reads never depend on that check.
 package final class MasterKeyring: Sendable {
-    /// A number, with the gateway's key for it.
+    /// A key number, and this gateway's secret for it, if it has one.
     private struct Key: Hashable, Sendable {
         var number: UInt32
         var secret: Bytes?
 
-        /// Tells keys apart, and reveals nothing of them.
+        /// A fingerprint that identifies the secret without revealing it.
         var checkValue: Bytes? { secret.map { Digest.hmac(Bytes("check value"), key: $0) } }
     }
 
-    /// How a key fares with the stored objects that have its number.
-    private enum Trial: Sendable { case opens, fails, unused }
+    /// Whether a key decrypts the stored objects that have its number. `unused` means that there are none.
+    private enum SearchResult: Sendable { case opens, fails, unused }
 
     private struct State {
         var keys: MasterKeys?
-        var trials: [Key: Trial] = [:]
+        var searchResults: [Key: SearchResult] = [:]
         /// The uptime in milliseconds from which each search may be repeated.
         var repeatTimes: [Key: UInt64] = [:]
         var used: Set<UInt32> = []
@@ -34,7 +34,7 @@ package final class MasterKeyring: Sendable {
     private let keyScanner: WrappedKeyScanner
 
     private let state = Mutex(State())
-    private let trialsInFlight = SingleFlight<Key, Trial>()
+    private let searchesInFlight = SingleFlight<Key, SearchResult>()
 
     init(index: IndexPool, clock: GatewayClock, keyScanner: WrappedKeyScanner) {
         self.index = index
@@ -49,18 +49,19 @@ package final class MasterKeyring: Sendable {
 
     // MARK: Object keys
 
-    /// Gives a draft a key, which is new unless the content already has one.
-    func encrypt(_ draft: inout ObjectDraft, _ encryption: Encryption, keeping old: ObjectKey? = nil)
+    /// Sets the key of a new version, and wraps it. `old` is the key of content that is already encrypted; without it,
+    /// a key is generated.
+    func encrypt(_ draft: inout VersionDraft, _ encryption: Encryption, keeping old: ObjectKey? = nil)
         async throws(S3Error)
     {
         switch encryption {
         case .cluster:
-            let master = try await verifiedMasterKey()
+            let master = try await verifiedNewestKey()
             try await recordUse(ofMasterKey: master.number)
-            draft.key = old ?? ObjectKey(isOfClient: false)
+            draft.key = old ?? ObjectKey(usesClientKey: false)
             draft.details.key = draft.key?.wrapped(with: master.secret, number: master.number)
         case .client(let secret):
-            draft.key = old ?? ObjectKey(isOfClient: true)
+            draft.key = old ?? ObjectKey(usesClientKey: true)
             draft.details.key = draft.key?.wrapped(with: secret, number: nil)
         }
     }
@@ -75,7 +76,7 @@ package final class MasterKeyring: Sendable {
             guard let secret = keys?.secrets[number],
                 let key = ObjectKey(wrapped, wrapping: secret)
             else {
-                noteUse(of: number)
+                markUsed(number)
                 throw S3Error(
                     .internalError, "The object needs master key \(number), which this gateway lacks or has wrong")
             }
@@ -104,18 +105,18 @@ package final class MasterKeyring: Sendable {
 
     // MARK: Verification
 
-    /// Some object needs this number, or soon will.
-    private func noteUse(of number: UInt32) {
+    /// Records that an object uses this key number, so an earlier search that found none is outdated.
+    private func markUsed(_ number: UInt32) {
         state.withLock { state in
             state.used.insert(number)
-            state.trials = state.trials.filter { $0.key.number != number || $0.value != .unused }
+            state.searchResults = state.searchResults.filter { $0.key.number != number || $0.value != .unused }
         }
     }
 
     private var usedNumbers: Set<UInt32> { state.withLock { $0.used } }
 
-    /// The key for new objects. Throws unless it is the one that the cluster uses.
-    func verifiedMasterKey() async throws(S3Error) -> (number: UInt32, secret: Bytes) {
+    /// The master key for new objects. Throws if the cluster uses another key under its number.
+    func verifiedNewestKey() async throws(S3Error) -> (number: UInt32, secret: Bytes) {
         guard let newest = keys?.newest else {
             throw S3Error(
                 .notImplemented, "This gateway has no master key: its administrator must give it --master-keys")
@@ -129,14 +130,15 @@ package final class MasterKeyring: Sendable {
         return newest
     }
 
-    /// Tells the gateways that lack a key to look for objects that need it.
+    /// Records the first use of a key in the registry. Gateways without that key then search for objects that need it.
     private func recordUse(ofMasterKey number: UInt32) async throws(S3Error) {
         guard !usedNumbers.contains(number) else { return }
         try await index.registry.record(.usedMasterKey(number))
-        noteUse(of: number)
+        markUsed(number)
     }
 
-    func masterKeyFaults() async throws(S3Error) -> [String] {
+    /// Checks every key that this gateway has or the registry lists, and describes those that are wrong or missing.
+    func faults() async throws(S3Error) -> [String] {
         let (recorded, secrets) = (try await index.registry.masterKeys(), keys?.secrets ?? [:])
         var faults: [String] = []
         for number in Set(recorded.keys).union(secrets.keys) where !Task.isCancelled {
@@ -145,7 +147,7 @@ package final class MasterKeyring: Sendable {
             if key.secret == nil, isUseRecorded {
                 // Another gateway may store an object under this key at any time, so no search result is final.
                 let now = clock.uptime().milliseconds
-                state.withLock { if $0.repeatTimes[key] ?? 0 <= now { $0.trials[key] = nil } }
+                state.withLock { if $0.repeatTimes[key] ?? 0 <= now { $0.searchResults[key] = nil } }
             } else if key.secret != nil, !isUseRecorded, usedNumbers.contains(number) {
                 // The record was removed by `master-key forget`, or the registry was not available yet.
                 try await index.registry.record(.usedMasterKey(number))
@@ -155,53 +157,54 @@ package final class MasterKeyring: Sendable {
         return faults
     }
 
-    /// Returns what is wrong with a key. The first one that fits the stored objects has its check value recorded.
+    /// Returns the fault of a key, if any. If its number has no check value yet, records one, unless the key fails to
+    /// decrypt the stored objects.
     private func verify(_ key: Key, against recorded: Bytes?) async throws(S3Error) -> String? {
         let advice =
             "give it the right file, and send it SIGHUP. If the key is lost, run `nacre s3 master-key forget \(key.number)`"
         guard let own = key.checkValue else {
-            return try await trial(of: key) == .unused
+            return try await searchResult(of: key) == .unused
                 ? nil : "it lacks master key \(key.number), which objects need: \(advice)"
         }
         var valid = recorded
         if recorded == nil {
-            // Other gateways may have used the number while nothing could be recorded.
+            // Search again: other gateways may have used this number before the registry was available.
             if await index.registry.isAvailable {
-                state.withLock { if $0.trials[key] == .unused { $0.trials[key] = nil } }
+                state.withLock { if $0.searchResults[key] == .unused { $0.searchResults[key] = nil } }
             }
             var fits = try await index.registry.value(.hasAllMasterKeys) != nil
-            if !fits { fits = try await trial(of: key) != .fails }
+            if !fits { fits = try await searchResult(of: key) != .fails }
             if fits { valid = try await index.registry.record(.masterKey(key.number), own) }
         }
         state.withLock { if valid == own { $0.verified.insert(key) } else { $0.verified.remove(key) } }
         return valid == own ? nil : "its master key \(key.number) is not the one that the cluster uses: \(advice)"
     }
 
-    private func trial(of key: Key) async throws(S3Error) -> Trial {
-        if let known = state.withLock({ $0.trials[key] }) { return known }
-        return try await trialsInFlight.answer(key) { [self] () async throws(S3Error) in
-            var (trial, numbers) = (Trial.unused, Set<UInt32>())
+    private func searchResult(of key: Key) async throws(S3Error) -> SearchResult {
+        if let known = state.withLock({ $0.searchResults[key] }) { return known }
+        return try await searchesInFlight.run(key) { [self] () async throws(S3Error) in
+            var (result, numbers) = (SearchResult.unused, Set<UInt32>())
             let began = clock.uptime().milliseconds
             try await keyScanner.forEachWrappedKey { number, wrapped in
                 numbers.insert(number)
                 guard number == key.number else { return true }
-                trial = key.secret.flatMap { ObjectKey(wrapped, wrapping: $0) } == nil ? .fails : .opens
+                result = key.secret.flatMap { ObjectKey(wrapped, wrapping: $0) } == nil ? .fails : .opens
                 // Gateways of earlier releases may have used different keys under one number.
-                return trial == .fails && key.secret != nil
+                return result == .fails && key.secret != nil
             }
-            // From now on, a new key needs no search.
-            if trial == .unused, numbers.isSubset(of: try await index.registry.masterKeys().keys) {
+            // All keys in use have check values, so a key with a new number needs no search.
+            if result == .unused, numbers.isSubset(of: try await index.registry.masterKeys().keys) {
                 try await index.registry.record(.hasAllMasterKeys)
             }
             let ended = max(began, clock.uptime().milliseconds)
             let repeatTime = ended + (ended - began) * S3Limits.keySearchPauseFactor
-            state.withLock { ($0.trials[key], $0.repeatTimes[key]) = (trial, repeatTime) }
-            return trial
+            state.withLock { ($0.searchResults[key], $0.repeatTimes[key]) = (result, repeatTime) }
+            return result
         }
     }
 
     /// How many versions and uploads each master key encrypts. This reads the whole index.
-    package func masterKeyUse() async throws(S3Error) -> [UInt32: UInt64] {
+    package func versionCounts() async throws(S3Error) -> [UInt32: UInt64] {
         var counts = try await index.registry.masterKeys().mapValues { _ in UInt64(0) }
         try await keyScanner.forEachWrappedKey { number, _ in
             counts[number, default: 0] += 1

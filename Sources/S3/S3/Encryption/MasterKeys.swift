@@ -12,9 +12,9 @@ package struct MasterKeys: Sendable {
     package init(_ text: String) throws(WireError) {
         var all: [(number: UInt32, secret: Bytes)] = []
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
-            let words = line.prefix { $0 != "#" }.split { $0.isWhitespace || $0 == "\u{feff}" }.map(String.init)
-            guard !words.isEmpty else { continue }
-            guard words.count == 2, let number = UInt32(words[0]), let secret = Base64.decode(words[1]),
+            let tokens = line.prefix { $0 != "#" }.split { $0.isWhitespace || $0 == "\u{feff}" }.map(String.init)
+            guard !tokens.isEmpty else { continue }
+            guard tokens.count == 2, let number = UInt32(tokens[0]), let secret = Base64.decode(tokens[1]),
                 secret.count == AESGCM.keySize
             else { throw WireError("line \(index + 1) is not a number and \(AESGCM.keySize) bytes in Base64") }
             guard !all.contains(where: { $0.number == number }) else {

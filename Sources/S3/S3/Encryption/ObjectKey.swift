@@ -3,18 +3,18 @@ import S3Format
 import SecureTransport
 import Wire
 
-/// The random key of an encrypted object. Each use has its own key, derived from this one.
+/// The random key of an encrypted object. Separate keys for its content, ETag and checksum are derived from it.
 struct ObjectKey: Sendable {
     private let secret: Bytes
-    /// With a key of the client, not even digests of the content may be stored.
-    private let isOfClient: Bool
+    /// True for SSE-C, where digests of the content must not be stored in plain text either.
+    private let usesClientKey: Bool
 
-    init(isOfClient: Bool) { (secret, self.isOfClient) = (.unguessable(AESGCM.keySize), isOfClient) }
+    init(usesClientKey: Bool) { (secret, self.usesClientKey) = (.unguessable(AESGCM.keySize), usesClientKey) }
 
     /// Nil if `wrapping` is not the key that wrapped it.
     init?(_ wrapped: ObjectDetails.WrappedKey, wrapping: Bytes) {
         guard let secret = Self.open(wrapped.sealed, with: wrapping) else { return nil }
-        (self.secret, isOfClient) = (secret, wrapped.masterKey == nil)
+        (self.secret, usesClientKey) = (secret, wrapped.masterKey == nil)
     }
 
     func wrapped(with wrapping: Bytes, number: UInt32?) -> ObjectDetails.WrappedKey {
@@ -34,25 +34,25 @@ struct ObjectKey: Sendable {
 
     private func derived(_ use: String) -> Bytes { Digest.hmac(Bytes(use), key: secret) }
 
-    /// The cipher of a body, or for nil of inline content. A part that is uploaded twice has two bodies, so no nonce is
-    /// used twice with one key.
+    /// The cipher of a body; nil selects inline content. Each body has its own key, so uploading a part twice never
+    /// reuses a nonce.
     func cipher(for body: BodyID?) -> ContentCipher {
         ContentCipher(key: derived(body.map { "body \($0.instance) \($0.number)" } ?? "inline"))
     }
 
-    /// What is stored in place of an MD5.
+    /// The MD5 as it is stored. With SSE-C, this is a keyed hash of it.
     func conceal(digest: Bytes) -> Bytes {
-        isOfClient ? Digest.hmac(digest, key: derived("etag"))[0..<digest.count] : digest
+        usesClientKey ? Digest.hmac(digest, key: derived("etag"))[0..<digest.count] : digest
     }
 
-    /// What is stored in place of a checksum.
+    /// The checksum as it is stored. With SSE-C, it is encrypted.
     func conceal(_ checksum: String) -> String {
-        isOfClient && !checksum.isEmpty
+        usesClientKey && !checksum.isEmpty
             ? Base64.encode(Self.seal(Bytes(checksum), with: derived("checksum"))) : checksum
     }
 
     func reveal(_ stored: String) -> String {
-        guard isOfClient else { return stored }
+        guard usesClientKey else { return stored }
         return Base64.decode(stored).flatMap { Self.open($0, with: derived("checksum")) }.map { String($0) } ?? ""
     }
 }

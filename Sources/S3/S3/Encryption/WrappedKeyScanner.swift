@@ -21,7 +21,7 @@ struct WrappedKeyScanner: Sendable {
         for name in try await catalog.bucketNames() {
             do throws(S3Error) {
                 let bucket = try await catalog.bucket(name)
-                // In this order, an upload that is completed meanwhile is not missed.
+                // Scan uploads before versions, so that an upload that completes meanwhile is not missed.
                 guard try await visitUploads(of: bucket, visit), try await visitEncryptedVersions(of: bucket, visit)
                 else { return }
             } catch {

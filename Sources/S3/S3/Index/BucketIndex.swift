@@ -56,7 +56,7 @@ final class BucketIndex: Sendable {
         var bucket = bucket
         var shardID = shardMaps.shardID(of: name, in: bucket.record.id)
         var missing: Set<IndexShardID> = []
-        for round in 0..<S3Limits.shardLookups {
+        for attempt in 0..<S3Limits.shardLookups {
             guard
                 let outputs = try await index.perform(
                     steps, on: shardID.object(of: bucket.name), unless: [Errno.noEntry, Errno.noData], what)
@@ -72,9 +72,9 @@ final class BucketIndex: Sendable {
                 bucket = try await successor(of: bucket)
                 shardID = .first
             } else if range.contains(name) {
-                shardMaps.note(shardID, from: range.start, in: bucket.record.id)
+                shardMaps.record(shardID, from: range.start, in: bucket.record.id)
                 return ShardOutput(shardID: shardID, range: range, outputs: Array(outputs.dropFirst()))
-            } else if round == 1 || shardID == .first, let hint = try await resharder.hint(for: name, in: bucket),
+            } else if attempt == 1 || shardID == .first, let hint = try await resharder.hint(for: name, in: bucket),
                 hint != shardID,
                 !missing.contains(hint)
             {
@@ -89,8 +89,8 @@ final class BucketIndex: Sendable {
     }
 
     /// Changes omap entries in the shard that holds `name`. On return, the change is durable on all replicas. Returns
-    /// false if the object's entry no longer matches `expected`, or a `VersionChange`. After ServiceUnavailable, the change may still take
-    /// effect.
+    /// false if the object's entry no longer matches `expected`, or a `VersionChange`. After ServiceUnavailable, the
+    /// change may still take effect.
     @discardableResult
     func apply(
         _ changes: [IndexShardChange], at name: Bytes, of bucket: S3Bucket, expecting expected: ExpectedEntry = .any
@@ -112,7 +112,7 @@ final class BucketIndex: Sendable {
             let shardID = shardMaps.shardID(of: name, in: bucket.record.id)
             let object = shardID.object(of: bucket.name)
             do throws(RADOSError) {
-                followUp(try await index.pool.perform(steps, on: object), from: shardID, of: bucket)
+                startMaintenance(try await index.pool.perform(steps, on: object), from: shardID, of: bucket)
                 return true
             } catch {
                 guard error.isAnswer else { throw S3Error(error, what) }
@@ -155,9 +155,9 @@ final class BucketIndex: Sendable {
         _ changes: [IndexShardChange], at name: Bytes, of bucket: S3Bucket, since: S3Timestamp
     ) async throws(S3Error) -> Bool {
         let shardID = shardMaps.shardID(of: name, in: bucket.record.id)
-        let place = ShardAddress(shardObject: shardID.object(of: bucket.name), bucket: bucket.record.id)
+        let shard = ShardAddress(shardObject: shardID.object(of: bucket.name), bucket: bucket.record.id)
         let others: [ChangeQueue.Member]
-        switch await changeQueue.join(place, changes, since: since) {
+        switch await changeQueue.join(shard, changes, since: since) {
         case .ended(.done): return true
         case .ended(.retrySingly): return false
         case .ended(.failed(let error)): throw error
@@ -168,13 +168,13 @@ final class BucketIndex: Sendable {
             bucket: bucket.record.id, now: oldest, changes: changes + others.flatMap(\.changes))
         var outcome = ChangeQueue.Outcome.done
         do throws(RADOSError) {
-            followUp(
-                try await index.pool.perform(Self.steps(of: request), on: place.shardObject), from: shardID, of: bucket)
+            startMaintenance(
+                try await index.pool.perform(Self.steps(of: request), on: shard.shardObject), from: shardID, of: bucket)
         } catch {
             // An error may concern only one of the changes. After a timeout, all may have been applied.
             outcome = error.isAnswer ? .retrySingly : .failed(S3Error(error, "changing bucket \(bucket.name)"))
         }
-        changeQueue.finish(place, after: outcome)
+        changeQueue.finish(shard, after: outcome)
         for other in others { other.end(outcome) }
         switch outcome {
         case .done: return true
@@ -185,10 +185,10 @@ final class BucketIndex: Sendable {
 
     /// Collects garbage and starts a split, as the shard's reply requires. A resent request has no output, so the sweep
     /// finds its garbage.
-    private func followUp(_ outputs: [Bytes], from shardID: IndexShardID, of bucket: S3Bucket) {
+    private func startMaintenance(_ outputs: [Bytes], from shardID: IndexShardID, of bucket: S3Bucket) {
         guard let output = outputs.last, let outcome = try? IndexShardOutcome(decoding: output) else { return }
-        let place = ShardAddress(shardObject: shardID.object(of: bucket.name), bucket: bucket.record.id)
-        collector.add(outcome.garbage, of: place)
+        let shard = ShardAddress(shardObject: shardID.object(of: bucket.name), bucket: bucket.record.id)
+        collector.add(outcome.garbage, of: shard)
         resharder.splitIfNeeded(shardID, of: bucket, outcome.sums)
     }
 
@@ -215,7 +215,7 @@ final class BucketIndex: Sendable {
         let gone = evictRemoved(bucket)
         guard let new = try await catalog.findBucket(bucket.name) else { throw gone }
         guard new.record.owner == bucket.record.owner else { throw .denied }
-        guard new.succeeds(bucket) else { throw .bucketRecreated }
+        guard new.canReplace(bucket) else { throw .bucketRecreated }
         return new
     }
 

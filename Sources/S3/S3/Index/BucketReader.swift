@@ -21,7 +21,7 @@ struct BucketReader: Sendable {
         }
     }
 
-    /// A version, or for nil the newest one. It may be a delete marker, or have expired.
+    /// Reads a version, or the newest one if `id` is nil. The result may be a delete marker, or may have expired.
     func version(
         _ id: VersionID?, of key: Name, in bucket: S3Bucket, hasContent: Bool = false
     ) async throws(S3Error) -> StoredObject? {
@@ -34,21 +34,21 @@ struct BucketReader: Sendable {
         }
         if bucket.record.versioning == .off {
             let rows: [IndexShardRow] = hasContent ? [.entry, .details, .content] : [.entry, .details]
-            let answer = try await bucketIndex.read([.getOmap(keys: rows.map { $0.key(name) })], at: name, of: bucket)
+            let reply = try await bucketIndex.read([.getOmap(keys: rows.map { $0.key(name) })], at: name, of: bucket)
             let current = try decode(what) { () throws(WireError) -> StoredObject? in
-                let found = try Omap.rows(in: answer.outputs[0])
+                let found = try Omap.rows(in: reply.outputs[0])
                 func value(_ row: IndexShardRow) -> Bytes? { found.first { $0.key[0] == row.rawValue }?.value }
                 guard let row = value(.entry) else { return nil }
                 return try object(row, value(.details), value(.content))
             }
-            // Versioning may have been enabled a moment ago.
+            // Versioning may have been enabled since the bucket was cached.
             guard current?.entry.isNumbered == true else { return id ?? .null == .null ? current : nil }
         }
         let lookup = VersionLookup(name, id, wantsContent: hasContent)
         let call = ClassCall(IndexShardRequest.className, VersionLookup.method, input: lookup.encoded, changes: false)
-        let answer = try await bucketIndex.read([.call(call)], at: name, of: bucket)
+        let reply = try await bucketIndex.read([.call(call)], at: name, of: bucket)
         return try decode(what) { () throws(WireError) in
-            var reader = ByteReader(answer.outputs[0])
+            var reader = ByteReader(reply.outputs[0])
             let parts = try reader.readArray(atMost: 3) { r throws(WireError) in
                 try r.readBytes(atMost: S3FormatLimits.details)
             }
@@ -56,7 +56,7 @@ struct BucketReader: Sendable {
         }
     }
 
-    /// The stored headers of listed objects. One that was replaced since it was listed may have none.
+    /// The stored headers of listed objects. An object that was replaced since the listing may be left out.
     func details(of objects: [(name: Name, entry: ObjectEntry)], in bucket: S3Bucket) async throws(S3Error) -> [Name:
         ObjectDetails]
     {
@@ -68,14 +68,14 @@ struct BucketReader: Sendable {
                 return size <= S3Limits.bytesPerBatch
             }
             let keys = batch.map { IndexShardRow.details.key($0.entry.version.rowName(Bytes($0.name.text))) }
-            let answer = try await bucketIndex.read([.getOmap(keys: keys)], at: Bytes(first.name.text), of: bucket)
+            let reply = try await bucketIndex.read([.getOmap(keys: keys)], at: Bytes(first.name.text), of: bucket)
             let names = Dictionary(zip(keys, batch.map(\.name))) { $1 }
             try decode("listing bucket \(bucket.name)") { () throws(WireError) in
-                for row in try Omap.rows(in: answer.outputs[0]) {
+                for row in try Omap.rows(in: reply.outputs[0]) {
                     if let name = names[row.key] { found[name] = try ObjectDetails(decoding: row.value) }
                 }
             }
-            rest = rest.dropFirst(batch.count { answer.range.contains(Bytes($0.name.text)) })
+            rest = rest.dropFirst(batch.count { reply.range.contains(Bytes($0.name.text)) })
         }
         return found
     }
@@ -92,9 +92,9 @@ struct BucketReader: Sendable {
             let step = ObjectOperation.listOmap(
                 after: IndexShardRow.entry.key(collection.after), prefix: IndexShardRow.entry.key(prefix),
                 limit: UInt32(count))
-            let answer = try await bucketIndex.read([step], at: position, of: bucket)
+            let reply = try await bucketIndex.read([step], at: position, of: bucket)
             let rows = try decode(what) { () throws(WireError) in
-                let rows = try Omap.page(answer.outputs[0])
+                let rows = try Omap.page(reply.outputs[0])
                 for row in rows.rows where !collection.page.isTruncated {
                     try collection.add(IndexShardRow.name(in: row.key), row.value)
                 }
@@ -104,7 +104,7 @@ struct BucketReader: Sendable {
             if rows.hasMore {
                 position = collection.after
             } else {
-                guard let end = answer.range.end, prefix.isEmpty || end < Omap.end(of: prefix) else {
+                guard let end = reply.range.end, prefix.isEmpty || end < Omap.end(of: prefix) else {
                     return collection.page
                 }
                 position = max(end, collection.after)
@@ -131,10 +131,10 @@ struct BucketReader: Sendable {
                 limit: limit),
             .listOmap(after: after.key, prefix: IndexShardRow.version.key(prefix), limit: limit),
         ]
-        let answer = try await bucketIndex.read(steps, at: max(after.name, prefix), of: bucket)
+        let reply = try await bucketIndex.read(steps, at: max(after.name, prefix), of: bucket)
         var (found, complete): ([ListedVersion], [VersionPosition]) = ([], [])
         try decode("listing bucket \(bucket.name)") { () throws(WireError) in
-            for output in answer.outputs {
+            for output in reply.outputs {
                 let page = try Omap.page(output)
                 found += try page.rows.map(ListedVersion.init)
                 guard page.hasMore, let last = found.last else { continue }
@@ -149,7 +149,7 @@ struct BucketReader: Sendable {
             if found[index].name != previous { found[index].isLatest = true }
             previous = found[index].name
         }
-        if next == nil, let end = answer.range.end, prefix.isEmpty || end < Omap.end(of: prefix) {
+        if next == nil, let end = reply.range.end, prefix.isEmpty || end < Omap.end(of: prefix) {
             next = VersionPosition(before: end)
         }
         return (found, next)
@@ -210,9 +210,9 @@ struct BucketReader: Sendable {
 
     /// Whether the bucket index lists the upload. After a gateway crash, the index entry may be all that exists.
     func isListed(_ upload: UInt64, of name: Bytes, in bucket: S3Bucket) async throws(S3Error) -> Bool {
-        let answer = try await bucketIndex.read([.getOmap(keys: [UploadEntry.key(name, upload)])], at: name, of: bucket)
+        let reply = try await bucketIndex.read([.getOmap(keys: [UploadEntry.key(name, upload)])], at: name, of: bucket)
         return try decode("reading an upload") { () throws(WireError) in
-            var reader = ByteReader(answer.outputs[0])
+            var reader = ByteReader(reply.outputs[0])
             return try reader.readU32() > 0
         }
     }
@@ -249,21 +249,21 @@ struct BucketReader: Sendable {
         let what = "listing uploads of bucket \(bucket.name)"
         let prefix = Bytes(prefix.text)
         var found: [(name: Bytes, entry: UploadEntry)] = []
-        var (after, place) = (after, max(IndexShardRow.name(in: after), prefix))
+        var (after, position) = (after, max(IndexShardRow.name(in: after), prefix))
         while found.count <= limit {
             let step = ObjectOperation.listOmap(
                 after: after, prefix: IndexShardRow.upload.key(prefix), limit: UInt32(limit + 1 - found.count))
-            let answer = try await bucketIndex.read([step], at: place, of: bucket)
+            let reply = try await bucketIndex.read([step], at: position, of: bucket)
             let page = try decode(what) { () throws(WireError) in
-                let page = try Omap.page(answer.outputs[0])
+                let page = try Omap.page(reply.outputs[0])
                 found += try page.rows.map { row throws(WireError) in try UploadEntry.read(row) }
                 return page
             }
             if page.hasMore { break }
             // The next shard may be merged into this one before it is read.
             after = page.rows.last?.key ?? after
-            guard let end = answer.range.end, prefix.isEmpty || end < Omap.end(of: prefix) else { break }
-            place = end
+            guard let end = reply.range.end, prefix.isEmpty || end < Omap.end(of: prefix) else { break }
+            position = end
         }
         return (Array(found.prefix(limit)), found.count > limit)
     }

@@ -32,14 +32,14 @@ final class ChangeQueue: Sendable {
     /// The waiting changes of each shard with a request in flight.
     private let waiting = Mutex<[ShardAddress: [Member]]>([:])
 
-    func join(_ place: ShardAddress, _ changes: [IndexShardChange], since: S3Timestamp) async -> NextStep {
+    func join(_ shard: ShardAddress, _ changes: [IndexShardChange], since: S3Timestamp) async -> NextStep {
         await withCheckedContinuation { continuation in
             let isFirst = waiting.withLock { waiting in
-                guard waiting[place] != nil else {
-                    waiting[place] = []
+                guard waiting[shard] != nil else {
+                    waiting[shard] = []
                     return true
                 }
-                waiting[place]?.append(Member(changes: changes, since: since, continuation: continuation))
+                waiting[shard]?.append(Member(changes: changes, since: since, continuation: continuation))
                 return false
             }
             if isFirst { continuation.resume(returning: .send([])) }
@@ -48,26 +48,26 @@ final class ChangeQueue: Sendable {
 
     /// Ends a request, and lets the first waiting task send the next one. If the shard did not answer, all tasks fail,
     /// because otherwise each would wait for the same timeout in turn.
-    func finish(_ place: ShardAddress, after outcome: Outcome) {
+    func finish(_ shard: ShardAddress, after outcome: Outcome) {
         if case .failed(let error) = outcome {
-            let members = waiting.withLock { $0.removeValue(forKey: place) ?? [] }
+            let members = waiting.withLock { $0.removeValue(forKey: shard) ?? [] }
             for member in members { member.end(.failed(error.forUnsentRequest)) }
             return
         }
         let next = waiting.withLock { waiting -> ArraySlice<Member> in
-            guard let members = waiting[place], !members.isEmpty else {
-                waiting[place] = nil
+            guard let members = waiting[shard], !members.isEmpty else {
+                waiting[shard] = nil
                 return []
             }
             var (count, size) = (0, 0)
-            let together = members.prefix { member in
+            let fitting = members.prefix { member in
                 count += member.changes.count
                 size += member.changes.reduce(0) { $0 + $1.size }
                 return count <= S3Limits.changesPerBatch && size <= S3Limits.bytesPerBatch
             }
-            let chosen = together.isEmpty ? members.prefix(1) : together
-            waiting[place] = Array(members.dropFirst(chosen.count))
-            return chosen
+            let batch = fitting.isEmpty ? members.prefix(1) : fitting
+            waiting[shard] = Array(members.dropFirst(batch.count))
+            return batch
         }
         next.first?.continuation.resume(returning: .send(Array(next.dropFirst())))
     }

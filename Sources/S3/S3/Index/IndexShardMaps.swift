@@ -12,13 +12,13 @@ final class IndexShardMaps: Sendable {
     }
 
     /// Records that a shard begins at `start`.
-    func note(_ shardID: IndexShardID, from start: Bytes, in bucket: UniqueID) {
+    func record(_ shardID: IndexShardID, from start: Bytes, in bucket: UniqueID) {
         guard shardID != .first else { return }
         maps.withLock { maps in
             if maps.count >= S3Limits.maxCachedRecords || maps[bucket]?.count ?? 0 >= S3Limits.cachedShards {
                 maps = [:]
             }
-            maps[bucket, default: IndexShardMap()].note(shardID, from: start)
+            maps[bucket, default: IndexShardMap()].record(shardID, from: start)
         }
     }
 
@@ -49,7 +49,7 @@ private struct IndexShardMap {
         return count == 0 ? .first : shards[count - 1].shardID
     }
 
-    mutating func note(_ shardID: IndexShardID, from start: Bytes) {
+    mutating func record(_ shardID: IndexShardID, from start: Bytes) {
         let count = count(upTo: start)
         if count > 0, shards[count - 1].start == start {
             shards[count - 1].shardID = shardID

@@ -63,13 +63,13 @@ final class Resharder: Sendable {
     /// Splits a shard in the background, if its totals exceed the thresholds.
     func splitIfNeeded(_ shardID: IndexShardID, of bucket: S3Bucket, _ sums: IndexShardUsage) {
         guard shardSizes.needsSplit(sums) else { return }
-        let place = BucketShard(bucket: bucket.record.id, shardID: shardID)
-        guard shardsBeingSplit.withLock({ $0.insert(place).inserted }) else { return }
+        let shard = BucketShard(bucket: bucket.record.id, shardID: shardID)
+        guard shardsBeingSplit.withLock({ $0.insert(shard).inserted }) else { return }
         Task {
             do throws(S3Error) { try await splitNow(shardID, of: bucket) } catch {
                 report("bucket \(bucket.name) has an index shard that cannot be split now: \(error)")
             }
-            shardsBeingSplit.withLock { _ = $0.remove(place) }
+            shardsBeingSplit.withLock { _ = $0.remove(shard) }
         }
     }
 
@@ -94,7 +94,7 @@ final class Resharder: Sendable {
     }
 
     /// The result of a request to change a shard's range.
-    private enum Reshaping {
+    private enum ReshapeResult {
         case done(IndexShardRange)
         /// The shard has changed or is gone.
         case changed
@@ -105,7 +105,7 @@ final class Resharder: Sendable {
     /// Changes a shard's range, and adds the omap entries in `rows`.
     private func reshape(
         _ shardID: IndexShardID, of bucket: S3Bucket, _ change: IndexShardReshape, adding rows: [KeyValue] = []
-    ) async throws(S3Error) -> Reshaping {
+    ) async throws(S3Error) -> ReshapeResult {
         var change = change
         change.new.changes = change.old.changes + 1
         let call = ClassCall(IndexShardRequest.className, IndexShardReshape.method, input: change.input, changes: true)
@@ -141,21 +141,23 @@ final class Resharder: Sendable {
             return
         }
         guard range.moving == nil else { return try await finishMove(of: shardID, in: bucket) }
-        guard shardSizes.needsSplit(sums), let middle = try await middle(of: shardID, in: bucket) else { return }
+        guard shardSizes.needsSplit(sums), let splitPoint = try await splitPoint(of: shardID, in: bucket) else {
+            return
+        }
         // Create the new shard before any gateway can copy to it, so that a late copy cannot recreate it after removal.
-        let heir = IndexShardID(UInt64.random(in: 1 ... .max))
-        _ = try await index.perform([.create(exclusive: true)], on: heir.object(of: bucket.name), "dividing a bucket")
+        let target = IndexShardID(UInt64.random(in: 1 ... .max))
+        _ = try await index.perform([.create(exclusive: true)], on: target.object(of: bucket.name), "dividing a bucket")
         var frozen = range
-        frozen.moving = IndexShardRange.Move(start: middle, other: heir, isArriving: false)
+        frozen.moving = IndexShardRange.Move(start: splitPoint, other: target, isArriving: false)
         guard case .done = try await reshape(shardID, of: bucket, IndexShardReshape(range, to: frozen)) else {
-            _ = try await index.perform([.remove], on: heir.object(of: bucket.name), unless: [Errno.noEntry], "")
+            _ = try await index.perform([.remove], on: target.object(of: bucket.name), unless: [Errno.noEntry], "")
             return
         }
         try await finishMove(of: shardID, in: bucket)
     }
 
     /// The name that has about half of a shard's versions before it; nil if there are fewer than two names.
-    private func middle(of shardID: IndexShardID, in bucket: S3Bucket) async throws(S3Error) -> Bytes? {
+    private func splitPoint(of shardID: IndexShardID, in bucket: S3Bucket) async throws(S3Error) -> Bytes? {
         let what = "dividing a bucket"
         var counts: [Bytes: UInt64] = [:]
         for kind in [IndexShardRow.entry, .history] {
@@ -195,7 +197,7 @@ final class Resharder: Sendable {
 
     /// Finishes a shard's move. Concurrent callers share one attempt, because each would copy all omap entries.
     func finishMove(of shardID: IndexShardID, in bucket: S3Bucket) async throws(S3Error) {
-        try await moves.answer(BucketShard(bucket: bucket.record.id, shardID: shardID)) { [self] () throws(S3Error) in
+        try await moves.run(BucketShard(bucket: bucket.record.id, shardID: shardID)) { [self] () throws(S3Error) in
             try await finishMoveNow(of: shardID, in: bucket)
         }
     }
@@ -209,7 +211,7 @@ final class Resharder: Sendable {
             return
         }
         let (rows, sums) = try await rows(of: shardID, in: bucket, from: move.start, IndexShardRow.ofNames)
-        guard let heir = try await copy(rows, sums, of: range, move, in: bucket) else {
+        guard let target = try await copy(rows, sums, of: range, move, in: bucket) else {
             // No copy has completed and none can any more, so the range stays in this shard and is unfrozen.
             var whole = range
             whole.moving = nil
@@ -218,11 +220,11 @@ final class Resharder: Sendable {
         }
         var rest = range
         (rest.end, rest.next, rest.moving) = (move.start, move.other, nil)
-        var cut = IndexShardReshape(range, to: rest)
-        cut.leaving = sums
-        guard case .done = try await reshape(shardID, of: bucket, cut) else { return }
-        shardMaps.note(move.other, from: move.start, in: bucket.record.id)
-        await note([(shardID, rest.end), (move.other, heir.end)], in: bucket)
+        var truncation = IndexShardReshape(range, to: rest)
+        truncation.leaving = sums
+        guard case .done = try await reshape(shardID, of: bucket, truncation) else { return }
+        shardMaps.record(move.other, from: move.start, in: bucket.record.id)
+        await storeHints([(shardID, rest.end), (move.other, target.end)], in: bucket)
     }
 
     /// Fills the new shard and activates it. Returns nil if that shard is gone, or was removed for lack of space.
@@ -230,44 +232,44 @@ final class Resharder: Sendable {
         _ rows: [KeyValue], _ sums: IndexShardUsage, of range: IndexShardRange, _ move: IndexShardRange.Move,
         in bucket: S3Bucket
     ) async throws(S3Error) -> IndexShardRange? {
-        var heir = IndexShardRange(of: bucket.record.id)
-        (heir.start, heir.end, heir.next) = (move.start, range.end, range.next)
+        var target = IndexShardRange(of: bucket.record.id)
+        (target.start, target.end, target.next) = (move.start, range.end, range.next)
         // Never write to a shard that is already active: its entries may be newer.
         let isNew = ObjectOperation.compareAttribute(name: IndexShardRange.attribute, .equal, value: .bytes(.empty))
         let begin: [ObjectOperation] = [
             .setOmap(entries: [KeyValue(IndexShardRow.sums.prefix, sums.encoded)]),
-            .setAttribute(name: IndexShardRange.attribute, value: heir.encoded),
+            .setAttribute(name: IndexShardRange.attribute, value: target.encoded),
         ]
         let errnos: Set<Int32> = [Errno.canceled, Errno.noEntry]
-        for steps in Self.parts(of: rows).map({ [.setOmap(entries: $0)] }) + [begin] {
+        for steps in Self.batches(of: rows).map({ [.setOmap(entries: $0)] }) + [begin] {
             switch try await outcome(of: [.assertExists, isNew] + steps, on: move.other, in: bucket, errnos) {
             case 0: continue
-            case Errno.canceled: return heir
+            case Errno.canceled: return target
             case Errno.noEntry: return nil
             default:
                 // Remove the new shard, unless another gateway found space and completed it.
                 let errno = try await outcome(of: [.assertExists, isNew, .remove], on: move.other, in: bucket, errnos)
-                return errno == Errno.canceled ? heir : nil
+                return errno == Errno.canceled ? target : nil
             }
         }
-        return heir
+        return target
     }
 
-    /// Cuts omap entries into batches that each fit into a request.
-    private static func parts(of rows: [KeyValue]) -> [[KeyValue]] {
-        var (parts, size): ([[KeyValue]], Int) = ([], 0)
+    /// Splits omap entries into batches that each fit into a request.
+    private static func batches(of rows: [KeyValue]) -> [[KeyValue]] {
+        var (batches, size): ([[KeyValue]], Int) = ([], 0)
         for row in rows {
             let bytes = row.key.count + row.value.count
-            if parts.isEmpty || size + bytes > S3Limits.bytesPerCopy
-                || parts[parts.count - 1].count == S3Limits.entriesPerCopy
+            if batches.isEmpty || size + bytes > S3Limits.bytesPerCopy
+                || batches[batches.count - 1].count == S3Limits.entriesPerCopy
             {
-                parts.append([])
+                batches.append([])
                 size = 0
             }
-            parts[parts.count - 1].append(row)
+            batches[batches.count - 1].append(row)
             size += bytes
         }
-        return parts
+        return batches
     }
 
     // MARK: Merging
@@ -309,44 +311,46 @@ final class Resharder: Sendable {
 
     /// Moves all omap entries of a frozen shard to the preceding one. Returns false if the merge was aborted.
     private func merge(
-        _ shardID: IndexShardID, _ range: IndexShardRange, into heir: IndexShardID, in bucket: S3Bucket
+        _ shardID: IndexShardID, _ range: IndexShardRange, into target: IndexShardID, in bucket: S3Bucket
     ) async throws(S3Error) -> Bool {
-        let old = try await state(of: heir, in: bucket)?.range
+        let old = try await state(of: target, in: bucket)?.range
         if let old, let move = old.moving, move.isArriving, move.other == shardID {
-            try await endMerge(into: heir, old, move, in: bucket)
+            try await endMerge(into: target, old, move, in: bucket)
             return true
         }
         let (rows, sums) = try await rows(of: shardID, in: bucket, from: .empty, IndexShardRow.ofNames + [.garbage])
         guard let old, old.changes == range.moving?.otherChanges, old.next == shardID, old.moving == nil,
-            Self.parts(of: rows).count <= 1
+            Self.batches(of: rows).count <= 1
         else {
             // The preceding shard has changed or is being split, or there is too much garbage for one request.
-            return try await release(shardID, range, from: heir, old, in: bucket)
+            return try await abortMerge(shardID, range, from: target, old, in: bucket)
         }
         var new = old
         (new.end, new.next) = (range.end, range.next)
         new.moving = IndexShardRange.Move(start: range.start, other: shardID, isArriving: true)
         var change = IndexShardReshape(old, to: new)
         change.arriving = sums
-        switch try await reshape(heir, of: bucket, change, adding: rows) {
+        switch try await reshape(target, of: bucket, change, adding: rows) {
         case .done(let new):
-            if let move = new.moving { try await endMerge(into: heir, new, move, in: bucket) }
+            if let move = new.moving { try await endMerge(into: target, new, move, in: bucket) }
             return true
         // Another gateway was faster. The next pass sees the result.
         case .changed: return true
-        case .isFull: return try await release(shardID, range, from: heir, old, in: bucket)
+        case .isFull: return try await abortMerge(shardID, range, from: target, old, in: bucket)
         }
     }
 
-    /// Aborts the merge of a shard into `heir`. First changes `heir`, unless it has changed since the move began, so
+    /// Aborts the merge of a shard into `target`. First changes `target`, unless it has changed since the move began, so
     /// that a gateway that has read the omap entries can no longer copy them. Returns true if the caller must check
     /// again.
-    private func release(
-        _ shardID: IndexShardID, _ range: IndexShardRange, from heir: IndexShardID, _ old: IndexShardRange?,
+    private func abortMerge(
+        _ shardID: IndexShardID, _ range: IndexShardRange, from target: IndexShardID, _ old: IndexShardRange?,
         in bucket: S3Bucket
     ) async throws(S3Error) -> Bool {
         if let old, old.changes == range.moving?.otherChanges {
-            guard case .done = try await reshape(heir, of: bucket, IndexShardReshape(old, to: old)) else { return true }
+            guard case .done = try await reshape(target, of: bucket, IndexShardReshape(old, to: old)) else {
+                return true
+            }
         }
         var free = range
         free.moving = nil
@@ -364,7 +368,7 @@ final class Resharder: Sendable {
         var free = range
         free.moving = nil
         guard case .done = try await reshape(shardID, of: bucket, IndexShardReshape(range, to: free)) else { return }
-        await note([(shardID, range.end)], without: move.start, in: bucket)
+        await storeHints([(shardID, range.end)], without: move.start, in: bucket)
     }
 
     // MARK: Hints
@@ -373,7 +377,9 @@ final class Resharder: Sendable {
     private static func hintKey(_ end: Bytes?) -> Bytes { IndexShardRow.shardHint.key(end ?? Bytes([0xff])) }
 
     /// Stores hints, which save other gateways a walk through all shards. Failures are ignored.
-    private func note(_ found: [(shardID: IndexShardID, end: Bytes?)], without end: Bytes? = nil, in bucket: S3Bucket)
+    private func storeHints(
+        _ found: [(shardID: IndexShardID, end: Bytes?)], without end: Bytes? = nil, in bucket: S3Bucket
+    )
         async
     {
         let rows = found.map { shardID, end in

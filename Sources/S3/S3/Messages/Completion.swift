@@ -23,7 +23,7 @@ struct Completion: Sendable {
         guard size != nil || fields["x-amz-mp-object-size"] == nil else {
             throw S3Error(.invalidArgument, "x-amz-mp-object-size is not a number of bytes")
         }
-        checksum = try fields.statedChecksum()
+        checksum = try fields.declaredChecksum()
         checksumType = fields["x-amz-checksum-type"]?.uppercased()
         let elements = document.all("Part")
         guard document.name == "CompleteMultipartUpload", (1...Manifest.partLimit).contains(elements.count) else {
@@ -71,17 +71,17 @@ struct Completion: Sendable {
             + "entity tag may not match the part's entity tag.")
 
     /// The stored parts that the client selected, in the order of `parts`.
-    func choose(from stored: [(number: UInt16, part: PartRecord)]) throws(S3Error) -> [PartRecord] {
+    func select(from stored: [(number: UInt16, part: PartRecord)]) throws(S3Error) -> [PartRecord] {
         let records = Dictionary(stored.map { ($0.number, $0.part) }) { $1 }
-        let chosen = try parts.map { part throws(S3Error) in
+        let selected = try parts.map { part throws(S3Error) in
             guard let record = records[part.number], record.digest == part.digest else { throw Self.invalidPart }
             guard record.size >= S3Limits.minPartBytes || part.number == parts.last?.number else {
                 throw S3Error(.entityTooSmall, "Your proposed upload is smaller than the minimum allowed size")
             }
             return record
         }
-        try check(size: chosen.reduce(0) { $0 + $1.size })
-        return chosen
+        try check(size: selected.reduce(0) { $0 + $1.size })
+        return selected
     }
 
     func check(size actual: UInt64) throws(S3Error) {
@@ -90,7 +90,7 @@ struct Completion: Sendable {
     }
 
     /// Whether the object checksum that the client sent matches `value`. The client may omit the part count.
-    func states(_ value: String?) -> Bool {
+    func matchesChecksum(_ value: String?) -> Bool {
         guard let value, let stated = checksum?.value else { return false }
         return stated == value || stated == value.prefix { $0 != "-" }
     }

@@ -27,10 +27,10 @@ struct ListRequest {
     }
 
     /// Adds the request parameters that all API versions echo.
-    func begin(_ xml: inout XMLDocument, _ bucket: S3Bucket, isTruncated: Bool, isFirst: Bool = false) {
+    func begin(_ xml: inout XMLDocument, _ bucket: S3Bucket, isTruncated: Bool, isVersion1: Bool = false) {
         xml.add("Name", bucket.name.text)
         // In version 1, clients do not decode the prefix.
-        xml.add("Prefix", isFirst ? PercentCoding.encodeForXML(listing.prefix.text) : text(listing.prefix))
+        xml.add("Prefix", isVersion1 ? PercentCoding.encodeForXML(listing.prefix.text) : text(listing.prefix))
         if !listing.delimiter.isEmpty { xml.add("Delimiter", text(listing.delimiter)) }
         xml.add("MaxKeys", limit)
         if isEncoded { xml.add("EncodingType", "url") }

@@ -1,8 +1,8 @@
 import S3Format
 import Wire
 
-/// All that a request asks for and that a policy can test. It is parsed once, from S3's headers or from their equivalents in
-/// Swift or a form. Policies and operations both read it, so they cannot understand a request differently.
+/// The options of a request that a policy can test. They are parsed once, from S3, Swift or a form. Policies and
+/// operations read the same value, so they cannot interpret a request differently.
 struct RequestOptions: Sendable {
     /// An object, or one of its versions.
     struct Object: Equatable, Sendable, CustomStringConvertible {
@@ -29,7 +29,7 @@ struct RequestOptions: Sendable {
     var source: Object?
     var listing = Listing(prefix: "")
     /// True for the requests of an upload before its completion.
-    private(set) var preparesObject = false
+    private(set) var isUploadStep = false
     /// The name of the canned ACL.
     let acl: String?
     let storageClass: String?
@@ -87,7 +87,7 @@ struct RequestOptions: Sendable {
     /// Adds what the query of an S3 request says.
     mutating func read(_ address: Address, for kind: S3Operation.Kind) throws(S3Error) {
         switch kind {
-        case .onObject(.beginUpload, _), .onObject(.putPart, _), .onObject(.copyPart, _): preparesObject = true
+        case .onObject(.beginUpload, _), .onObject(.putPart, _), .onObject(.copyPart, _): isUploadStep = true
         case .onObject: version = try Self.version(address["versionId"])
         case .onBucket(_, let action) where action.isListing:
             listing = Listing(
@@ -97,7 +97,8 @@ struct RequestOptions: Sendable {
         }
     }
 
-    /// The version that a client names; nil for none. A client that has lost the id must not get the current version instead.
+    /// Parses a version ID; nil if absent. An empty ID is an error, so that it cannot select the current version by
+    /// accident.
     static func version(_ text: String?) throws(S3Error) -> VersionID? {
         guard let text else { return nil }
         guard !text.isEmpty else { throw S3Error(.invalidArgument, "Version id cannot be the empty string") }

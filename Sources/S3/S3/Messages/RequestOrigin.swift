@@ -1,4 +1,4 @@
-/// Where a request comes from. Only a trusted proxy is believed when it speaks for another client.
+/// The client of a request. `X-Forwarded` headers count only if they come from a trusted proxy.
 struct RequestOrigin: Sendable {
     /// The client's IP address.
     private(set) var address: String

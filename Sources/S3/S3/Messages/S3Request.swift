@@ -90,9 +90,9 @@ package struct Address: Sendable {
         query = []
         guard parts.count > 1 else { return }
         for item in parts[1].split(atByte: "&") {
-            let words = item.split(atByte: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            guard let name = PercentCoding.decode(words[0], plusIsSpace: true),
-                let value = PercentCoding.decode(words.count > 1 ? words[1] : "", plusIsSpace: true)
+            let tokens = item.split(atByte: "=", maxSplits: 1, omittingEmptySubsequences: false)
+            guard let name = PercentCoding.decode(tokens[0], plusIsSpace: true),
+                let value = PercentCoding.decode(tokens.count > 1 ? tokens[1] : "", plusIsSpace: true)
             else { throw S3Error(.invalidURI, "The query is not percent-encoded UTF-8") }
             query.append((name, value))
         }
@@ -104,15 +104,15 @@ package struct Address: Sendable {
     /// The query parameters that act as headers.
     var headers: HeaderFields {
         var fields = HeaderFields()
-        for (word, value) in query where Self.isHeader(word) { fields.add(word, value) }
+        for (parameter, value) in query where Self.isHeader(parameter) { fields.add(parameter, value) }
         return fields
     }
 
     /// SDKs move these headers into the query of a presigned URL. `Expires` belongs to the signature there.
-    static func isHeader(_ word: String) -> Bool {
-        let name = word.lowercased()
+    static func isHeader(_ parameter: String) -> Bool {
+        let name = parameter.lowercased()
         if name.hasPrefix("x-amz-") { return !ofSignature.contains(name) }
-        return name == "content-md5" || name != "expires" && S3Call.keptHeaders.contains(name)
+        return name == "content-md5" || name != "expires" && S3Call.storedHeaders.contains(name)
     }
 
     private static let ofSignature: Set<String> = [
@@ -131,7 +131,7 @@ package struct Address: Sendable {
     /// A parameter that is an object name or a prefix of one; empty if absent. Throws KeyTooLongError.
     func key(_ name: String) throws(S3Error) -> Name {
         let key = Name(self[name] ?? "")
-        try key.checkLengthOfKey()
+        try key.checkKeyLength()
         return key
     }
 }
@@ -139,13 +139,13 @@ package struct Address: Sendable {
 extension Name {
     /// Throws KeyTooLongError if the name is too long. Call it before any request to the cluster, because OSDs reject
     /// such names.
-    func checkLengthOfKey() throws(S3Error) {
+    func checkKeyLength() throws(S3Error) {
         guard utf8.count <= S3Limits.maxKeyBytes else { throw S3Error(.keyTooLong, "Your key is too long") }
     }
 
-    /// The rows of versions end a key with NUL.
+    /// Throws if the name is too long or contains NUL, which terminates names in the omap keys of versions.
     func checkKey() throws(S3Error) {
-        try checkLengthOfKey()
+        try checkKeyLength()
         guard !utf8.contains(0) else { throw S3Error(.invalidArgument, "A key cannot contain a NUL character") }
     }
 }

@@ -5,8 +5,8 @@ import Storage
 import Synchronization
 import Wire
 
-/// Checks the gateway's clock, its master keys and the rules of buckets. It holds the latest findings for the health URL
-/// and for the monitors.
+/// Checks the gateway's clock, its master keys and the rules of buckets. It holds the latest findings for the health
+/// URL and for the monitors.
 package final class HealthChecker: Sendable {
     private enum Subject { case clock, masterKeys }
 
@@ -18,8 +18,8 @@ package final class HealthChecker: Sendable {
     private let masterKeys: MasterKeyring
     private let report: @Sendable (String) -> Void
 
-    private let own = Mutex<[Subject: [String]]>([:])
-    private let rules = Mutex<[Name: String]>([:])
+    private let gatewayFaults = Mutex<[Subject: [String]]>([:])
+    private let ruleFaults = Mutex<[Name: String]>([:])
     private let probesInFlight = SingleFlight<UInt64, Void>()
 
     init(
@@ -35,18 +35,18 @@ package final class HealthChecker: Sendable {
         self.report = report
     }
 
-    /// Why it cannot serve correctly.
-    package var faults: [String] { own.withLock { $0.values.joined().sorted() } }
-    package var invalidRules: [String] { rules.withLock { $0.map { "bucket '\($0)': \($1)" }.sorted() } }
-    private var faultyBuckets: [Name] { rules.withLock { Array($0.keys) } }
+    /// The reasons why this gateway cannot serve correctly.
+    package var faults: [String] { gatewayFaults.withLock { $0.values.joined().sorted() } }
+    package var invalidRules: [String] { ruleFaults.withLock { $0.map { "bucket '\($0)': \($1)" }.sorted() } }
+    private var faultyBuckets: [Name] { ruleFaults.withLock { Array($0.keys) } }
 
-    /// Returns the new ones.
+    /// Replaces the faults of a subject, and returns those that are new.
     private func set(_ faults: [String], of subject: Subject) -> Set<String> {
-        Set(faults).subtracting(own.withLock { $0.updateValue(faults, forKey: subject) } ?? [])
+        Set(faults).subtracting(gatewayFaults.withLock { $0.updateValue(faults, forKey: subject) } ?? [])
     }
 
     func setInvalidRules(_ faults: [String], of bucket: Name) {
-        rules.withLock { if faults.isEmpty || $0.count < S3Limits.reportedBuckets { $0[bucket] = faults.first } }
+        ruleFaults.withLock { if faults.isEmpty || $0.count < S3Limits.reportedBuckets { $0[bucket] = faults.first } }
     }
 
     /// Whether the cluster answers in time. Concurrent callers share one request.
@@ -58,17 +58,17 @@ package final class HealthChecker: Sendable {
         }
         defer { timeout.cancel() }
         Task {
-            let answer: Void? = try? await probesInFlight.answer(instance) { [self] () async throws(S3Error) in
+            let reply: Void? = try? await probesInFlight.run(instance) { [self] () async throws(S3Error) in
                 _ = try await index.perform(
                     [.stat], on: InstanceRecord.object(instance), unless: [Errno.noEntry], "checking health")
             }
-            result.yield(answer != nil)
+            result.yield(reply != nil)
         }
         return await results.first { _ in true } ?? false
     }
 
-    /// Keeps `health` current until the task is cancelled.
-    package func keepChecking(among jobs: PeriodicJobs) async {
+    /// Repeats all checks until the task is cancelled.
+    package func runChecks(among jobs: PeriodicJobs) async {
         async let clock: Void = jobs.run("clock", every: S3Limits.checkPeriod) { try await checkClock() }
         async let keys: Void = jobs.run("master keys", every: S3Limits.checkPeriod) { try await checkMasterKeys() }
         // After the first run, the sweep finds new faults.
@@ -86,18 +86,18 @@ package final class HealthChecker: Sendable {
         let before = clock.now().milliseconds
         let output = try await index.perform(
             [.call(call)], on: BucketCatalog.announcements, unless: [Errno.notSupported], "asking for the time")
-        guard let theirs = output.flatMap({ UInt64(String($0[0])) }) else { return }
-        let isAhead = before > theirs + IndexShardRequest.clockSkew
-        let isBehind = clock.now().milliseconds + IndexShardRequest.lifetime < theirs
+        guard let osdTime = output.flatMap({ UInt64(String($0[0])) }) else { return }
+        let isAhead = before > osdTime + IndexShardRequest.clockSkew
+        let isBehind = clock.now().milliseconds + IndexShardRequest.lifetime < osdTime
         let fault = "its clock is \(isAhead ? "ahead of" : "behind") an OSD's, so changes fail: synchronize the clocks"
         set(isAhead || isBehind ? [fault] : [], of: .clock).forEach(report)
     }
 
     package func checkMasterKeys() async throws(S3Error) {
-        set(try await masterKeys.masterKeyFaults(), of: .masterKeys).forEach(report)
+        set(try await masterKeys.faults(), of: .masterKeys).forEach(report)
     }
 
-    /// Checks the buckets whose rules were invalid, or all.
+    /// Checks the rules of all buckets, or only of those that had invalid rules.
     private func checkRules(ofAllBuckets isAll: Bool) async throws(S3Error) {
         for name in isAll ? try await catalog.bucketNames() : faultyBuckets where !Task.isCancelled {
             var found: [String] = []

@@ -1,10 +1,10 @@
 import Wire
 
-/// What is known about a request, as far as it was understood.
+/// The facts about a request for metrics and the access log. They are filled in as it is parsed.
 struct RequestRecord: Sendable {
     let id: String
     let method: String
-    /// Still encoded. The query is left out, because it may hold a signature.
+    /// The path, still percent-encoded. The query is left out, because it may hold a signature.
     let path: Substring
     var origin: RequestOrigin
     var operation = "Unknown"

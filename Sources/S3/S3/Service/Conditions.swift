@@ -5,19 +5,19 @@ import Wire
 struct Conditions: Sendable {
     static let headers = ["if-match", "if-none-match", "if-modified-since", "if-unmodified-since"]
 
-    private let matches: String?
-    private let matchesNot: String?
-    private let isModifiedSince: S3Timestamp?
-    private let isUnmodifiedSince: S3Timestamp?
+    private let ifMatch: String?
+    private let ifNoneMatch: String?
+    private let ifModifiedSince: S3Timestamp?
+    private let ifUnmodifiedSince: S3Timestamp?
 
     /// The conditions of a read. A malformed date is ignored, as HTTP requires.
     init(_ fields: HeaderFields, prefix: String = "") {
         func list(_ name: String) -> String? {
             fields[prefix + name] == nil ? nil : fields.values(prefix + name).joined(separator: ",")
         }
-        (matches, matchesNot) = (list("if-match"), list("if-none-match"))
-        isModifiedSince = fields["\(prefix)if-modified-since"].flatMap { S3Timestamp(header: $0) }
-        isUnmodifiedSince = fields["\(prefix)if-unmodified-since"].flatMap { S3Timestamp(header: $0) }
+        (ifMatch, ifNoneMatch) = (list("if-match"), list("if-none-match"))
+        ifModifiedSince = fields["\(prefix)if-modified-since"].flatMap { S3Timestamp(header: $0) }
+        ifUnmodifiedSince = fields["\(prefix)if-unmodified-since"].flatMap { S3Timestamp(header: $0) }
     }
 
     /// The conditions of a write. Unlike a read, it fails if a date cannot be parsed.
@@ -29,17 +29,17 @@ struct Conditions: Sendable {
         }
     }
 
-    var isEmpty: Bool { matches == nil && matchesNot == nil && isModifiedSince == nil && isUnmodifiedSince == nil }
+    var isEmpty: Bool { ifMatch == nil && ifNoneMatch == nil && ifModifiedSince == nil && ifUnmodifiedSince == nil }
 
     fileprivate static let failed = S3Error(
         .preconditionFailed, "At least one of the pre-conditions you specified did not hold")
 
     /// Whether the header is `*` or lists this ETag.
-    fileprivate static func names(_ header: String, _ tag: EntityTag) -> Bool {
-        header.split(separator: ",").contains { word in
-            var word = word.drop { $0 == " " }
-            if word.hasPrefix("W/") { word = word.dropFirst(2) }
-            let text = word.filter { $0 != "\"" && $0 != " " }
+    fileprivate static func lists(_ header: String, _ tag: EntityTag) -> Bool {
+        header.split(separator: ",").contains { token in
+            var token = token.drop { $0 == " " }
+            if token.hasPrefix("W/") { token = token.dropFirst(2) }
+            let text = token.filter { $0 != "\"" && $0 != " " }
             return text == "*" || text == tag.description
         }
     }
@@ -47,20 +47,20 @@ struct Conditions: Sendable {
     /// Throws PreconditionFailed, or NotModified if a reader's copy is current.
     func check(_ entry: ObjectEntry, isRead: Bool = false) throws(S3Error) {
         let modified = Int64(entry.modified / 1000)
-        if let matches {
-            guard Self.names(matches, entry.tag) else { throw Self.failed }
-        } else if let isUnmodifiedSince, modified > isUnmodifiedSince.seconds {
+        if let ifMatch {
+            guard Self.lists(ifMatch, entry.tag) else { throw Self.failed }
+        } else if let ifUnmodifiedSince, modified > ifUnmodifiedSince.seconds {
             throw Self.failed
         }
-        let isKnown: Bool
-        if let matchesNot {
-            isKnown = Self.names(matchesNot, entry.tag)
-        } else if let isModifiedSince {
-            isKnown = modified <= isModifiedSince.seconds
+        let isUnchanged: Bool
+        if let ifNoneMatch {
+            isUnchanged = Self.lists(ifNoneMatch, entry.tag)
+        } else if let ifModifiedSince {
+            isUnchanged = modified <= ifModifiedSince.seconds
         } else {
-            isKnown = false
+            isUnchanged = false
         }
-        guard isKnown else { return }
+        guard isUnchanged else { return }
         guard isRead else { throw Self.failed }
         var error = S3Error(.notModified, "Not Modified")
         error.fields = [
@@ -79,7 +79,7 @@ struct Conditions: Sendable {
     /// Throws unless a write may replace `old`.
     func checkWriting(over old: ObjectEntry?) throws(S3Error) {
         if let old { return try check(old) }
-        if matches != nil { throw .noSuchKey }
+        if ifMatch != nil { throw .noSuchKey }
     }
 }
 
@@ -103,8 +103,8 @@ struct RemovalConditions: Sendable {
         try self.init(Conditions(fields), modified: object["LastModifiedTime"]?.text, size: object["Size"]?.text)
     }
 
-    private init(_ usual: Conditions, modified: String?, size: String?) throws(S3Error) {
-        self.standard = usual
+    private init(_ standard: Conditions, modified: String?, size: String?) throws(S3Error) {
+        self.standard = standard
         self.modified = modified.flatMap { S3Timestamp(header: $0) }
         self.size = size.flatMap { UInt64($0) }
         // A malformed condition must not be ignored.

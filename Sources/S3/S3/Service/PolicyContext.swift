@@ -35,11 +35,11 @@ struct PolicyContext: Sendable {
         case .storageClass: value = options.storageClass
         case .copySource: value = options.source?.description
         case .metadataDirective: value = options.source == nil ? nil : options.metadataDirective?.rawValue
-        case .createsObject: value = access.action == .putObject ? "\(!options.preparesObject)" : nil
+        case .createsObject: value = access.action == .putObject ? "\(!options.isUploadStep)" : nil
         case .ifMatch: value = access.ifMatch ?? options.ifMatch
         case .ifNoneMatch: value = options.ifNoneMatch
-        case .encryption: value = algorithm(options.encryption, isOfCluster: true)
-        case .clientEncryption: value = algorithm(options.clientKey?.algorithm, isOfCluster: false)
+        case .encryption: value = algorithm(options.encryption, usesMasterKey: true)
+        case .clientEncryption: value = algorithm(options.clientKey?.algorithm, usesMasterKey: false)
         case .retentionMode: value = retention?.mode.rawValue
         case .retainUntil: value = retention.map { S3Timestamp(milliseconds: $0.until).text }
         case .retentionDays: value = retention.map { "\(days(until: $0.until))" }
@@ -47,13 +47,13 @@ struct PolicyContext: Sendable {
         return value.map { [$0] } ?? []
     }
 
-    /// A part is encrypted as its upload is, whatever its request says.
-    private func algorithm(_ stated: String?, isOfCluster: Bool) -> String? {
+    /// The encryption algorithm that a policy sees. For a part it is that of the upload, whatever the request says.
+    private func algorithm(_ stated: String?, usesMasterKey: Bool) -> String? {
         guard let upload = access.upload else { return stated }
-        return upload.details.key.map { $0.masterKey != nil } == isOfCluster ? Encryption.algorithm : nil
+        return upload.details.key.map { $0.masterKey != nil } == usesMasterKey ? Encryption.algorithm : nil
     }
 
-    /// Rounded up.
+    /// The days from now until `time`, rounded up.
     private func days(until time: UInt64) -> UInt64 {
         (time - min(time, now.milliseconds) + LifecycleRule.day - 1) / LifecycleRule.day
     }

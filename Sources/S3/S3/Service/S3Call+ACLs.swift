@@ -19,19 +19,19 @@ extension S3Call {
         }
     }
 
-    private static let otherRights = S3Error(
+    private static let unsupportedGrantError = S3Error(
         .notImplemented, "An ACL can only open a whole bucket to everybody: give other rights with a bucket policy")
 
     /// The canned ACL in the headers; nil for a private one.
     func cannedACL() throws(S3Error) -> BucketACL? {
         guard let text = options.acl, !S3Operation.isDefaultHeader("x-amz-acl", text) else { return nil }
         if let acl = BucketACL(rawValue: text), acl != .publicObjects { return acl }
-        if ["aws-exec-read", "log-delivery-write"].contains(text) { throw Self.otherRights }
+        if ["aws-exec-read", "log-delivery-write"].contains(text) { throw Self.unsupportedGrantError }
         throw S3Error(.invalidArgument, "x-amz-acl '\(text)' is not a canned ACL: use 'private'")
     }
 
-    /// The canned ACL in the headers, or the one that equals the document.
-    private func statedACL(in bucket: S3Bucket) async throws(S3Error) -> BucketACL? {
+    /// The requested canned ACL, from the headers or from an equivalent ACL document.
+    private func requestedACL(in bucket: S3Bucket) async throws(S3Error) -> BucketACL? {
         let (canned, document) = (try cannedACL(), try await body.document(within: store.memory))
         guard !document.isEmpty else { return canned }
         let (policy, owner) = (try XMLElement(document: document), bucket.record.owner.text)
@@ -40,23 +40,25 @@ extension S3Call {
         }
         let others = all.filter { $0["Grantee"]?["ID"]?.text != owner }
         let stated = Set(
-            others.map { Grant(group: $0["Grantee"]?.word("URI") ?? "", permission: $0.word("Permission") ?? "") })
-        let choices: [BucketACL?] = [nil, .publicRead, .publicReadWrite, .authenticatedRead]
+            others.map {
+                Grant(group: $0["Grantee"]?.trimmedText("URI") ?? "", permission: $0.trimmedText("Permission") ?? "")
+            })
+        let candidates: [BucketACL?] = [nil, .publicRead, .publicReadWrite, .authenticatedRead]
         guard policy["Owner"]?["ID"]?.text ?? owner == owner,
-            all.contains(where: { $0.word("Permission") == "FULL_CONTROL" }),
-            let acl = choices.first(where: { Set(Self.grants(of: $0)) == stated }), canned ?? acl == acl
-        else { throw Self.otherRights }
+            all.contains(where: { $0.trimmedText("Permission") == "FULL_CONTROL" }),
+            let acl = candidates.first(where: { Set(Self.grants(of: $0)) == stated }), canned ?? acl == acl
+        else { throw Self.unsupportedGrantError }
         return acl
     }
 
-    /// Objects have no ACL of their own, so this accepts only one that already holds.
+    /// Objects have no ACL of their own. An ACL for one is accepted only if the bucket already grants the same access.
     func check(_ acl: BucketACL?, of key: Name, in bucket: S3Bucket) async throws(S3Error) {
         guard let acl else { return }
         guard !bucket.settings.publicAccessBlock.blocksPublicACLs else { throw .denied }
         let anybody = Caller(user: acl == .authenticatedRead ? "" : nil)
-        let admitsAnonymous = await store.admitsAnonymous
+        let allowsAnonymous = await store.allowsAnonymous
         let actions: [S3Action] = acl == .publicReadWrite ? [.getObject, .putObject] : [.getObject]
-        guard acl == .authenticatedRead || admitsAnonymous,
+        guard acl == .authenticatedRead || allowsAnonymous,
             actions.allSatisfy({ isAllowed(Access($0, key), in: bucket, by: anybody) })
         else {
             throw S3Error(
@@ -66,8 +68,8 @@ extension S3Call {
         }
     }
 
-    func confirmACL(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        let (object, acl) = (try await object(access, in: bucket), try await statedACL(in: bucket))
+    func setObjectACL(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
+        let (object, acl) = (try await object(access, in: bucket), try await requestedACL(in: bucket))
         try await check(acl, of: access.key ?? "", in: bucket)
         guard
             acl != nil
@@ -80,7 +82,7 @@ extension S3Call {
     }
 
     func setACL(of bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        let acl = try await statedACL(in: bucket)
+        let acl = try await requestedACL(in: bucket)
         try await configure(bucket) { $1[.acl] = acl.map { Bytes($0.rawValue) } }
         return S3Response()
     }

@@ -29,7 +29,7 @@ extension S3Call {
         return response.adding(Self.versionFields(of: entry, in: bucket))
     }
 
-    private func add(_ all: [PartSum], _ checksum: ChecksumKind?, to xml: inout XMLDocument) {
+    private func add(_ all: [PartSummary], _ checksum: ChecksumKind?, to xml: inout XMLDocument) {
         let marker = request.fields["x-amz-part-number-marker"].flatMap { Int($0) } ?? 0
         let limit = request.fields["x-amz-max-parts"].flatMap { Int($0) } ?? S3Limits.maxKeysPerRequest
         let rest = all.enumerated().dropFirst(max(0, marker))

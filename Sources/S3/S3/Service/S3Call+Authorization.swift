@@ -7,12 +7,12 @@ struct Access: Sendable {
     var key: Name?
     var version: VersionID?
     var listing: RequestOptions.Listing?
-    /// The tags and the retention that the object is to get, if they come from elsewhere than the request's options.
+    /// The object's new tags and retention, if they come from a document or a copy source instead of the headers.
     var newTags: [TagSet.Tag]?
     var newRetention: Retention?
     /// The ETag that an entry of a multi-object delete requires.
     var ifMatch: String?
-    /// For a part: its upload, which has what the request's options lack.
+    /// For a part: the tags, encryption and lock of its upload, which the part's request does not repeat.
     var upload: (details: ObjectDetails, lock: ObjectLock)?
 
     init(_ action: S3Action, _ key: Name? = nil, _ version: VersionID? = nil, listing: RequestOptions.Listing? = nil) {
@@ -42,7 +42,7 @@ extension S3Call {
     func bucket(
         _ name: Name, for access: Access? = nil, ownerField: String = "x-amz-expected-bucket-owner"
     ) async throws(S3Error) -> S3Bucket {
-        guard caller.scope?.reaches(name) ?? true else { throw .denied }
+        guard caller.scope?.includes(name) ?? true else { throw .denied }
         var bucket = try await store.catalog.bucket(name)
         // The cached bucket may have been removed, and created again by this user.
         if bucket.record.owner != caller.user, !bucket.isConfigured {
@@ -87,7 +87,7 @@ extension S3Call {
         if let found, isCurrent ? found.entry.isVisible(at: store.clock.now()) : !found.entry.isMarker {
             return found
         }
-        // Only who may list learns which objects exist.
+        // Only a caller who may list the bucket is told that an object is missing.
         guard isAllowed(Access(listing: key), in: bucket) else { throw .denied }
         var error = access.version == nil ? S3Error.noSuchKey : Self.noSuchVersion
         error.fields = [("x-amz-delete-marker", "false")]
@@ -98,7 +98,7 @@ extension S3Call {
         throw error
     }
 
-    /// Whether the request asks to bypass governance retention, and may.
+    /// Whether the request asks to bypass governance retention, and has the permission to do so.
     func bypassesGovernance(_ access: Access, in bucket: S3Bucket, of object: StoredObject) -> Bool {
         options.bypassesGovernance
             && isAllowed(access.with(.bypassGovernanceRetention), in: bucket, tags: object.details.tags)

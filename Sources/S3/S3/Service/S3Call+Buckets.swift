@@ -5,7 +5,7 @@ import Wire
 extension S3Call {
     func listBuckets() async throws(S3Error) -> S3Response {
         let user = try user()
-        let all = try await store.catalog.buckets(of: user).filter { caller.scope?.reaches($0.name) ?? true }
+        let all = try await store.catalog.buckets(of: user).filter { caller.scope?.includes($0.name) ?? true }
         let (prefix, after) = (address["prefix"] ?? "", Name(address["continuation-token"] ?? ""))
         var wanted = all.filter { $0.name > after && $0.name.utf8.starts(with: prefix.utf8) }
         if let region = address["bucket-region"], !region.isEmpty { wanted = try await buckets(wanted, in: region) }
@@ -102,14 +102,14 @@ extension S3Call {
     ) async throws(S3Error) -> S3Bucket? {
         let user = try user()
         if let scope = caller.scope {
-            guard scope.reaches(name), let old = try await store.catalog.findBucket(name), old.record.owner == user
+            guard scope.includes(name), let old = try await store.catalog.findBucket(name), old.record.owner == user
             else {
                 throw .denied
             }
             return old
         }
         let settings = try BucketSettings(documents, of: name)
-        try Self.checkOpening(nil, settings, await store.admitsAnonymous)
+        try Self.checkPublicAccess(nil, settings, await store.allowsAnonymous)
         do throws(S3Error) {
             try await store.catalog.create(name, owner: user, location: location, hasLock: hasLock, settings)
         } catch {

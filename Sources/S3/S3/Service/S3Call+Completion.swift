@@ -8,9 +8,9 @@ extension S3Call {
         let completion = try Completion(try await document(), request.fields)
         do throws(S3Error) { return try await complete(number, completion, key, in: bucket) } catch {
             // An earlier response may have been lost, or the same request may be in flight twice.
-            guard !error.isUncertain, let answer = try await responseIfCompleted(number, completion, key, in: bucket)
+            guard !error.isUncertain, let response = try await responseIfCompleted(number, completion, key, in: bucket)
             else { throw error }
-            return answer
+            return response
         }
     }
 
@@ -36,7 +36,7 @@ extension S3Call {
         guard object.entry.tag == completion.tag else { throw Completion.invalidPart }
         try completion.check(size: object.entry.size)
         if let kind = completion.checksum?.kind {
-            guard kind == object.details.checksumKind, completion.states(object.details.checksum) else {
+            guard kind == object.details.checksumKind, completion.matchesChecksum(object.details.checksum) else {
                 throw kind.mismatch
             }
         }
@@ -64,10 +64,10 @@ extension S3Call {
         // The parts already count against the quota.
         let reservation = try await store.quotas.reserve(0, for: .completion(key), in: bucket)
         defer { withExtendedLifetime(reservation) {} }
-        let (attempt, size, checksum) = try await keepParts(completion, of: upload, secret)
+        let (attempt, size, checksum) = try await storeManifest(completion, of: upload, secret)
         if let checksum { details.fields.append(checksum) }
         let content = StoredContent(size: size, location: .upload(number, attempt: attempt), digest: .empty)
-        let draft = ObjectDraft(details: details, lock: upload.record.lock, key: secret)
+        let draft = VersionDraft(details: details, lock: upload.record.lock, key: secret)
         while true {
             let expected = try await expectedEntry(conditions, key, in: bucket)
             guard
@@ -80,11 +80,11 @@ extension S3Call {
     }
 
     /// Validates the parts that the client selected, and stores their manifest.
-    private func keepParts(
+    private func storeManifest(
         _ completion: Completion, of upload: OpenUpload, _ secret: ObjectKey?
     ) async throws(S3Error) -> (attempt: UInt32, size: UInt64, checksum: ObjectDetails.Field?) {
         while true {
-            var parts = try completion.choose(from: try await store.uploadStore.parts(of: upload.number))
+            var parts = try completion.select(from: try await store.uploadStore.parts(of: upload.number))
             for index in parts.indices {
                 parts[index].checksum = secret?.reveal(parts[index].checksum) ?? parts[index].checksum
             }
@@ -93,7 +93,7 @@ extension S3Call {
                 parts[index].checksum = secret?.conceal(parts[index].checksum) ?? parts[index].checksum
             }
             let numbered = zip(completion.parts, parts).map { (number: $0.number, part: $1) }
-            if let attempt = try await store.uploadStore.keep(numbered, of: upload.number) {
+            if let attempt = try await store.uploadStore.storeManifest(numbered, of: upload.number) {
                 return (attempt, parts.reduce(0) { $0 + $1.size }, checksum)
             }
         }
@@ -129,7 +129,7 @@ extension S3Call {
                 guard try await store.checksum(kind, of: part, secret) == value else { throw Completion.invalidPart }
             }
         }
-        let kinds = Set([ofUpload, completion.checksum?.kind, try wantedChecksum()].compactMap { $0 })
+        let kinds = Set([ofUpload, completion.checksum?.kind, try requestedChecksum()].compactMap { $0 })
         guard let kind = kinds.first else { return nil }
         guard kinds.count == 1 else {
             throw S3Error(.invalidRequest, "The upload and its completion must have the same checksum algorithm.")
@@ -143,9 +143,10 @@ extension S3Call {
             let sums = parts.map { (value: $0.checksum, size: $0.size) }
             return types.lazy
                 .compactMap {
-                    $0 == "COMPOSITE" ? JoinedChecksum.ofParts(sums, kind) : JoinedChecksum.ofWhole(sums, kind)
+                    $0 == "COMPOSITE"
+                        ? MultipartChecksum.composite(sums, kind) : MultipartChecksum.fullObject(sums, kind)
                 }
-                .first { completion.checksum == nil || completion.states($0) }
+                .first { completion.checksum == nil || completion.matchesChecksum($0) }
         }
         // If the upload has no checksum algorithm, the algorithm of its parts' checksums is unknown.
         if ofUpload != nil || completion.checksum != nil, let sum = joined(parts) { return .init(kind.field, sum) }

@@ -44,7 +44,7 @@ extension S3Call {
     func copy(to key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let stated = try await draft(of: key, in: bucket)
         let (keepsMetadata, keepsTags) = (options.metadataDirective != .replace, options.tagDirective != .replace)
-        let (kind, source) = (try wantedChecksum(), try await source())
+        let (kind, source) = (try requestedChecksum(), try await source())
         let redirect = stated.details.fields.first { $0.name == "x-amz-website-redirect-location" }
         let changesKey =
             stated.key != nil || options.sourceKey != nil
@@ -79,7 +79,7 @@ extension S3Call {
     }
 
     func copyTags(
-        of object: StoredObject, _ source: CopySource, to draft: inout ObjectDraft, _ key: Name, in bucket: S3Bucket
+        of object: StoredObject, _ source: CopySource, to draft: inout VersionDraft, _ key: Name, in bucket: S3Bucket
     ) async throws(S3Error) {
         guard !object.details.tags.isEmpty else { return }
         guard isAllowed(source.access.with(.getObjectTagging), in: source.bucket, tags: object.details.tags) else {
@@ -91,9 +91,9 @@ extension S3Call {
         try await authorize(access.with(.putObject), in: bucket)
     }
 
-    /// Makes a new version with the content of `object`. Returns nil if it must be read again.
+    /// Creates a version with the content of `object`. Returns nil if the source has changed and must be read again.
     func copy(
-        _ object: StoredObject, _ source: CopySource, to key: Name, _ draft: ObjectDraft,
+        _ object: StoredObject, _ source: CopySource, to key: Name, _ draft: VersionDraft,
         checksum kind: ChecksumKind? = nil,
         in bucket: S3Bucket
     ) async throws(S3Error) -> (entry: ObjectEntry, details: ObjectDetails)? {

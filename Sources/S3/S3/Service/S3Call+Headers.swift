@@ -4,23 +4,23 @@ import Wire
 /// Converts between headers and an object's stored details.
 extension S3Call {
     /// Headers that are stored verbatim.
-    static let keptHeaders = [
+    static let storedHeaders = [
         "cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires",
         "x-amz-website-redirect-location",
     ]
     static let metadataPrefix = "x-amz-meta-"
 
-    /// What the headers give a new version. Throws unless the caller may ask for all of it.
-    func draft(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> ObjectDraft {
-        var draft = ObjectDraft(details: try details())
+    /// Builds a new version's metadata from the headers. Throws if the caller lacks a permission for any of it.
+    func draft(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> VersionDraft {
+        var draft = VersionDraft(details: try details())
         let access = Access(.putObject, key)
         try await check(try cannedACL(), of: key, in: bucket)
         if let tags = options.tags {
             draft.details.tags = tags
             try await authorize(access.with(.putObjectTagging), in: bucket)
         }
-        draft.lock = try await statedLock(access, in: bucket)
-        let stated = try Encryption(options, namesKeyID: request.fields[Encryption.header + "-aws-kms-key-id"] != nil)
+        draft.lock = try await requestedLock(access, in: bucket)
+        let stated = try Encryption(options, hasKMSKeyID: request.fields[Encryption.header + "-aws-kms-key-id"] != nil)
         if let encryption = stated ?? (bucket.settings.encrypts ? .cluster : nil) {
             try await store.masterKeys.encrypt(&draft, encryption)
         }
@@ -34,7 +34,7 @@ extension S3Call {
             throw S3Error(.invalidStorageClass, "The storage class you specified is not valid: there is STANDARD")
         }
         var details = ObjectDetails()
-        for name in Self.keptHeaders {
+        for name in Self.storedHeaders {
             guard var value = request.fields[name] else { continue }
             if name == "content-encoding" {
                 // `aws-chunked` applies only to the transfer.
@@ -134,7 +134,7 @@ extension S3Call {
         }
         for (name, value) in address.query where name.hasPrefix("response-") {
             let field = String(name.dropFirst("response-".count))
-            if Self.keptHeaders.contains(field) { fields.append((field, value)) }
+            if Self.storedHeaders.contains(field) { fields.append((field, value)) }
         }
         if !fields.contains(where: { $0.0 == "content-type" }) {
             fields.append(("content-type", "binary/octet-stream"))

@@ -8,8 +8,9 @@ extension S3Call {
         let type = address["list-type"] ?? ""
         guard ["", "1", "2"].contains(type) else { throw S3Error(.invalidArgument, "list-type must be 1 or 2") }
         // Refuse a marker of the other API version: if it were ignored, the client would get the first page forever.
-        for word in type == "2" ? ["marker"] : ["continuation-token", "start-after"] where address[word] ?? "" != "" {
-            throw S3Error(.invalidArgument, "\(word) does not go with list-type \(type == "2" ? 2 : 1)")
+        for parameter in type == "2" ? ["marker"] : ["continuation-token", "start-after"]
+        where address[parameter] ?? "" != "" {
+            throw S3Error(.invalidArgument, "\(parameter) does not go with list-type \(type == "2" ? 2 : 1)")
         }
         return type == "2" ? try await listWithTokens(bucket) : try await listWithMarkers(bucket)
     }
@@ -22,7 +23,7 @@ extension S3Call {
         let owner = try await self.owner(of: bucket)
         return S3Response(
             XMLDocument("ListBucketResult") { [request] xml in
-                request.begin(&xml, bucket, isTruncated: page.isTruncated, isFirst: true)
+                request.begin(&xml, bucket, isTruncated: page.isTruncated, isVersion1: true)
                 xml.add("Marker", request.text(marker))
                 if page.isTruncated, !request.listing.delimiter.isEmpty, let last = page.items.last {
                     xml.add("NextMarker", request.text(last.name))

@@ -3,7 +3,7 @@ import Wire
 
 /// Retention and legal holds. The object class enforces them.
 extension S3Call {
-    static let manifestWithLock = S3Error(
+    static let lockedManifestError = S3Error(
         .invalidRequest,
         "Object lock cannot protect the segments of a large object: upload it whole, or in parts through S3")
 
@@ -14,7 +14,7 @@ extension S3Call {
     }
 
     /// The lock that the headers give a new version.
-    func statedLock(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> ObjectLock {
+    func requestedLock(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> ObjectLock {
         let lock = options.lock
         if lock.retention != nil { try await authorize(access.with(.putObjectRetention), in: bucket) }
         if lock.isHeld { try await authorize(access.with(.putObjectLegalHold), in: bucket) }
@@ -56,8 +56,8 @@ extension S3Call {
         try document.expect("Retention", ["Mode", "RetainUntilDate"])
         var access = access
         if !document.children.isEmpty {
-            guard let mode = document.word("Mode").flatMap(Retention.Mode.init),
-                let date = document.word("RetainUntilDate")
+            guard let mode = document.trimmedText("Mode").flatMap(Retention.Mode.init),
+                let date = document.trimmedText("RetainUntilDate")
             else {
                 throw .malformed
             }
@@ -76,7 +76,7 @@ extension S3Call {
         try requireLock(of: bucket)
         let document = try await document()
         try document.expect("LegalHold", ["Status"])
-        guard let status = document.word("Status"), ["ON", "OFF"].contains(status) else { throw .malformed }
+        guard let status = document.trimmedText("Status"), ["ON", "OFF"].contains(status) else { throw .malformed }
         let access = status == "ON" ? access : access.with(.liftLegalHold)
         return S3Response(200, try await lock(access, in: bucket, .hold(status == "ON")))
     }
@@ -86,7 +86,7 @@ extension S3Call {
     {
         try await change(access, in: bucket) { object throws(S3Error) in
             guard !object.isManifest || action == .retain(nil) || action == .hold(false) else {
-                throw Self.manifestWithLock
+                throw Self.lockedManifestError
             }
             return action
         }

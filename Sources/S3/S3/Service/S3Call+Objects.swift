@@ -34,7 +34,7 @@ extension S3Call {
         _ access: Access, in bucket: S3Bucket, isRaw: Bool = false, present: (inout StoredObject) -> ResponseFields
     ) async throws(S3Error) -> S3Response {
         let isHead = request.method == "HEAD"
-        let part = try wantedPart()
+        let part = try requestedPart()
         while true {
             var object = try await open(access, in: bucket, hasContent: !isHead, isRaw: isRaw)
             var fields = present(&object)
@@ -99,7 +99,7 @@ extension S3Call {
     }
 
     /// The index of the requested part, starting at 1.
-    private func wantedPart() throws(S3Error) -> Int? {
+    private func requestedPart() throws(S3Error) -> Int? {
         guard let text = address["partNumber"] else { return nil }
         guard let number = Int(text), (1...Manifest.partLimit).contains(number), request.fields["range"] == nil else {
             throw S3Error(
@@ -118,7 +118,7 @@ extension S3Call {
     func put(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         try checkLength()
         var draft = try await draft(of: key, in: bucket)
-        let kind = try wantedChecksum() ?? body.statedKind
+        let kind = try requestedChecksum() ?? body.declaredKind
         try checkWholeChecksum()
         let (entry, content) = try await write(body, as: key, &draft, checksum: kind, in: bucket)
         var fields = [(name: "ETag", value: "\"\(entry.tag)\"")] + content.checksumFields
@@ -126,10 +126,10 @@ extension S3Call {
         return S3Response(200, fields + self.fields(ofNew: entry, key, draft.details, in: bucket))
     }
 
-    /// Stores content as a new version, if the request's conditions hold. Adds its checksum to the draft. Content
-    /// that comes from the entry `row` of the same name is missing once that entry has been replaced.
+    /// Stores content as a new version, if the request's conditions hold, and adds its checksum to `draft`. For a copy
+    /// onto itself, `row` is the source's entry: the write fails if that entry has been replaced.
     func write(
-        _ source: RequestBody, as key: Name, _ draft: inout ObjectDraft, checksum kind: ChecksumKind? = nil,
+        _ source: RequestBody, as key: Name, _ draft: inout VersionDraft, checksum kind: ChecksumKind? = nil,
         in bucket: S3Bucket,
         replacing row: Bytes? = nil
     ) async throws(S3Error) -> (entry: ObjectEntry, content: StoredContent) {
@@ -164,7 +164,7 @@ extension S3Call {
     }
 
     /// The checksum that the client wants the object to have.
-    func wantedChecksum() throws(S3Error) -> ChecksumKind? {
+    func requestedChecksum() throws(S3Error) -> ChecksumKind? {
         guard let text = request.fields["x-amz-checksum-algorithm"] else { return nil }
         guard let kind = ChecksumKind(rawValue: text.uppercased()) else {
             let known = ChecksumKind.allCases.map(\.rawValue).joined(separator: ", ")

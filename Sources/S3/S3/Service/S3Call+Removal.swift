@@ -43,7 +43,7 @@ extension S3Call {
     }
 
     /// An object in a multi-object delete.
-    private struct Listed: Sendable {
+    private struct DeleteEntry: Sendable {
         var key: Name
         var version: String?
         var tag: String?
@@ -59,7 +59,7 @@ extension S3Call {
         }
     }
 
-    func deleteSeveral(in bucket: S3Bucket) async throws(S3Error) -> S3Response {
+    func deleteObjects(in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let document = try await document()
         let elements = document.all("Object")
         try document.expect("Delete", ["Quiet"], repeated: ["Object"])
@@ -68,7 +68,7 @@ extension S3Call {
             throw .malformed
         }
         // Nothing is removed unless the whole request is understood.
-        let objects = try elements.map(Listed.init)
+        let objects = try elements.map(DeleteEntry.init)
         let results = try await remove(objects, in: bucket)
         return S3Response(
             XMLDocument("DeleteResult") { xml in
@@ -92,14 +92,14 @@ extension S3Call {
             })
     }
 
-    private func remove(_ objects: [Listed], in bucket: S3Bucket) async throws(S3Error) -> [Result<
+    private func remove(_ objects: [DeleteEntry], in bucket: S3Bucket) async throws(S3Error) -> [Result<
         ObjectEntry?, S3Error
     >] {
-        let isPlain = { (object: Listed) in
+        let isPlain = { (object: DeleteEntry) in
             object.version == nil && object.conditions.isEmpty && (try? object.key.checkKey()) != nil
                 && isAllowed(Access(.deleteObject, object.key), in: bucket)
         }
-        // These need one request for each shard.
+        // Unconditional deletes without versions are batched into one request per shard.
         if bucket.record.versioning == .off, bucket.settings.policy?.needsObjectTags != true,
             objects.allSatisfy(isPlain)
         {

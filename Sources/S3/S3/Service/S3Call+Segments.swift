@@ -91,7 +91,7 @@ private final class SegmentReader: ContentSource, @unchecked Sendable {
     typealias Opener = @Sendable (Segment, Range<UInt64>) async throws(S3Error) -> any ContentSource
 
     private var rest: ArraySlice<Segment>
-    /// Where the first of them begins.
+    /// The offset of the first remaining segment.
     private var offset: UInt64 = 0
     private let range: Range<UInt64>
     private let open: Opener

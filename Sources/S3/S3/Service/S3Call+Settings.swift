@@ -8,12 +8,14 @@ extension S3Call {
     func configure(
         _ bucket: S3Bucket, _ edit: (inout BucketRecord, inout BucketDocuments) throws(S3Error) -> Void
     ) async throws(S3Error) {
-        let admitsAnonymous = await store.admitsAnonymous
+        let allowsAnonymous = await store.allowsAnonymous
         try await store.catalog.configure(
-            bucket, check: { old, new throws(S3Error) in try Self.checkOpening(old, new, admitsAnonymous) }, edit)
+            bucket, check: { old, new throws(S3Error) in try Self.checkPublicAccess(old, new, allowsAnonymous) }, edit)
     }
 
-    static func checkOpening(_ old: BucketSettings?, _ new: BucketSettings, _ admitsAnonymous: Bool) throws(S3Error) {
+    static func checkPublicAccess(_ old: BucketSettings?, _ new: BucketSettings, _ allowsAnonymous: Bool)
+        throws(S3Error)
+    {
         let byACL = new.acl != nil && new.acl != old?.acl
         let byPolicy = new.policy?.isPublic == true && new.documents[.policy] != old?.documents[.policy]
         guard !(byACL && new.publicAccessBlock.blocksPublicACLs),
@@ -21,7 +23,7 @@ extension S3Call {
         else {
             throw S3Error(.accessDenied, "The bucket's public access block forbids this")
         }
-        guard admitsAnonymous || !byPolicy && (!byACL || new.acl == .authenticatedRead) else {
+        guard allowsAnonymous || !byPolicy && (!byACL || new.acl == .authenticatedRead) else {
             throw S3Error(
                 .accessDenied,
                 "Public buckets are off: an administrator can run `nacre config set global s3_anonymous_access true`")
@@ -66,8 +68,8 @@ extension S3Call {
         if let fault = try await store.userDirectory.faults(of: settings).first {
             throw S3Error(.malformedPolicy, fault)
         }
-        if settings.policy?.hasExtensions == true { try await store.index.require(.morePolicyConditions) }
-        if setting == .encryption { _ = try await store.masterKeys.verifiedMasterKey() }
+        if settings.policy?.usesExtendedConditions == true { try await store.index.require(.morePolicyConditions) }
+        if setting == .encryption { _ = try await store.masterKeys.verifiedNewestKey() }
         try await configure(bucket) { record, documents throws(S3Error) in
             documents[setting] = document
             guard setting == .objectLock else { return }
@@ -96,10 +98,10 @@ extension S3Call {
     func setVersioning(of bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let document = try await document()
         try document.expect("VersioningConfiguration", ["Status", "MfaDelete", "MFADelete"])
-        guard document.word("MfaDelete") ?? document.word("MFADelete") ?? "Disabled" == "Disabled" else {
+        guard document.trimmedText("MfaDelete") ?? document.trimmedText("MFADelete") ?? "Disabled" == "Disabled" else {
             throw .notImplemented("MfaDelete")
         }
-        guard let status = document.word("Status") else { return S3Response() }
+        guard let status = document.trimmedText("Status") else { return S3Response() }
         guard ["Enabled", "Suspended"].contains(status) else { throw .malformed }
         try await configure(bucket) { record, _ throws(S3Error) in
             record.versioning = status == "Enabled" ? .enabled : .suspended
@@ -110,12 +112,12 @@ extension S3Call {
         return S3Response()
     }
 
-    /// Answers a request for a setting that no bucket can have.
-    func fixedSetting(_ word: String) throws(S3Error) -> S3Response {
+    /// Responds to a read of an unimplemented setting as if it were not configured.
+    func fixedSetting(_ selector: String) throws(S3Error) -> S3Response {
         func document(_ name: String, _ body: (inout XMLDocument) -> Void = { _ in }) -> S3Response {
             S3Response(XMLDocument(name, body))
         }
-        switch word {
+        switch selector {
         case "requestPayment": return document("RequestPaymentConfiguration") { $0.add("Payer", "BucketOwner") }
         case "logging": return document("BucketLoggingStatus")
         case "notification": return document("NotificationConfiguration")
@@ -124,7 +126,7 @@ extension S3Call {
             throw S3Error(.noSuchWebsiteConfiguration, "The specified bucket does not have a website configuration")
         case "replication":
             throw S3Error(.replicationConfigurationNotFound, "The replication configuration was not found")
-        default: preconditionFailure("S3Operation lists the setting \(word), which has no answer")
+        default: preconditionFailure("S3Operation lists the setting \(selector), which has no answer")
         }
     }
 }

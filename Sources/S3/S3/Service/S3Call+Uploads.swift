@@ -21,10 +21,10 @@ extension S3Call {
             bucket: bucket.record.id, key: key, startTime: store.clock.now().milliseconds, details: draft.details)
         record.lock = draft.lock
         _ = try await expectedEntry(try Conditions(ofChange: request.fields), key, in: bucket)
-        try await keepConditions(in: &record.details)
+        try await storeConditions(in: &record.details)
         _ = try await store.quotas.reserve(0, for: .object(key), in: bucket)
         var fields: [(name: String, value: String)] = []
-        if let kind = try wantedChecksum() {
+        if let kind = try requestedChecksum() {
             let type = request.fields["x-amz-checksum-type"]?.uppercased()
             record.checksum = kind.rawValue
             record.checksumIsOfWhole = type == "FULL_OBJECT" || kind == .crc64nvme
@@ -54,7 +54,7 @@ extension S3Call {
     }
 
     /// Some clients send their conditions only when they create the upload. They are checked again on completion.
-    private func keepConditions(in details: inout ObjectDetails) async throws(S3Error) {
+    private func storeConditions(in details: inout ObjectDetails) async throws(S3Error) {
         let stated = request.fields.all.filter { Conditions.headers.contains($0.name) }
         guard !stated.isEmpty else { return }
         try await store.index.require(.uploadConditions)
@@ -123,7 +123,7 @@ extension S3Call {
     private func storePart(
         _ source: RequestBody, as number: UInt16, of upload: OpenUpload, in bucket: S3Bucket
     ) async throws(S3Error) -> StoredContent {
-        let kind = ChecksumKind(rawValue: upload.record.checksum) ?? source.statedKind
+        let kind = ChecksumKind(rawValue: upload.record.checksum) ?? source.declaredKind
         if let kind { source.compute(kind) }
         let reservation = try await store.quotas.reserve(source.length ?? 0, for: .part(number, of: upload), in: bucket)
         defer { withExtendedLifetime(reservation) {} }
@@ -134,7 +134,7 @@ extension S3Call {
             digest: content.digest, size: content.size, location: content.location,
             modified: store.clock.now().milliseconds,
             checksum: target.key?.conceal(checksum) ?? checksum)
-        do throws(S3Error) { try await store.uploadStore.enter(part, as: number, of: upload) } catch {
+        do throws(S3Error) { try await store.uploadStore.addPart(part, as: number, of: upload) } catch {
             store.contentTracker.abandon(content.location, after: error)
             throw error
         }

@@ -1,7 +1,7 @@
 import S3Format
 import Wire
 
-/// A request whose caller is known.
+/// An authenticated S3 request, and the operations that handle it.
 struct S3Call: Sendable {
     let store: S3Store
     let request: S3Request
@@ -11,32 +11,32 @@ struct S3Call: Sendable {
     let caller: Caller
     let body: RequestBody
 
-    func answer(_ operation: S3Operation, on resource: Resource) async throws(S3Error) -> S3Response {
+    func handle(_ operation: S3Operation, on resource: Resource) async throws(S3Error) -> S3Response {
         let name = resource.bucket ?? ""
         switch operation.kind {
         case .listBuckets: return try await listBuckets()
         case .createBucket: return try await createBucket(name)
-        case .deleteObjects: return try await deleteSeveral(in: try await bucket(name))
+        case .deleteObjects: return try await deleteObjects(in: try await bucket(name))
         case .onBucket(let operation, let action):
             let listing = action.isListing ? options.listing : nil
-            return try await answer(operation, in: try await bucket(name, for: Access(action, listing: listing)))
+            return try await handle(operation, in: try await bucket(name, for: Access(action, listing: listing)))
         case .onObject(let operation, let action):
             let access = Access(action, resource.key ?? "", options.version)
-            // Clients ask whether their directory is an object.
-            if request.method == "HEAD", let scope = caller.scope, scope.reaches(name),
+            // rclone checks whether the key's prefix, without its slash, is an object. It needs 404 here, not 403.
+            if request.method == "HEAD", let scope = caller.scope, scope.includes(name),
                 scope.prefix == Name("\(resource.key ?? "")/")
             {
                 throw .noSuchKey
             }
-            // These have their tags, retention or encryption elsewhere, and are checked once that is known.
+            // These operations are authorized later, once their document or upload has been read.
             if [.putTags, .putRetention, .putPart, .copyPart, .completeUpload].contains(operation) {
-                return try await answer(operation, access, in: try await bucket(name))
+                return try await handle(operation, access, in: try await bucket(name))
             }
-            return try await answer(operation, access, in: try await bucket(name, for: access))
+            return try await handle(operation, access, in: try await bucket(name, for: access))
         }
     }
 
-    private func answer(_ operation: S3Operation.OnBucket, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
+    private func handle(_ operation: S3Operation.OnBucket, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         switch operation {
         case .head: return try await head(bucket)
         case .delete:
@@ -56,12 +56,12 @@ struct S3Call: Sendable {
         case .deleteSetting(let setting):
             try await store.catalog.configure(bucket) { $1[setting] = nil }
             return S3Response(204)
-        case .getFixed(let word): return try fixedSetting(word)
+        case .getFixed(let selector): return try fixedSetting(selector)
         case .deleteFixed: return S3Response(204)
         }
     }
 
-    private func answer(
+    private func handle(
         _ operation: S3Operation.OnObject, _ access: Access, in bucket: S3Bucket
     ) async throws(S3Error) -> S3Response {
         let key = access.key ?? ""
@@ -74,7 +74,7 @@ struct S3Call: Sendable {
         case .getACL:
             _ = try await object(access, in: bucket)
             return try await showACL(of: bucket)
-        case .putACL: return try await confirmACL(access, in: bucket)
+        case .putACL: return try await setObjectACL(access, in: bucket)
         case .getTags: return try await showTags(access, in: bucket)
         case .putTags: return try await setTags(access, in: bucket)
         case .deleteTags: return S3Response(204, try await replaceTags([], access, in: bucket))

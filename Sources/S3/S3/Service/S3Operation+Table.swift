@@ -3,8 +3,8 @@ extension S3Operation {
     static let copySource = "x-amz-copy-source"
     private static let conditions = Conditions.headers
     private static let checksums = ChecksumKind.allCases.map(\.field)
-    private static let checksumChoice = ["x-amz-checksum-algorithm", "x-amz-checksum-type"]
-    private static let body = checksums + checksumChoice + ["x-amz-trailer"]
+    private static let checksumOptions = ["x-amz-checksum-algorithm", "x-amz-checksum-type"]
+    private static let body = checksums + checksumOptions + ["x-amz-trailer"]
     private static let clientKey = ClientKey.ownHeaders
     /// s3fs sends a metadata directive with uploads too, whose metadata always replaces the old.
     private static let creation =
@@ -20,9 +20,11 @@ extension S3Operation {
     private static let listing = ["delimiter", "encoding-type", "prefix"]
     private static let version = ["versionId"]
 
-    static let table = ofService + ofBuckets + ofSettings + ofObjects + ofVersions + ofUploads
+    static let table =
+        serviceOperations + bucketOperations + settingOperations + objectOperations + versionOperations
+        + uploadOperations
 
-    private static let ofService: [S3Operation] = [
+    private static let serviceOperations: [S3Operation] = [
         S3Operation(
             "ListBuckets", .listBuckets, "GET",
             parameters: ["bucket-region", "continuation-token", "max-buckets", "prefix"]),
@@ -32,7 +34,7 @@ extension S3Operation {
         S3Operation("DeleteObjects", .deleteObjects, "POST", "delete", headers: body),
     ]
 
-    private static let ofBuckets: [S3Operation] = [
+    private static let bucketOperations: [S3Operation] = [
         S3Operation("HeadBucket", .onBucket(.head, .headBucket), "HEAD"),
         S3Operation("DeleteBucket", .onBucket(.delete, .deleteBucket), "DELETE"),
         S3Operation(
@@ -61,46 +63,48 @@ extension S3Operation {
         S3Operation("DeleteBucketWebsite", .onBucket(.deleteFixed, .deleteBucketWebsite), "DELETE", "website"),
     ]
 
-    private static func fixed(_ name: String, _ word: String, _ action: S3Action) -> S3Operation {
-        S3Operation("GetBucket" + name, .onBucket(.getFixed(word), action), "GET", word)
+    private static func fixed(_ name: String, _ selector: String, _ action: S3Action) -> S3Operation {
+        S3Operation("GetBucket" + name, .onBucket(.getFixed(selector), action), "GET", selector)
     }
 
-    private static let ofSettings: [S3Operation] = [
-        rows("Policy", .policy, .getBucketPolicy, .putBucketPolicy, .deleteBucketPolicy),
-        rows(
+    private static let settingOperations: [S3Operation] = [
+        operations("Policy", .policy, .getBucketPolicy, .putBucketPolicy, .deleteBucketPolicy),
+        operations(
             "Lifecycle", .lifecycle, .getLifecycleConfiguration, .putLifecycleConfiguration, .putLifecycleConfiguration),
-        rows("Cors", .cors, .getBucketCORS, .putBucketCORS, .putBucketCORS),
-        rows("Tagging", .tagging, .getBucketTagging, .putBucketTagging, .putBucketTagging),
-        rows(
+        operations("Cors", .cors, .getBucketCORS, .putBucketCORS, .putBucketCORS),
+        operations("Tagging", .tagging, .getBucketTagging, .putBucketTagging, .putBucketTagging),
+        operations(
             "Encryption", .encryption, .getEncryptionConfiguration, .putEncryptionConfiguration,
             .putEncryptionConfiguration),
-        rows(
+        operations(
             "PublicAccessBlock", .publicAccessBlock, .getBucketPublicAccessBlock, .putBucketPublicAccessBlock,
             .putBucketPublicAccessBlock),
-        rows(
+        operations(
             "OwnershipControls", .ownershipControls, .getBucketOwnershipControls, .putBucketOwnershipControls,
             .putBucketOwnershipControls),
-        rows("ObjectLock", .objectLock, .getBucketObjectLockConfiguration, .putBucketObjectLockConfiguration, nil),
+        operations(
+            "ObjectLock", .objectLock, .getBucketObjectLockConfiguration, .putBucketObjectLockConfiguration, nil),
     ].flatMap { $0 }
 
-    private static func rows(
+    private static func operations(
         _ name: String, _ setting: BucketSettings.Setting, _ get: S3Action, _ put: S3Action, _ delete: S3Action?
     ) -> [S3Operation] {
-        let word = setting.rawValue
+        let selector = setting.rawValue
         let (read, write) = (
-            S3Operation("GetBucket" + name, .onBucket(.getSetting(setting), get), "GET", word),
-            S3Operation("PutBucket" + name, .onBucket(.putSetting(setting), put), "PUT", word, headers: body)
+            S3Operation("GetBucket" + name, .onBucket(.getSetting(setting), get), "GET", selector),
+            S3Operation("PutBucket" + name, .onBucket(.putSetting(setting), put), "PUT", selector, headers: body)
         )
         guard let delete else { return [read, write] }
         return [
-            read, write, S3Operation("DeleteBucket" + name, .onBucket(.deleteSetting(setting), delete), "DELETE", word),
+            read, write,
+            S3Operation("DeleteBucket" + name, .onBucket(.deleteSetting(setting), delete), "DELETE", selector),
         ]
     }
 
-    private static let reading = version + ["partNumber"] + S3Call.keptHeaders.map { "response-\($0)" }
+    private static let reading = version + ["partNumber"] + S3Call.storedHeaders.map { "response-\($0)" }
     private static let readHeaders = conditions + clientKey + [Encryption.header]
 
-    private static let ofObjects: [S3Operation] = [
+    private static let objectOperations: [S3Operation] = [
         S3Operation("GetObject", .onObject(.get, .getObject), "GET", parameters: reading, headers: readHeaders),
         S3Operation("HeadObject", .onObject(.get, .getObject), "HEAD", parameters: reading, headers: readHeaders),
         S3Operation("PutObject", .onObject(.put, .putObject), "PUT", headers: body + creation),
@@ -116,7 +120,7 @@ extension S3Operation {
             headers: readHeaders + ["x-amz-max-parts", "x-amz-object-attributes", "x-amz-part-number-marker"]),
     ]
 
-    private static let ofVersions: [S3Operation] = [
+    private static let versionOperations: [S3Operation] = [
         onVersion("GetObjectAcl", .getACL, .getObjectAcl, "GET", "acl"),
         onVersion("PutObjectAcl", .putACL, .putObjectAcl, "PUT", "acl", headers: body + ["x-amz-acl"]),
         onVersion("GetObjectTagging", .getTags, .getObjectTagging, "GET", "tagging"),
@@ -129,16 +133,16 @@ extension S3Operation {
     ]
 
     private static func onVersion(
-        _ name: String, _ operation: OnObject, _ action: S3Action, _ method: String, _ word: String,
+        _ name: String, _ operation: OnObject, _ action: S3Action, _ method: String, _ selector: String,
         headers: [String] = []
     ) -> S3Operation {
-        S3Operation(name, .onObject(operation, action), method, word, parameters: version, headers: headers)
+        S3Operation(name, .onObject(operation, action), method, selector, parameters: version, headers: headers)
     }
 
-    private static let ofUploads: [S3Operation] = [
+    private static let uploadOperations: [S3Operation] = [
         S3Operation(
             "CreateMultipartUpload", .onObject(.beginUpload, .putObject), "POST", "uploads",
-            headers: creation + checksumChoice),
+            headers: creation + checksumOptions),
         S3Operation(
             "UploadPart", .onObject(.putPart, .putObject), "PUT", "uploadId", parameters: ["partNumber"],
             headers: body + clientKey + [Encryption.header]),
@@ -147,7 +151,7 @@ extension S3Operation {
             headers: source + clientKey + ["x-amz-copy-source-range"]),
         S3Operation(
             "CompleteMultipartUpload", .onObject(.completeUpload, .putObject), "POST", "uploadId",
-            headers: checksums + conditions + checksumChoice + clientKey + ["x-amz-mp-object-size", Encryption.header]),
+            headers: checksums + conditions + checksumOptions + clientKey + ["x-amz-mp-object-size", Encryption.header]),
         S3Operation("AbortMultipartUpload", .onObject(.abortUpload, .abortMultipartUpload), "DELETE", "uploadId"),
         S3Operation(
             "ListParts", .onObject(.listParts, .listMultipartUploadParts), "GET", "uploadId",

@@ -14,7 +14,7 @@ final class S3Operation: Sendable {
         case getSetting(BucketSettings.Setting)
         case putSetting(BucketSettings.Setting)
         case deleteSetting(BucketSettings.Setting)
-        /// A setting that no bucket can have.
+        /// An unimplemented setting, which always reads as not configured.
         case getFixed(String)
         case deleteFixed
     }
@@ -68,8 +68,7 @@ final class S3Operation: Sendable {
     private static let parameters = Set(table.flatMap(\.parameters) + ["download"])
     private static let signatureParameters: Set<String> = ["AWSAccessKeyId", "Expires", "Signature"]
 
-    /// Headers that every operation accepts. They describe the client or its signature, or change a result only where
-    /// they are obeyed.
+    /// Headers that every operation accepts. An operation that does not use one of them can safely ignore it.
     private static let commonHeaders: Set<String> = [
         "x-amz-api-version", "x-amz-bypass-governance-retention", "x-amz-checksum-mode", "x-amz-content-sha256",
         "x-amz-date", "x-amz-decoded-content-length", "x-amz-expected-bucket-owner", "x-amz-mfa",
@@ -115,16 +114,16 @@ final class S3Operation: Sendable {
         let candidates = selected.isEmpty ? rows.filter { $0.selector == nil } : selected
         let isCopy = request.fields[Self.copySource] != nil
         guard let row = candidates.first(where: { $0.isCopy == isCopy }) ?? candidates.first else {
-            if let word = address.query.first(where: { !Self.isCommon($0.name) }) {
-                throw .notImplemented("\(request.method) with ?\(word.name)")
+            if let parameter = address.query.first(where: { !Self.isCommon($0.name) }) {
+                throw .notImplemented("\(request.method) with ?\(parameter.name)")
             }
             throw S3Error(.methodNotAllowed, "The specified method is not allowed against this resource.")
         }
-        for (word, value) in address.query where !Self.accepts(word, value, in: row) {
-            guard word != "partNumber" else {
+        for (parameter, value) in address.query where !Self.accepts(parameter, value, in: row) {
+            guard parameter != "partNumber" else {
                 throw S3Error(.invalidArgument, "A part needs the uploadId of its upload")
             }
-            throw .notImplemented("\(request.method) with ?\(word)")
+            throw .notImplemented("\(request.method) with ?\(parameter)")
         }
         for (name, _) in request.fields.all where !Self.accepts(header: name, in: row) {
             throw .notImplemented("The header \(name)")
@@ -133,16 +132,17 @@ final class S3Operation: Sendable {
     }
 
     /// S3 ignores parameters that begin with `x-`. Those with `x-amz-` are checked as headers.
-    private static func isCommon(_ word: String) -> Bool {
-        word.hasPrefix("x-") || word.hasPrefix("X-") || signatureParameters.contains(word) || Address.isHeader(word)
+    private static func isCommon(_ parameter: String) -> Bool {
+        parameter.hasPrefix("x-") || parameter.hasPrefix("X-") || signatureParameters.contains(parameter)
+            || Address.isHeader(parameter)
     }
 
-    private static func accepts(_ word: String, _ value: String, in row: S3Operation) -> Bool {
-        if word == row.selector || row.parameters.contains(word) || isCommon(word) { return true }
-        guard row.isRead, !selectors.contains(word) else { return false }
+    private static func accepts(_ parameter: String, _ value: String, in row: S3Operation) -> Bool {
+        if parameter == row.selector || row.parameters.contains(parameter) || isCommon(parameter) { return true }
+        guard row.isRead, !selectors.contains(parameter) else { return false }
         // S3 selects operations by parameters without a value. Links may carry unknown parameters, for example to
         // bypass caches.
-        return !value.isEmpty || parameters.contains(word) || word.first?.isLetter != true
+        return !value.isEmpty || parameters.contains(parameter) || parameter.first?.isLetter != true
     }
 
     private static func accepts(header name: String, in row: S3Operation) -> Bool {
@@ -150,7 +150,7 @@ final class S3Operation: Sendable {
         if name.hasPrefix("x-amz-") {
             return commonHeaders.contains(name) || commonPrefixes.contains(where: name.hasPrefix)
         }
-        // A full response is also valid for a cache that asks for less.
+        // A read may ignore cache validators, because a full response is always valid.
         if row.isRead { return name != "if-match" && name != "if-unmodified-since" }
         return name != "content-range" && !Conditions.headers.contains(name)
     }

@@ -4,7 +4,7 @@ import Wire
 /// Finds out who sends a request.
 extension S3Service {
     func anonymous() async throws(S3Error) -> Caller {
-        guard await store.admitsAnonymous else { throw .denied }
+        guard await store.allowsAnonymous else { throw .denied }
         return Caller()
     }
 

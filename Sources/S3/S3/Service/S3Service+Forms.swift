@@ -7,12 +7,12 @@ import Wire
 extension S3Service {
     private static let signatureFields = ["x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature"]
 
-    func answer(
+    func handle(
         form request: S3Request, _ address: Address, _ body: any ContentSource, to bucket: Name,
         _ record: inout RequestRecord
     ) async throws(S3Error) -> S3Response {
         record.operation = "PostObject"
-        if let word = address.query.first { throw .notImplemented("A form with ?\(word.name)") }
+        if let parameter = address.query.first { throw .notImplemented("A form with ?\(parameter.name)") }
         let form = try FormReader(body, contentType: request.fields["content-type"] ?? "")
         var (fields, fileName) = try await form.fields()
         guard let key = fields["key"].map({ Name($0.replacing("${filename}", with: fileName)) }), !key.isEmpty else {
@@ -36,7 +36,7 @@ extension S3Service {
             store: store, request: put, address: plain, options: options, origin: record.origin, caller: caller,
             body: try RequestBody(form, of: put, .whole(nil), nil))
         record.body = call.body
-        let response = try await call.answer(operation, on: resource)
+        let response = try await call.handle(operation, on: resource)
         let path = (address.path == "/" ? "/" : "/\(bucket)/") + key.text
         let location =
             "\(record.origin.scheme)://\(request.fields["host"] ?? "")" + PercentCoding.encode(path, keepsSlashes: true)
@@ -77,11 +77,12 @@ extension S3Service {
         headers.add("transfer-encoding", "chunked")
         for (name, value) in fields.sorted(by: { $0.key < $1.key }) {
             if name == "tagging" {
-                let tags = try TagSet.tags(in: try XMLElement(strictDocument: Bytes(value)), atMost: TagSet.ofObject)
+                let tags = try TagSet.tags(
+                    in: try XMLElement(strictDocument: Bytes(value)), atMost: TagSet.maxPerObject)
                 headers.add("x-amz-tagging", TagSet.header(of: tags))
                 continue
             }
-            let isHeader = name.hasPrefix("x-amz-") || name == "content-md5" || S3Call.keptHeaders.contains(name)
+            let isHeader = name.hasPrefix("x-amz-") || name == "content-md5" || S3Call.storedHeaders.contains(name)
             guard name == "acl" || isHeader && !signatureFields.contains(name) else { continue }
             guard !value.utf8.contains(where: HeaderText.isControl) else {
                 throw S3Error(.invalidArgument, "The field '\(name)' becomes a header, and cannot have line breaks")

@@ -35,13 +35,13 @@ public final class S3Service: Sendable {
     /// The memory of all requests and connections.
     package var memory: MemoryBudget { store.memory }
 
-    /// Tells health of an internal error.
-    package func noteFailure(_ error: S3Error) {
-        if error.code == .internalError { store.services.noteFailure(error.description) }
+    /// Reports an internal error to the cluster's health. Other errors are ignored.
+    package func reportFailure(_ error: S3Error) {
+        if error.code == .internalError { store.services.reportFailure(error.description) }
     }
 
     /// Handles a request. `body` is read only when and as far as needed, so the client may hold it back until then.
-    public func answer(_ request: S3Request, _ body: any ContentSource) async -> S3Response {
+    public func handle(_ request: S3Request, _ body: any ContentSource) async -> S3Response {
         let number = nextRequest.add(1, ordering: .relaxed).oldValue
         let (began, request) = (ContinuousClock.now, request.inOriginForm)
         var record = RequestRecord(
@@ -52,7 +52,7 @@ public final class S3Service: Sendable {
             response = try await route(request, body, &record)
         } catch {
             if error.code == .internalError { store.report("\(request.method) \(record.path): \(error)") }
-            noteFailure(error)
+            reportFailure(error)
             let isHead = request.method == "HEAD"
             response =
                 record.isSwift
@@ -78,14 +78,14 @@ public final class S3Service: Sendable {
     ) async throws(S3Error) -> S3Response {
         let address = try Address(request.target)
         let bucketOfHost = bucket(ofHost: request.fields["host"])
-        // Buckets may have the names that Swift's paths begin with.
+        // A signed request is always for S3, because a bucket may be named `swift` or `auth`.
         if bucketOfHost == nil, !request.isSigned(address) {
             if Self.isHealthCheck(request, address) {
                 record.operation = "HealthCheck"
                 return try await health(request, address)
             }
             if let path = SwiftPath(request) {
-                return try await answer(swift: request, address, path, body, &record)
+                return try await handle(swift: request, address, path, body, &record)
             }
         }
         let resource = Resource(path: address.path, bucketOfHost: bucketOfHost)
@@ -95,7 +95,7 @@ public final class S3Service: Sendable {
         if request.method == "POST", resource.key == nil, let bucket = resource.bucket, !address.has("delete"),
             request.fields["content-type"]?.lowercased().hasPrefix("multipart/form-data") == true
         {
-            return try await answer(form: request, address, body, to: bucket, &record)
+            return try await handle(form: request, address, body, to: bucket, &record)
         }
         let (caller, signatures) = try await authenticate(request, address, bucketOfHost)
         record.user = caller.user
@@ -108,12 +108,12 @@ public final class S3Service: Sendable {
         try options.read(address, for: operation.kind)
         // The checksum in CompleteMultipartUpload covers the object, not the request body.
         let hasChecksum = if case .onObject(.completeUpload, _) = operation.kind { false } else { true }
-        let form = try RequestBody.Form(request.fields["x-amz-content-sha256"])
+        let format = try RequestBody.Format(request.fields["x-amz-content-sha256"])
         let call = S3Call(
             store: store, request: request, address: address, options: options, origin: record.origin, caller: caller,
-            body: try RequestBody(body, of: request, form, signatures, hasChecksum: hasChecksum))
+            body: try RequestBody(body, of: request, format, signatures, hasChecksum: hasChecksum))
         record.body = call.body
-        return try await call.answer(operation, on: resource)
+        return try await call.handle(operation, on: resource)
     }
 
     /// The bucket in a virtual-hosted host name.

@@ -30,9 +30,9 @@ struct RequestSignature: Sendable {
     private init(header: Substring, _ request: S3Request) throws(S3Error) {
         var parts: [String: String] = [:]
         for part in header.split(separator: ",") {
-            let words = part.split(separator: "=", maxSplits: 1)
-            guard words.count == 2 else { continue }
-            parts[words[0].filter { $0 != " " }] = String(words[1].filter { $0 != " " })
+            let tokens = part.split(separator: "=", maxSplits: 1)
+            guard tokens.count == 2 else { continue }
+            parts[tokens[0].filter { $0 != " " }] = String(tokens[1].filter { $0 != " " })
         }
         guard let credential = parts["Credential"], let names = parts["SignedHeaders"],
             let signature = parts["Signature"]

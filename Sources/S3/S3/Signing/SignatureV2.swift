@@ -70,9 +70,9 @@ struct SignatureV2: Sendable {
         guard end == nil || !Self.unsignedSelectors.contains(where: address.has) else { return false }
         // The signed text has decoded values, so a value with `&` could stand for several parameters.
         guard signed.allSatisfy({ $0.name.hasPrefix("response-") || !$0.value.contains("&") }) else { return false }
-        let words = signed.sorted { $0.name < $1.name }
+        let parameters = signed.sorted { $0.name < $1.name }
             .map { $0.value.isEmpty ? $0.name : "\($0.name)=\($0.value)" }
-        let query = words.isEmpty ? "" : "?" + words.joined(separator: "&")
+        let query = parameters.isEmpty ? "" : "?" + parameters.joined(separator: "&")
         // boto3 requests `/bucket` but signs the equivalent `/bucket/`.
         let paths = path.dropFirst().contains("/") ? [path] : [path, path + "/"]
         return paths.contains { path in

@@ -20,7 +20,7 @@ package final class ContentTracker: Sendable {
     private let resharder: Resharder
     private let bucketReader: BucketReader
 
-    private let names = Mutex(ContentIDBlocks())
+    private let idBlocks = Mutex(ContentIDBlocks())
     private let idReservationsInFlight = SingleFlight<UInt64, Void>()
     /// Content that may or may not be indexed, because a request got no reply, with the uptime of the failure.
     private let uncertainContent = Mutex<[ContentLocation: S3Timestamp]>([:])
@@ -43,7 +43,7 @@ package final class ContentTracker: Sendable {
     }
 
     /// Allocates a unique content ID.
-    func newBody(in pool: PoolID?) async throws(S3Error) -> BodyID {
+    func allocateID(in pool: PoolID?) async throws(S3Error) -> BodyID {
         if let pool, !recordedPools.withLock({ $0.contains(pool) }) {
             let row = KeyValue(Bytes("\(InstanceRecord.pools)\(pool.rawValue)"), .empty)
             _ = try await index.perform(
@@ -52,23 +52,23 @@ package final class ContentTracker: Sendable {
             recordedPools.withLock { _ = $0.insert(pool) }
         }
         while true {
-            if let number = names.withLock({ $0.allocate() }) {
+            if let number = idBlocks.withLock({ $0.allocate() }) {
                 return BodyID(instance: instance, number: number, pool: pool)
             }
-            try await idReservationsInFlight.answer(instance) { [self] () async throws(S3Error) in
-                let start = names.withLock { $0.reserve() }
+            try await idReservationsInFlight.run(instance) { [self] () async throws(S3Error) in
+                let start = idBlocks.withLock { $0.reserve() }
                 _ = try await index.perform(
                     [.create(exclusive: false), .setOmap(entries: [KeyValue(InstanceRecord.key(start), .empty)])],
                     on: InstanceRecord.object(instance), "reserving content IDs")
-                names.withLock { $0.reserved(start) }
+                idBlocks.withLock { $0.reserved(start) }
             }
         }
     }
 
     /// Records that content is now indexed or removed.
-    func settle(_ place: ContentLocation) {
-        guard case .body(let body, _) = place, body.instance == instance,
-            let start = names.withLock({ $0.settle(body.number) })
+    func settle(_ location: ContentLocation) {
+        guard case .body(let body, _) = location, body.instance == instance,
+            let start = idBlocks.withLock({ $0.settle(body.number) })
         else { return }
         collector.run { [self] in
             _ = try? await index.perform(
@@ -77,7 +77,8 @@ package final class ContentTracker: Sendable {
         }
     }
 
-    /// Creates the object that shows other gateways that this one is alive. The gateway must watch it, and `announcements`.
+    /// Creates the object that shows other gateways that this one is alive. The gateway must watch it, and
+    /// `announcements`.
     package func beginInstance() async throws(S3Error) -> ObjectName {
         // A full cluster can be emptied only through a gateway.
         let steps: [ObjectOperation] = [.tryWhenFull, .create(exclusive: false)]
@@ -90,41 +91,41 @@ package final class ContentTracker: Sendable {
     /// Ends this instance. Other gateways clean up content that is neither indexed nor removed.
     package func endInstance() async {
         await collector.finish()
-        guard names.withLock({ $0.isSettled }) else { return }
+        guard idBlocks.withLock({ $0.isSettled }) else { return }
         _ = try? await index.perform([.remove], on: InstanceRecord.object(instance), unless: [Errno.noEntry], "")
     }
 
     /// Removes the content of a failed request of this instance, unless an omap entry refers to it. A request may have
     /// taken effect although it returned an error.
-    package func abandon(_ place: ContentLocation, after error: S3Error) {
-        guard case .body(let body, _) = place, body.instance == instance else { return }
+    package func abandon(_ location: ContentLocation, after error: S3Error) {
+        guard case .body(let body, _) = location, body.instance == instance else { return }
         collector.run { [self] in
             do throws(S3Error) {
                 guard !error.isUncertain else { throw error }
                 try await recover(body)
-                settle(place)
+                settle(location)
             } catch {
-                uncertainContent.withLock { $0[place] = clock.uptime() }
+                uncertainContent.withLock { $0[location] = clock.uptime() }
             }
         }
     }
 
     /// Retries the cleanup of this instance's content whose state was uncertain.
-    func settleUncertain() async {
-        for (place, since) in uncertainContent.withLock({ $0 }) {
-            guard case .body(let body, _) = place,
+    func retryUncertainContent() async {
+        for (location, since) in uncertainContent.withLock({ $0 }) {
+            guard case .body(let body, _) = location,
                 since.milliseconds + S3Limits.uncertaintyWindow <= clock.uptime().milliseconds
             else {
                 continue
             }
             do throws(S3Error) { try await recover(body) } catch { continue }
-            uncertainContent.withLock { $0[place] = nil }
-            settle(place)
+            uncertainContent.withLock { $0[location] = nil }
+            settle(location)
         }
     }
 
     /// Cleans up after crashed gateways. Returns the first error.
-    func sweepInstances() async throws(S3Error) -> S3Error? {
+    func recoverDeadInstances() async throws(S3Error) -> S3Error? {
         var failure: S3Error?
         for object in try await index.objects(InstanceRecord.prefix) {
             guard let other = InstanceRecord.instance(object), other != instance else { continue }
@@ -180,8 +181,8 @@ package final class ContentTracker: Sendable {
         if try await !isReferenced(body, by: owner) { try await removePieces(of: body) }
     }
 
-    /// Removes content of unknown size by probing for its pieces. A gap is shorter than the writer's window, and removal
-    /// goes from last to first.
+    /// Removes content of unknown size by probing for its pieces. A gap is shorter than the writer's window, and
+    /// removal goes from last to first.
     private func removePieces(of body: BodyID) async throws(S3Error) {
         var (count, next): (UInt64, UInt64) = (0, 0)
         while next < count + UInt64(S3Limits.transfersInFlight) {
@@ -201,7 +202,9 @@ package final class ContentTracker: Sendable {
     /// Whether any omap entry refers to the content. Omap entries are read in the order in which content moves between
     /// them.
     private func isReferenced(_ body: BodyID, by owner: ContentOwner) async throws(S3Error) -> Bool {
-        func isThisBody(_ place: ContentLocation) -> Bool { if case .body(body, _) = place { true } else { false } }
+        func isThisBody(_ location: ContentLocation) -> Bool {
+            if case .body(body, _) = location { true } else { false }
+        }
         func isGarbage(of object: ObjectName) async throws(S3Error) -> Bool {
             try await index.garbage(of: object).contains { isThisBody($0.location) }
         }
@@ -221,7 +224,7 @@ package final class ContentTracker: Sendable {
             return false
         case .part(let upload):
             if try await uploadStore.parts(of: upload).contains(where: { isThisBody($0.part.location) }) { return true }
-            if try await uploadStore.keptBodies(of: upload).contains(body) { return true }
+            if try await uploadStore.bodiesInManifests(of: upload).contains(body) { return true }
             return try await isGarbage(of: UploadRecord.object(upload))
         }
     }

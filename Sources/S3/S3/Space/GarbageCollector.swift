@@ -45,17 +45,17 @@ package final class GarbageCollector: Sendable {
     }
 
     /// Queues the garbage that is already due.
-    func add(_ garbage: [Garbage], of place: ShardAddress) {
+    func add(_ garbage: [Garbage], of shard: ShardAddress) {
         let now = clock.now().milliseconds
         let due = garbage.filter { $0.due <= now }
         guard !due.isEmpty else { return }
         let isFirst = state.withLock { state in
             guard state.count + due.count <= S3Limits.maxQueuedGarbage else { return false }
-            state.waiting[place, default: []] += due
+            state.waiting[shard, default: []] += due
             state.count += due.count
-            return state.busy.insert(place).inserted
+            return state.busy.insert(shard).inserted
         }
-        if isFirst { Task { await work(on: place) } }
+        if isFirst { Task { await drain(on: shard) } }
     }
 
     /// Runs another job in the background.
@@ -71,22 +71,22 @@ package final class GarbageCollector: Sendable {
         }
     }
 
-    private func work(on place: ShardAddress) async {
-        while let garbage = next(of: place) {
-            do throws(S3Error) { try await remove(garbage, of: place) } catch {
-                report("garbage of \(place.shardObject) stays until the next sweep: \(error)")
+    private func drain(on shard: ShardAddress) async {
+        while let garbage = next(of: shard) {
+            do throws(S3Error) { try await remove(garbage, of: shard) } catch {
+                report("garbage of \(shard.shardObject) stays until the next sweep: \(error)")
             }
         }
     }
 
     /// The queued garbage of a shard. If there is none, marks the shard as idle and returns nil.
-    private func next(of place: ShardAddress) -> [Garbage]? {
+    private func next(of shard: ShardAddress) -> [Garbage]? {
         let (garbage, idle) = state.withLock { state -> ([Garbage]?, [CheckedContinuation<Void, Never>]) in
-            if let garbage = state.waiting.removeValue(forKey: place) {
+            if let garbage = state.waiting.removeValue(forKey: shard) {
                 state.count -= garbage.count
                 return (garbage, [])
             }
-            state.busy.remove(place)
+            state.busy.remove(shard)
             return (nil, state.takeIdle())
         }
         for waiting in idle { waiting.resume() }
@@ -108,8 +108,8 @@ package final class GarbageCollector: Sendable {
     // MARK: Removal
 
     /// Removes content of at most `size` bytes. Returns true if nothing is left.
-    private func remove(_ place: ContentLocation, size: UInt64) async -> Bool {
-        switch place {
+    private func remove(_ location: ContentLocation, size: UInt64) async -> Bool {
+        switch location {
         case .inline: return true
         case .body(let id, let order):
             do throws(RADOSError) {
@@ -126,34 +126,34 @@ package final class GarbageCollector: Sendable {
     /// Removes content, a few items at a time. Returns those that were removed completely.
     private func remove(_ garbage: [Garbage]) async -> [Garbage] {
         await withTaskGroup(of: Garbage?.self) { group in
-            var (gone, rest): ([Garbage], ArraySlice<Garbage>) = ([], garbage[...])
+            var (removed, rest): ([Garbage], ArraySlice<Garbage>) = ([], garbage[...])
             func begin() {
                 guard let next = rest.popFirst() else { return }
                 group.addTask { await self.remove(next.location, size: next.size) ? next : nil }
             }
             for _ in 0..<S3Limits.removalsInFlight { begin() }
             while let ended = await group.next() {
-                if let ended { gone.append(ended) }
+                if let ended { removed.append(ended) }
                 begin()
             }
-            return gone
+            return removed
         }
     }
 
     /// Removes content, and then its garbage entries.
-    func remove(_ garbage: [Garbage], of place: ShardAddress) async throws(S3Error) {
+    func remove(_ garbage: [Garbage], of shard: ShardAddress) async throws(S3Error) {
         var keys = await remove(garbage).map(\.row.key)[...]
         while !keys.isEmpty {
             let part = Array(keys.prefix(S3FormatLimits.changes))
             keys = keys.dropFirst(part.count)
             let request = IndexShardRequest(
-                bucket: place.bucket, now: clock.now().milliseconds, changes: [.forget(keys: part)])
+                bucket: shard.bucket, now: clock.now().milliseconds, changes: [.forget(keys: part)])
             let call = ClassCall(
                 IndexShardRequest.className, IndexShardRequest.method, input: request.encoded, changes: true)
             // The bucket may be gone, or the omap entries may have moved to another shard, where they are collected
             // later.
             _ = try await index.perform(
-                [.tryWhenFull, .call(call)], on: place.shardObject, unless: [Errno.noEntry, Errno.stale],
+                [.tryWhenFull, .call(call)], on: shard.shardObject, unless: [Errno.noEntry, Errno.stale],
                 "removing garbage")
         }
     }
@@ -197,9 +197,9 @@ package final class GarbageCollector: Sendable {
 
     /// Removes parts that were replaced before this call, unless a manifest lists them.
     func removeReplacedParts(_ replaced: [Garbage], of upload: UInt64) async throws(S3Error) {
-        let kept = try await uploadStore.keptBodies(of: upload)
+        let referenced = try await uploadStore.bodiesInManifests(of: upload)
         let unused = replaced.filter {
-            if case .body(let body, _) = $0.location { !kept.contains(body) } else { false }
+            if case .body(let body, _) = $0.location { !referenced.contains(body) } else { false }
         }
         let keys = await remove(unused).map(\.row.key)
         for start in stride(from: 0, to: keys.count, by: S3FormatLimits.changes) {
@@ -262,8 +262,8 @@ package final class GarbageCollector: Sendable {
                         contents.insert(Garbage(due: 0, location: part.location, size: part.size))
                     case UInt8(ascii: "m"):
                         for part in try Manifest(decoding: row.value).parts {
-                            let place = ContentLocation.body(part.body, order: part.order)
-                            contents.insert(Garbage(due: 0, location: place, size: part.size))
+                            let location = ContentLocation.body(part.body, order: part.order)
+                            contents.insert(Garbage(due: 0, location: location, size: part.size))
                         }
                     case IndexShardRow.garbage.rawValue:
                         let garbage = try Garbage(row)

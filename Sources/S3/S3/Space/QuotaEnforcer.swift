@@ -8,7 +8,7 @@ final class QuotaEnforcer: Sendable {
     enum Addition: Sendable {
         case object(Name)
         case part(UInt16, of: OpenUpload)
-        /// The object that an upload becomes. The upload has counted as one.
+        /// The object that a completed upload creates. The upload already counts as one object.
         case completion(Name)
     }
 
@@ -83,7 +83,8 @@ final class QuotaEnforcer: Sendable {
         return reservation
     }
 
-    /// A delete marker that hides an object needs no room, so that a user at the quota can still delete.
+    /// Reserves quota for a delete marker. A marker that hides an object is exempt, so that a user at the quota can
+    /// still delete.
     func reserveMarker(for key: Name, in bucket: S3Bucket) async throws(S3Error) -> Reservation? {
         guard try await userDirectory.user(bucket.record.owner)?.quota.objectLimit != nil,
             try await bucketReader.version(nil, of: key, in: bucket)?.entry.isMarker ?? true
@@ -91,10 +92,10 @@ final class QuotaEnforcer: Sendable {
         return try await reserve(0, for: .object(key), in: bucket)
     }
 
-    /// Counts a user's usage in the cluster. The estimate forces a count before another full quota's worth is stored,
-    /// so this also bounds the user's replaced data.
+    /// Counts a user's usage in the cluster, and frees replaced data beyond the size of the quota. A count happens
+    /// before the user can write that much again, so replaced data stays bounded.
     private func count(_ user: Name, within quota: StorageQuota) async throws(S3Error) {
-        try await usageScansInFlight.answer(user) { [self] () async throws(S3Error) in
+        try await usageScansInFlight.run(user) { [self] () async throws(S3Error) in
             let mark = quotaEstimate.beginCount(of: user, at: clock.uptime())
             let buckets = try await usageScanner.usage(of: user)
             let amount = buckets.reduce(QuotaEstimate.Amount()) {
@@ -108,7 +109,8 @@ final class QuotaEnforcer: Sendable {
         }
     }
 
-    /// For a part, this includes the object that its upload will replace.
+    /// The usage that a request frees by overwriting. For a part, this includes the object that its upload will
+    /// replace.
     private func amount(replacedBy addition: Addition, in bucket: S3Bucket) async throws(S3Error)
         -> QuotaEstimate.Amount
     {

@@ -71,7 +71,8 @@ final class QuotaEstimate: Sendable {
 }
 
 extension StorageQuota {
-    /// Empty objects, markers and uploads take space in the index. So a limit for bytes implies one for their number.
+    /// The maximum number of objects. A byte quota implies one, because empty objects, delete markers and uploads take
+    /// space in the index.
     var objectLimit: UInt64? { objects ?? bytes.map { max(10_000, $0 / 512) } }
 
     fileprivate func violation(to new: QuotaEstimate.Amount, beside used: QuotaEstimate.Amount) -> S3Error? {

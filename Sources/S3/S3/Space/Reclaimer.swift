@@ -58,26 +58,26 @@ final class Reclaimer: Sendable {
     }
 
     /// Removes the oldest data until at most `limit` bytes are left, and all that is due.
-    func reclaim(_ replaced: [Replaced], downTo limit: UInt64) async throws(S3Error) {
-        var (left, chosen): (UInt64, [Replaced.Holder: [Garbage]]) = (replaced.bytes, [:])
+    func reclaim(_ replaced: [ReplacedContent], downTo limit: UInt64) async throws(S3Error) {
+        var (left, selected): (UInt64, [ReplacedContent.Holder: [Garbage]]) = (replaced.bytes, [:])
         for item in replaced.sorted(by: { $0.garbage.due < $1.garbage.due }) {
             // The garbage entry for the parts of an aborted upload has no size.
             guard left > limit || item.garbage.size == 0 && item.garbage.due <= clock.now().milliseconds else {
                 continue
             }
             left -= item.garbage.size
-            chosen[item.holder, default: []].append(item.garbage)
+            selected[item.holder, default: []].append(item.garbage)
         }
-        for (holder, garbage) in chosen {
+        for (holder, garbage) in selected {
             switch holder {
-            case .shard(let place): try await collector.remove(garbage, of: place)
+            case .shard(let shard): try await collector.remove(garbage, of: shard)
             case .upload(let number): try await collector.removeReplacedParts(garbage, of: number)
             }
         }
     }
 
     /// Records that content was written to the cluster.
-    func noteStored(_ bytes: UInt64) {
+    func recordStored(_ bytes: UInt64) {
         if reclaimSchedule.withLock({ $0.stored(bytes) }) { collector.run { [self] in await reclaimForCluster() } }
     }
 
@@ -101,7 +101,7 @@ final class Reclaimer: Sendable {
     /// Returns an upper bound on the replaced bytes that are left.
     @discardableResult
     func reclaimAll(downTo limit: UInt64) async throws(S3Error) -> UInt64 {
-        var replaced: [Replaced] = []
+        var replaced: [ReplacedContent] = []
         for name in try await catalog.bucketNames() {
             guard let bucket = try await catalog.findBucket(name) else { continue }
             replaced += try await usageScanner.usage(of: bucket).replaced

@@ -6,9 +6,9 @@ import Wire
 
 /// What a gateway knows about the last sweep.
 struct SweepRecord: Sendable {
-    /// When any gateway began it, in milliseconds since 1970.
+    /// When the sweep began on any gateway, in milliseconds since 1970.
     var began: UInt64?
-    /// Empty unless this gateway did it.
+    /// The usage of each bucket. Empty if another gateway ran the sweep.
     var usage: [BucketUsage] = []
 }
 

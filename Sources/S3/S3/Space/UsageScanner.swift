@@ -12,12 +12,12 @@ public struct BucketUsage: Sendable {
     /// Uploads that are neither completed nor aborted, and the bytes of their parts.
     public var uploads: UInt64 = 0
     public var uploadBytes: UInt64 = 0
-    var replaced: [Replaced] = []
+    var replaced: [ReplacedContent] = []
 
     /// Bytes of objects and parts that were replaced or removed, and whose space is not free yet.
     public var replacedBytes: UInt64 = 0
 
-    /// Without the list of replaced data, which can be long.
+    /// A copy without the list of replaced data, which can be long.
     var summary: BucketUsage {
         var summary = self
         summary.replaced = []
@@ -26,7 +26,7 @@ public struct BucketUsage: Sendable {
 }
 
 /// Data that was replaced or removed, and the RADOS object that holds its garbage entry.
-struct Replaced: Sendable {
+struct ReplacedContent: Sendable {
     enum Holder: Hashable, Sendable {
         case shard(ShardAddress)
         case upload(UInt64)
@@ -36,7 +36,7 @@ struct Replaced: Sendable {
     var holder: Holder
 }
 
-extension [Replaced] {
+extension [ReplacedContent] {
     var bytes: UInt64 { reduce(0) { $0 + $1.garbage.size } }
 }
 
@@ -79,16 +79,16 @@ package struct UsageScanner: Sendable {
         while let shardID = next, let (range, sums) = try await resharder.state(of: shardID, in: bucket),
             range.bucket == bucket.record.id
         {
-            let place = ShardAddress(shardObject: shardID.object(of: bucket.name), bucket: range.bucket)
+            let shard = ShardAddress(shardObject: shardID.object(of: bucket.name), bucket: range.bucket)
             usage.objects += sums.objects
             usage.bytes += sums.bytes
             usage.versions += sums.versions
             usage.versionBytes += sums.versionBytes
-            usage.replaced += try await index.garbage(of: place.shardObject).map {
-                Replaced(garbage: $0, holder: .shard(place))
+            usage.replaced += try await index.garbage(of: shard.shardObject).map {
+                ReplacedContent(garbage: $0, holder: .shard(shard))
             }
             for row in try await index.rows(
-                of: place.shardObject, prefix: IndexShardRow.upload.prefix, "listing uploads")
+                of: shard.shardObject, prefix: IndexShardRow.upload.prefix, "listing uploads")
             {
                 uploads.insert(
                     try decode("listing uploads") { () throws(WireError) in try UploadEntry.read(row) }.entry.number)
@@ -99,7 +99,7 @@ package struct UsageScanner: Sendable {
             usage.uploads += 1
             usage.uploadBytes += try await uploadStore.parts(of: upload).reduce(0) { $0 + $1.part.size }
             usage.replaced += try await index.garbage(of: UploadRecord.object(upload)).map {
-                Replaced(garbage: $0, holder: .upload(upload))
+                ReplacedContent(garbage: $0, holder: .upload(upload))
             }
         }
         usage.replacedBytes = usage.replaced.bytes

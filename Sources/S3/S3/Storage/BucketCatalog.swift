@@ -46,7 +46,7 @@ package final class BucketCatalog: Sendable {
             rows += try await index.rows(of: object, after: last.key, prefix: prefix, what)
         }
         let bucket = S3Bucket(name: name, record: record, settings: try settings(in: rows, of: name))
-        buckets.keep(bucket, for: name, at: began, generation: generation)
+        buckets.insert(bucket, for: name, at: began, generation: generation)
         return bucket
     }
 
@@ -95,7 +95,7 @@ package final class BucketCatalog: Sendable {
             guard let other = try await findBucket(name) else {
                 throw S3Error(.conditionalRequestConflict, "The bucket is being removed: try again")
             }
-            if other.record.owner != owner { await forgetBucket(name, of: owner, notedAs: unsettled) }
+            if other.record.owner != owner { await forgetBucket(name, of: owner, markedAs: unsettled) }
             throw Self.exists(other, for: owner)
         }
         if isConfigured { try await announce(name) } else { invalidate(name) }
@@ -117,7 +117,7 @@ package final class BucketCatalog: Sendable {
 
     /// Removes a bucket from a user's list, unless it was created again since it was marked as unsettled. On failure
     /// the omap entry stays unsettled, so listings check the bucket itself.
-    private func forgetBucket(_ name: Name, of user: Name, notedAs unsettled: Bytes) async {
+    private func forgetBucket(_ name: Name, of user: Name, markedAs unsettled: Bytes) async {
         let steps: [ObjectOperation] = [
             .assertExists, .compareOmap(key: Self.row(name), expected: unsettled), .removeOmap(keys: [Self.row(name)]),
         ]
@@ -151,7 +151,7 @@ package final class BucketCatalog: Sendable {
     /// Takes a removed bucket off its owner's list, and notifies the other gateways.
     func finishRemoval(of bucket: S3Bucket) async throws(S3Error) {
         let unsettled = OwnedBucket(created: bucket.record.created, isSettled: false).encoded
-        await forgetBucket(bucket.name, of: bucket.record.owner, notedAs: unsettled)
+        await forgetBucket(bucket.name, of: bucket.record.owner, markedAs: unsettled)
         if bucket.isConfigured { try await announce(bucket.name) }
     }
 
@@ -163,7 +163,7 @@ package final class BucketCatalog: Sendable {
     /// The object that all gateways watch. A notification holds the name of a bucket that has changed.
     package static let announcements = ObjectName("gateways")
 
-    /// Drops a bucket from the cache, or all for nil.
+    /// Drops a bucket from the cache. Nil drops all buckets.
     package func invalidate(_ bucket: Name?) { buckets.invalidate(bucket) }
 
     private func announce(_ bucket: Name) async throws(S3Error) {
@@ -201,7 +201,7 @@ package final class BucketCatalog: Sendable {
     ) async throws(S3Error) {
         while true {
             let old = try await self.bucket(bucket.name, isFresh: true)
-            guard old.record.id == bucket.record.id || old.succeeds(bucket) else { throw .bucketRecreated }
+            guard old.record.id == bucket.record.id || old.canReplace(bucket) else { throw .bucketRecreated }
             var (record, documents) = (old.record, old.settings.documents)
             try edit(&record, &documents)
             let changes = Self.steps(from: old.settings.documents, to: documents)
@@ -232,14 +232,14 @@ package final class BucketCatalog: Sendable {
         .compareAttribute(name: BucketRecord.attribute, .equal, value: .bytes(bucket.record.encoded))
     }
 
-    /// The bucket with its present settings, for a request that may have begun long ago.
+    /// Looks the bucket up again, because its settings may have changed during a long request.
     func refreshed(_ bucket: S3Bucket) async throws(S3Error) -> S3Bucket {
         let new = try await self.bucket(bucket.name)
-        guard new.record.id == bucket.record.id || new.succeeds(bucket) else { throw .bucketRecreated }
+        guard new.record.id == bucket.record.id || new.canReplace(bucket) else { throw .bucketRecreated }
         return new
     }
 
-    /// Stores the further content of a bucket in another pool; nil is `s3.data`.
+    /// Sets the pool for a bucket's new content. Nil selects `s3.data`.
     package func setDataPool(_ pool: PoolID?, of name: Name) async throws(S3Error) {
         try await configure(try await bucket(name)) { $1[.dataPool] = pool.map { Bytes("\($0.rawValue)") } }
     }

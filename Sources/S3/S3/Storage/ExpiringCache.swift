@@ -23,7 +23,7 @@ final class ExpiringCache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// A value whose read began in an earlier `generation` may be outdated, and is not kept.
-    func keep(_ value: Value, for key: Key, at now: S3Timestamp, generation: UInt64? = nil) {
+    func insert(_ value: Value, for key: Key, at now: S3Timestamp, generation: UInt64? = nil) {
         state.withLock { state in
             guard generation ?? state.generation == state.generation else { return }
             // Each evicted entry costs one request to load again.
@@ -34,7 +34,7 @@ final class ExpiringCache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     func forget(_ key: Key) { state.withLock { $0.entries[key] = nil } }
 
-    /// Forgets a value that has changed, or all for nil.
+    /// Drops the value for `key`, or all values if it is nil. Reads that are in flight will not be cached.
     func invalidate(_ key: Key?) {
         state.withLock { state in
             state.generation += 1

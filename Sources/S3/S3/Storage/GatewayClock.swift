@@ -20,9 +20,10 @@ final class GatewayClock: Sendable {
         (self.now, self.uptime, self.pool) = (now, uptime, pool)
     }
 
-    /// The time in milliseconds since 1970. It is at least `wanted` only if the monitors' clocks agree.
+    /// The latest time that the monitors have confirmed, in milliseconds since 1970. They are asked again if the local
+    /// clock has passed `wanted` since then.
     func confirmedTime(reaching wanted: UInt64) async throws(S3Error) -> UInt64 {
-        // All clocks may have been ahead.
+        // Discard a confirmed time in the future: all clocks were ahead, and have been corrected.
         let time = now().milliseconds, known = lastConfirmedTime.withLock { $0 <= time ? $0 : 0 }
         guard known < wanted, wanted <= time, let clock = pool as? any ClusterClock else { return known }
         do throws(RADOSError) { try await clock.confirm(time / 1000) } catch {
@@ -32,7 +33,7 @@ final class GatewayClock: Sendable {
         return time
     }
 
-    /// The stamps of a gateway only grow, so that the changes of a batch do not refuse each other.
+    /// A new version stamp above `other`. Stamps increase, so the OSD accepts all versions in a batch in their order.
     func stamp(above other: UInt64) -> UInt64 {
         let random = UInt64.random(in: 1..<1 << (VersionID.randomBits - 1))
         let time = now().milliseconds << VersionID.randomBits

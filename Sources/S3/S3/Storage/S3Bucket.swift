@@ -10,15 +10,16 @@ struct S3Bucket: Sendable {
     var record: BucketRecord
     var settings: BucketSettings
 
-    /// Whether it has ever had a setting.
+    /// Whether the bucket has ever had a setting.
     var isConfigured: Bool { record.changes > 0 }
 
     /// Whether a request that was authorized for `old` may go on in this bucket of the same name.
-    func succeeds(_ old: S3Bucket) -> Bool {
+    func canReplace(_ old: S3Bucket) -> Bool {
         record.owner == old.record.owner && !isConfigured && !old.isConfigured
     }
 
-    /// Swift allows any name that XML can carry, and S3 reaches such a bucket by its path.
+    /// Swift's rule for names: any text that XML can represent, without a slash. S3 clients can use such a bucket with
+    /// path-style requests.
     static func isValidContainerName(_ name: Name) -> Bool {
         (1...S3FormatLimits.bucketName).contains(name.utf8.count)
             && name.text.unicodeScalars.allSatisfy { $0.value >= 0x20 && $0.value | 1 != 0xffff && $0 != "/" }
@@ -30,11 +31,13 @@ struct S3Bucket: Sendable {
         guard S3Limits.bucketNameLengths.contains(bytes.count), let first = bytes.first, let last = bytes.last else {
             return false
         }
-        func isWord(_ byte: UInt8) -> Bool {
+        func isAlphanumeric(_ byte: UInt8) -> Bool {
             (UInt8(ascii: "a")...UInt8(ascii: "z")).contains(byte)
                 || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte)
         }
-        guard isWord(first), isWord(last), bytes.allSatisfy({ isWord($0) || "-.".utf8.contains($0) }) else {
+        guard isAlphanumeric(first), isAlphanumeric(last),
+            bytes.allSatisfy({ isAlphanumeric($0) || "-.".utf8.contains($0) })
+        else {
             return false
         }
         let labels = name.text.split(separator: ".", omittingEmptySubsequences: false)

@@ -3,11 +3,11 @@ import RADOS
 import Storage
 import Wire
 
-/// What all gateways must agree on: the omap of the object `registry` in the index pool. Nothing is recorded before the
-/// cluster supports `ClusterFeature.s3Registry`.
+/// Facts that all gateways share, stored in the omap of the object `registry` in the index pool. Nothing is recorded
+/// until the cluster supports `ClusterFeature.s3Registry`.
 package struct S3Registry: Sendable {
     package enum Key: Sendable {
-        /// The decimal ID of the pool that was `s3.data` at first.
+        /// The decimal ID of the default data pool. It identifies the pool after a rename.
         case dataPool
         /// The check value of a master key.
         case masterKey(UInt32)
@@ -52,7 +52,7 @@ package struct S3Registry: Sendable {
         return values
     }
 
-    /// Records a value, unless the key no longer has the `old` one. Returns the value that holds.
+    /// Stores a value if the key still has the value `old`. Returns the value that is stored afterwards.
     @discardableResult
     package func record(_ key: Key, _ value: Bytes = Bytes("1"), replacing old: Bytes? = nil) async throws(S3Error)
         -> Bytes?

@@ -15,7 +15,7 @@ extension S3Store {
             changes: true)
         try await catalog.beginRemoval(of: bucket)
         var isGone = false
-        for _ in 0..<S3Limits.removalRounds where !isGone {
+        for _ in 0..<S3Limits.removalAttempts where !isGone {
             do throws(RADOSError) {
                 _ = try await index.pool.perform([.tryWhenFull, .call(call)], on: BucketRecord.object(bucket.name))
                 isGone = true
@@ -65,7 +65,7 @@ extension S3Store {
         return !uploads.isEmpty
     }
 
-    /// What an administrator sees of a bucket.
+    /// The record, settings and usage of a bucket.
     package func describe(_ name: Name) async throws(S3Error) -> (BucketRecord, BucketSettings, BucketUsage) {
         let bucket = try await catalog.bucket(name)
         return (bucket.record, bucket.settings, try await usageScanner.usage(of: bucket))

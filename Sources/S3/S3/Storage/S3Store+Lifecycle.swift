@@ -3,8 +3,8 @@ import S3Format
 import Storage
 import Wire
 
-/// Applies lifecycle rules and times of expiry. Each removal names the entry that was judged, so passes may overlap
-/// with clients and with each other.
+/// Applies lifecycle rules and Swift's expiry times. A removal succeeds only if the entry is still the one that was
+/// evaluated, so passes may overlap with clients and with each other.
 extension S3Store {
     /// Continues an interrupted pass, or begins one if there was none today under the present settings.
     func applyLifecycle(to bucket: S3Bucket, isForced: Bool) async throws(S3Error) {
@@ -17,22 +17,23 @@ extension S3Store {
         }
         let confirmed = try await clock.confirmedTime(reaching: time)
         guard try await abortUploads(by: rules, at: confirmed, day: day, in: bucket, progress) else { return }
-        let prefixes = hasExpiring ? [.empty] : rules.filter(\.concernsVersions).map(\.prefix).sorted()
+        let prefixes = hasExpiring ? [.empty] : rules.filter(\.expiresVersions).map(\.prefix).sorted()
         var covered: Bytes?
         for prefix in prefixes where prefix >= covered ?? .empty {
             covered = Omap.end(of: prefix)
-            var judge = LifecycleJudge(rules, now: confirmed, day: day)
+            var evaluator = LifecycleEvaluator(rules, now: confirmed, day: day)
             var next = Optional(VersionPosition(before: max(prefix, progress.cursor ?? .empty)))
             while let after = next, after.name < Omap.end(of: prefix) {
                 progress.cursor = after.name
                 let page = try await bucketReader.versions(after: after, prefix: prefix, in: bucket)
                 next = page.next
-                let verdicts =
-                    page.versions.flatMap { judge.judge($0.name, $0.entry) } + (next == nil ? judge.finish() : [])
+                let expirations =
+                    page.versions.flatMap { evaluator.evaluate($0.name, $0.entry) }
+                    + (next == nil ? evaluator.finish() : [])
                 guard !Task.isCancelled, try await save(progress, of: bucket) else { return }
-                // A delete marker can go only after the versions below it.
-                try await carryOut(verdicts.filter { $0.rank != .only }, at: confirmed, in: bucket)
-                try await carryOut(verdicts.filter { $0.rank == .only }, at: confirmed, in: bucket)
+                // A delete marker can be removed only after all older versions.
+                try await expire(expirations.filter { $0.rank != .only }, at: confirmed, in: bucket)
+                try await expire(expirations.filter { $0.rank == .only }, at: confirmed, in: bucket)
             }
         }
         progress.cursor = nil
@@ -45,7 +46,8 @@ extension S3Store {
         return try decode(what) { () throws(WireError) in try row.map(LifecycleProgress.init(decoding:)) }
     }
 
-    /// Returns false if the settings have changed, so that a rule that was deleted stops.
+    /// Stores the progress of a pass. Returns false if the bucket's settings have changed. The pass must then stop,
+    /// because its rules may have been deleted.
     private func save(_ progress: LifecycleProgress, of bucket: S3Bucket) async throws(S3Error) -> Bool {
         let steps: [ObjectOperation] = [
             .tryWhenFull, .assertExists, BucketCatalog.isUnchanged(bucket),
@@ -77,23 +79,23 @@ extension S3Store {
         return true
     }
 
-    private func carryOut(_ verdicts: [LifecycleJudge.Verdict], at time: UInt64, in bucket: S3Bucket)
+    private func expire(_ expirations: [LifecycleEvaluator.Expiration], at time: UInt64, in bucket: S3Bucket)
         async throws(S3Error)
     {
-        let results = await verdicts.map(width: S3Limits.expiriesInFlight) { [self] verdict throws(S3Error) in
-            let (key, entry) = (Name(String(verdict.name)), verdict.entry)
-            if verdict.needsDetails {
+        let results = await expirations.map(width: S3Limits.expiriesInFlight) { [self] expiration throws(S3Error) in
+            let (key, entry) = (Name(String(expiration.name)), expiration.entry)
+            if expiration.needsDetails {
                 guard let object = try await bucketReader.version(entry.version, of: key, in: bucket),
                     object.entry == entry,
-                    verdict.holds(for: object.details)
+                    expiration.holds(for: object.details)
                 else { return }
             }
             // Versioning may have been enabled since the pass began.
             let bucket = try await catalog.refreshed(bucket)
-            if verdict.rank == .newest, bucket.record.versioning != .off {
+            if expiration.rank == .newest, bucket.record.versioning != .off {
                 _ = try await addMarker(to: key, in: bucket, covering: entry)
             } else if entry.lock.allowsRemoval(with: LockAuthority(time: time)) {
-                _ = try await change(entry, of: key, in: bucket, .remove, rank: verdict.rank)
+                _ = try await change(entry, of: key, in: bucket, .remove, rank: expiration.rank)
             }
         }
         for case .failure(let error) in results where error.refusal == nil { throw error }

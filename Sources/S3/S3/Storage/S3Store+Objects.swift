@@ -14,7 +14,7 @@ extension S3Store {
     /// Commits stored content as the newest version of a name. Returns nil if the object no longer matches `expected`.
     /// `isNew` is false if the null version already has this content: then that version is replaced.
     func put(
-        _ key: Name, _ content: StoredContent, tag: EntityTag? = nil, _ draft: ObjectDraft, in bucket: S3Bucket,
+        _ key: Name, _ content: StoredContent, tag: EntityTag? = nil, _ draft: VersionDraft, in bucket: S3Bucket,
         expecting expected: ExpectedEntry = .any, upload: UInt64? = nil, isNew: Bool = true
     ) async throws(S3Error) -> ObjectEntry? {
         let (name, bucket) = (Bytes(key.text), try await catalog.refreshed(bucket))
@@ -55,7 +55,8 @@ extension S3Store {
         }
     }
 
-    /// Applies a change that adds `entry`. A numbered version gets a stamp above those of its name.
+    /// Applies a change that adds `entry`. A numbered version gets a higher stamp than all other versions of the
+    /// object.
     private func add(
         _ entry: ObjectEntry, as key: Name, in bucket: S3Bucket, expecting expected: ExpectedEntry,
         _ change: (ObjectEntry) -> IndexShardChange
@@ -70,14 +71,14 @@ extension S3Store {
             } catch {
                 attempts += 1
                 guard error.refusal == .notNewest, attempts < S3Limits.stampAttempts else { throw error }
-                // Leave room for the versions that other gateways add meanwhile.
+                // Skip ahead, past the stamps that other gateways assign meanwhile.
                 let lead = UInt64(attempts) << VersionID.randomBits
                 newest = try await bucketReader.version(nil, of: key, in: bucket).map { $0.entry.stamp + lead } ?? 0
             }
         }
     }
 
-    /// Changes a version. Returns false if it is no longer as in `entry`.
+    /// Changes a version. Returns false if its index entry no longer equals `entry`.
     func change(
         _ entry: ObjectEntry, of key: Name, in bucket: S3Bucket, _ action: VersionChange.Action,
         rank: VersionChange.Rank = .any, bypassesGovernance: Bool = false
@@ -94,7 +95,8 @@ extension S3Store {
         return try await bucketIndex.apply([.change(name: name, change)], at: name, of: bucket)
     }
 
-    /// Removes objects from a bucket without versions, whether or not they exist. Returns the failures with their reasons.
+    /// Removes objects from a bucket without versions, whether or not they exist. Returns the failures with their
+    /// reasons.
     func remove(_ keys: [Name], in bucket: S3Bucket) async throws(S3Error) -> [(key: Name, reason: S3Error)] {
         var failed: [(key: Name, reason: S3Error)] = []
         for group in bucketIndex.groups(of: keys, in: bucket) {
@@ -110,14 +112,14 @@ extension S3Store {
     }
 
     /// The parts of an object; nil unless it is multipart.
-    func parts(of object: StoredObject) async throws(S3Error) -> [PartSum]? {
+    func parts(of object: StoredObject) async throws(S3Error) -> [PartSummary]? {
         let entry = object.entry
         guard case .upload(let upload, let attempt) = entry.location else { return nil }
         let parts = try await uploadStore.manifest(ofUpload: upload, attempt).parts.map {
-            PartSum(size: $0.size, checksum: object.key?.reveal($0.checksum) ?? $0.checksum)
+            PartSummary(size: $0.size, checksum: object.key?.reveal($0.checksum) ?? $0.checksum)
         }
         // The last part may be empty, and then is not in the manifest.
-        return parts.count < entry.tag.parts ? parts + [PartSum(size: 0, checksum: "")] : parts
+        return parts.count < entry.tag.parts ? parts + [PartSummary(size: 0, checksum: "")] : parts
     }
 
     /// The byte range of a part, and the number of parts if the object is multipart.

@@ -1,10 +1,10 @@
 import S3Format
 import Wire
 
-/// The ways to a user's objects that need none of the user's access keys.
+/// Access to a user's objects without the user's access keys: temporary URLs, policies and ACLs.
 extension S3Store {
     package struct Sharing: Sendable {
-        /// The keys of Swift's temporary URLs. Those without a bucket open all.
+        /// The keys that sign Swift's temporary URLs. A key without a bucket is valid for the whole account.
         package var urlKeys: [(bucket: Name?, key: String)] = []
         /// The buckets with a policy or an ACL.
         package var buckets: [Name] = []
@@ -21,7 +21,7 @@ extension S3Store {
         return sharing
     }
 
-    /// Ends all temporary URLs of a user.
+    /// Revokes all temporary URLs of a user, by removing their keys.
     package func removeURLKeys(of user: Name) async throws(S3Error) {
         while let old = try await userDirectory.metadata(of: user),
             case let new = SwiftMetadata(old).withoutSecrets.encoded,

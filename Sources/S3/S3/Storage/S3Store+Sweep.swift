@@ -7,13 +7,13 @@ import Wire
 /// Applies lifecycle rules, and scans all index shards for garbage that is due. One gateway sweeps on behalf of all.
 extension S3Store {
     /// Sweeps periodically until the task is cancelled.
-    package func keepSweeping(among jobs: PeriodicJobs) async {
+    package func runSweeps(among jobs: PeriodicJobs) async {
         var last: (time: ContinuousClock.Instant, failure: S3Error?)?
         await jobs.run("sweep", every: .seconds(1)) {
             let period = min(S3Limits.sweepPeriod, await lifecycleDay / 2)
-            // Another gateway may or may not sweep meanwhile. Each checks often enough that no sweep is long overdue.
+            // Check several times per period, so that a sweep is never long overdue.
             if last.map({ $0.time.duration(to: .now) >= .milliseconds(period / 4) }) ?? true {
-                await contentTracker.settleUncertain()
+                await contentTracker.retryUncertainContent()
                 await reclaimer.reclaimForCluster()
                 let failure = await sweepIfDue(every: period)
                 if let failure { report("the sweep is incomplete: \(failure)") }
@@ -61,7 +61,7 @@ extension S3Store {
         }
         // Remove the replaced parts of uploads too.
         if isAll, failure == nil { try await reclaimer.reclaimAll(downTo: 0) }
-        if let error = try await contentTracker.sweepInstances() ?? failure { throw error }
+        if let error = try await contentTracker.recoverDeadInstances() ?? failure { throw error }
     }
 
     private func sweep(_ shardID: ObjectName, isAll: Bool) async throws(S3Error) {

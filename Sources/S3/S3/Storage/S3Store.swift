@@ -5,7 +5,7 @@ import Wire
 
 /// The buckets, objects and users in the cluster, as one gateway instance sees them.
 ///
-/// The store has no mutable state. It creates the components that do, and runs the operations that span several of them:
+/// All mutable state is in the components. The store creates them, and runs the operations that span several of them:
 /// writing an object, removing a bucket, lifecycle rules and the sweep. A component uses only those listed before it.
 public final class S3Store: Sendable {
     /// The names of the pools.
@@ -38,8 +38,8 @@ public final class S3Store: Sendable {
     package let health: HealthChecker
     let sweepSchedule: SweepSchedule
 
-    /// `instance` must be unique to this gateway. `executor` should run tasks where the cluster's replies arrive. `report`
-    /// receives log lines.
+    /// `instance` must be unique to this gateway. `executor` should run tasks where the cluster's replies arrive.
+    /// `report` receives log lines.
     package init(
         index pool: any ObjectPool, data: any ObjectPool, instance: UInt64, now: @escaping @Sendable () -> S3Timestamp,
         uptime: (@Sendable () -> S3Timestamp)? = nil, shardSizes: IndexShardSizes = IndexShardSizes(),
@@ -83,7 +83,7 @@ public final class S3Store: Sendable {
     }
 
     /// Whether the administrator allows requests without a signature.
-    var admitsAnonymous: Bool { get async { await services.settings().given(.anonymousAccess) == "true" } }
+    var allowsAnonymous: Bool { get async { await services.settings().given(.anonymousAccess) == "true" } }
 
     /// The length of a day in rules, in milliseconds.
     var lifecycleDay: UInt64 { get async { await services.settings().number(.lifecycleDay) * 1000 } }

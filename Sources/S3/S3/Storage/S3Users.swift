@@ -50,7 +50,7 @@ public struct S3Users: Sendable {
 
     /// A random key: 20 letters and digits for the access key, and 40 for the secret.
     public static func newKey() -> User.Key {
-        func draw(_ count: Int, from alphabet: String) -> String {
+        func randomText(_ count: Int, from alphabet: String) -> String {
             let alphabet = Array(alphabet.utf8)
             var text: [UInt8] = []
             while text.count < count {
@@ -63,7 +63,8 @@ public struct S3Users: Sendable {
         }
         let capitals = "ABCDEFGHIJKLMNOPQRSTUVWXYZ", digits = "0123456789"
         return User.Key(
-            access: draw(20, from: capitals + digits), secret: draw(40, from: capitals + capitals.lowercased() + digits)
+            access: randomText(20, from: capitals + digits),
+            secret: randomText(40, from: capitals + capitals.lowercased() + digits)
         )
     }
 
@@ -78,10 +79,10 @@ public struct S3Users: Sendable {
     }
 
     private static func check(_ key: User.Key) throws(RADOSError) {
-        func isFit(_ text: String, _ count: ClosedRange<Int>) -> Bool {
+        func isValid(_ text: String, _ count: ClosedRange<Int>) -> Bool {
             count.contains(text.utf8.count) && text.utf8.allSatisfy { (0x21...0x7e).contains($0) && $0 != 0x2c }
         }
-        guard isFit(key.access, 3...128), isFit(key.secret, 8...128) else {
+        guard isValid(key.access, 3...128), isValid(key.secret, 8...128) else {
             throw RADOSError(
                 errno: Errno.invalid,
                 "an access key has 3 to 128 characters and a secret key 8 to 128, without spaces and commas")

@@ -4,7 +4,7 @@ import Synchronization
 final class SingleFlight<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private let tasks = Mutex<[Key: Task<Result<Value, S3Error>, Never>]>([:])
 
-    func answer(_ key: Key, _ find: @escaping @Sendable () async throws(S3Error) -> Value) async throws(S3Error)
+    func run(_ key: Key, _ find: @escaping @Sendable () async throws(S3Error) -> Value) async throws(S3Error)
         -> Value
     {
         let task = tasks.withLock { tasks in

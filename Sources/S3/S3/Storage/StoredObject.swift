@@ -9,9 +9,9 @@ struct StoredObject: Sendable {
     var details: ObjectDetails
     /// The content, if it is stored in the index shard.
     var inlineData: Bytes
-    /// Set once the object is unlocked, if it is encrypted.
+    /// The key of an encrypted object. `MasterKeyring.unlock` sets it.
     var key: ObjectKey?
-    /// Set once a large object is joined. `entry` then has their size and ETag.
+    /// The segments of a Swift large object, once they are resolved. `entry` then has their combined size and ETag.
     var segments: [Segment]?
 
     /// Whether its content is in other objects.
@@ -19,20 +19,20 @@ struct StoredObject: Sendable {
 }
 
 /// The size and checksum of an object's part.
-struct PartSum: Sendable {
+struct PartSummary: Sendable {
     var size: UInt64
     /// Empty if the part has no checksum.
     var checksum: String
 }
 
-/// What a new version gets beside its content.
-struct ObjectDraft: Sendable {
+/// The metadata, lock and encryption key of a version that is about to be written.
+struct VersionDraft: Sendable {
     var details = ObjectDetails()
     var lock = ObjectLock()
-    /// When it stops being the current one, in milliseconds since 1970.
+    /// When the version expires, in milliseconds since 1970.
     var expires: UInt64?
     var joined: ObjectEntry.Joined?
-    /// Encrypts the content. `details` has it in wrapped form.
+    /// The key that encrypts the content. `details` holds its wrapped copy.
     var key: ObjectKey?
 }
 

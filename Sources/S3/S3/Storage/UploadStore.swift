@@ -66,7 +66,7 @@ final class UploadStore: Sendable {
 
     /// Records a stored part, replacing any part with the same number. The old part is kept as garbage, because a late
     /// request may replace a part that a completion is using.
-    func enter(_ part: PartRecord, as number: UInt16, of upload: OpenUpload) async throws(S3Error) {
+    func addPart(_ part: PartRecord, as number: UInt16, of upload: OpenUpload) async throws(S3Error) {
         let (object, key, what) = (UploadRecord.object(upload.number), PartRecord.key(number), "entering a part")
         while true {
             let old = try await row(ofPart: number, of: upload.number)
@@ -113,11 +113,13 @@ final class UploadStore: Sendable {
         }
     }
 
-    /// Stores the manifest of the chosen parts, and returns the number of this attempt. Returns nil if one of them was
+    /// Stores the manifest of these parts, and returns the number of this attempt. Returns nil if one of them was
     /// replaced before that, since `removeReplacedParts` may have missed the manifest.
-    func keep(_ chosen: [(number: UInt16, part: PartRecord)], of upload: UInt64) async throws(S3Error) -> UInt32? {
+    func storeManifest(_ selected: [(number: UInt16, part: PartRecord)], of upload: UInt64) async throws(S3Error)
+        -> UInt32?
+    {
         let manifest = Manifest(
-            chosen.compactMap { number, part in
+            selected.compactMap { number, part in
                 guard case .body(let body, let order) = part.location else { return nil }
                 return Manifest.Part(number: number, size: part.size, body: body, order: order, checksum: part.checksum)
             })
@@ -131,11 +133,11 @@ final class UploadStore: Sendable {
                 != nil
         else { throw .noSuchUpload }
         let present = Set(try await parts(of: upload).map(\.part.location))
-        return chosen.allSatisfy { present.contains($0.part.location) } ? attempt : nil
+        return selected.allSatisfy { present.contains($0.part.location) } ? attempt : nil
     }
 
     /// The bodies in the manifests of all attempts to complete an upload.
-    func keptBodies(of upload: UInt64) async throws(S3Error) -> Set<BodyID> {
+    func bodiesInManifests(of upload: UInt64) async throws(S3Error) -> Set<BodyID> {
         let what = "reading the parts of an object"
         var bodies: Set<BodyID> = []
         for row in try await index.rows(of: UploadRecord.object(upload), prefix: Manifest.prefix, what) {
@@ -147,8 +149,8 @@ final class UploadStore: Sendable {
 
     /// The parts of an object.
     func manifest(ofUpload number: UInt64, _ attempt: UInt32) async throws(S3Error) -> Manifest {
-        let place = ManifestKey(upload: number, attempt: attempt)
-        if let known = manifests.value(of: place, at: clock.uptime()) { return known }
+        let cacheKey = ManifestKey(upload: number, attempt: attempt)
+        if let known = manifests.value(of: cacheKey, at: clock.uptime()) { return known }
         let what = "reading the parts of an object"
         let step = ObjectOperation.getOmap(keys: [Manifest.key(attempt)])
         guard
@@ -161,7 +163,7 @@ final class UploadStore: Sendable {
             }.first
         }
         guard let manifest else { throw ContentReader.removedError }
-        manifests.keep(manifest, for: place, at: clock.uptime())
+        manifests.insert(manifest, for: cacheKey, at: clock.uptime())
         return manifest
     }
 }

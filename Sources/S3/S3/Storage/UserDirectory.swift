@@ -31,7 +31,7 @@ final class UserDirectory: Sendable {
                 try KeyRecord(decoding: try KeyValue(from: &r).value)
             }.first
         }
-        if let found { keys.keep(found, for: accessKey, at: clock.uptime()) }
+        if let found { keys.insert(found, for: accessKey, at: clock.uptime()) }
         return found
     }
 
@@ -45,7 +45,7 @@ final class UserDirectory: Sendable {
             return nil
         }
         let record = try decode(what) { () throws(WireError) in try UserRecord(decoding: output[0]) }
-        users.keep(record, for: name, at: clock.uptime())
+        users.insert(record, for: name, at: clock.uptime())
         return record
     }
 
@@ -77,7 +77,7 @@ final class UserDirectory: Sendable {
     /// Drops a user from the cache.
     func evict(_ user: Name) { users.forget(user) }
 
-    /// Why rules do not do what they say.
+    /// The faults of a bucket's settings, including a policy that names an unknown user.
     func faults(of settings: BucketSettings) async throws(S3Error) -> [String] {
         for name in settings.policy?.users.sorted() ?? [] {
             if name.utf8.count <= S3FormatLimits.text, try await user(name) != nil { continue }

@@ -2,12 +2,12 @@ import S3Format
 import SecureTransport
 import Wire
 
-/// The entry of Swift's requests: login, tokens and temporary URLs.
+/// Authenticates Swift requests: login, tokens and temporary URLs.
 extension S3Service {
     private static let unauthorized = S3Error(
         .accessDenied, "The credentials are missing, wrong or expired", status: 401)
 
-    func answer(
+    func handle(
         swift request: S3Request, _ address: Address, _ path: SwiftPath, _ body: any ContentSource,
         _ record: inout RequestRecord
     ) async throws(S3Error) -> S3Response {
@@ -38,20 +38,20 @@ extension S3Service {
         record.user = caller.user
         let swift = try SwiftCall(request, address, account, resource, body, caller, record.origin, store)
         record.body = swift.call.body
-        return try await swift.answer(resource)
+        return try await swift.handle(resource)
     }
 
-    /// A token holds the access key and its own expiry, signed with the secret. So every gateway accepts it, and it ends
-    /// with the key.
+    /// A token holds the access key and an expiry time, signed with the secret key. Every gateway can verify it, and
+    /// removing the key revokes it.
     private static func token(_ accessKey: String, _ secret: String, until: Int64) -> String {
         let text = "AUTH_tk\(Bytes(accessKey).hexadecimal)_\(until)"
         return text + "_" + Digest.hmac(Bytes(text), key: Bytes("swift token " + secret)).hexadecimal
     }
 
     private func caller(_ token: String) async throws(S3Error) -> Caller {
-        let words = Name(token).dropping("AUTH_tk")?.text.split(separator: "_") ?? []
-        guard words.count == 3, let accessKey = Bytes(hexadecimal: words[0]).map({ String($0) }),
-            let until = Int64(words[1]),
+        let tokens = Name(token).dropping("AUTH_tk")?.text.split(separator: "_") ?? []
+        guard tokens.count == 3, let accessKey = Bytes(hexadecimal: tokens[0]).map({ String($0) }),
+            let until = Int64(tokens[1]),
             isCurrent(tokenUntil: until), let key = try await store.userDirectory.key(accessKey),
             Self.token(accessKey, key.secret, until: until).isSameSecret(as: token)
         else { throw Self.unauthorized }

@@ -7,7 +7,7 @@ extension SwiftCall {
 
     func showAccount() async throws(S3Error) -> S3Response {
         let (parameters, scope) = (try SwiftListing(request, query), call.caller.scope)
-        let names = try await store.catalog.buckets(of: account).map(\.name).filter { scope?.reaches($0) ?? true }
+        let names = try await store.catalog.buckets(of: account).map(\.name).filter { scope?.includes($0) ?? true }
         var containers: [(bucket: S3Bucket, sums: IndexShardUsage)] = []
         for result in await names.map(width: S3Limits.removalsInFlight, totals) {
             if let container = try result.get() { containers.append(container) }
@@ -92,7 +92,7 @@ extension SwiftCall {
         .adding(fields)
     }
 
-    /// A page is never shorter than the limit, because clients take that for the end.
+    /// Lists up to the limit. Clients treat a shorter page as the end of the listing.
     private func items(of bucket: S3Bucket, _ parameters: SwiftListing) async throws(S3Error) -> [SwiftListing.Item] {
         var (items, listing) = ([SwiftListing.Item](), parameters.listing)
         while items.count < parameters.limit {
@@ -127,18 +127,18 @@ extension SwiftCall {
     }
 
     /// The change that the headers ask for; nil for none.
-    private func stated() throws(S3Error) -> ((inout BucketDocuments) throws(S3Error) -> Void)? {
+    private func requestedEdit() throws(S3Error) -> ((inout BucketDocuments) throws(S3Error) -> Void)? {
         let changes = try SwiftMetadata.changes(in: request.fields, of: "container")
         let read = request.fields["x-remove-container-read"] == nil ? request.fields["x-container-read"] : ""
-        let words = Set((read ?? "").split { $0 == "," || $0.isWhitespace })
-        guard words.isEmpty || words.subtracting([".rlistings"]) == [".r:*"] else {
+        let tokens = Set((read ?? "").split { $0 == "," || $0.isWhitespace })
+        guard tokens.isEmpty || tokens.subtracting([".rlistings"]) == [".r:*"] else {
             throw S3Error(
                 .notImplemented, "X-Container-Read can be .r:* and .rlistings: give other rights with a bucket policy")
         }
         let endsWriting =
             request.fields["x-remove-container-write"] != nil || request.fields["x-container-write"] != nil
         guard read != nil || endsWriting || !changes.isEmpty else { return nil }
-        let acl: BucketACL? = words.isEmpty ? nil : words.count == 2 ? .publicRead : .publicObjects
+        let acl: BucketACL? = tokens.isEmpty ? nil : tokens.count == 2 ? .publicRead : .publicObjects
         return { documents throws(S3Error) in
             let metadata = try SwiftMetadata(documents[.metadata]).applying(changes).encoded
             documents[.metadata] = metadata.isEmpty ? nil : metadata
@@ -156,15 +156,15 @@ extension SwiftCall {
                 .invalidBucketName, "A container's name has at most \(S3FormatLimits.bucketName) bytes, in one line")
         }
         var documents: BucketDocuments = [:]
-        try stated()?(&documents)
+        try requestedEdit()?(&documents)
         guard let old = try await call.create(name, documents) else { return S3Response(201) }
         try await change(old)
         return S3Response(202)
     }
 
     func change(_ bucket: S3Bucket) async throws(S3Error) {
-        guard let edit = try stated() else { return }
-        // A key for temporary URLs opens the container as an ACL does.
+        guard let edit = try requestedEdit() else { return }
+        // Metadata can hold a key for temporary URLs, so changing it needs the permission to set ACLs.
         guard isOwner, call.isAllowed(Access(.putBucketAcl), in: bucket) else { throw .denied }
         try await call.configure(bucket) { _, documents throws(S3Error) in try edit(&documents) }
     }

@@ -5,9 +5,9 @@ import Wire
 /// Static large objects, and removing many objects at once.
 extension SwiftCall {
     /// The reader of a dynamic large object gets all objects under its prefix, so its writer must be able to read them.
-    func allowManifest(in bucket: S3Bucket, listing prefix: String?) async throws(S3Error) {
+    func authorizeManifest(in bucket: S3Bucket, listing prefix: String?) async throws(S3Error) {
         try await store.index.require(.swiftAPI, for: "a large object")
-        guard !bucket.record.hasLock else { throw S3Call.manifestWithLock }
+        guard !bucket.record.hasLock else { throw S3Call.lockedManifestError }
         guard let prefix, !isOwner else { return }
         let resource = Resource(path: "/" + (PercentCoding.decode(prefix) ?? ""), bucketOfHost: nil)
         // A policy may treat each object differently.
@@ -18,9 +18,9 @@ extension SwiftCall {
     }
 
     /// Checks the client's manifest against its segments, and returns the manifest to store.
-    func manifest(for draft: inout ObjectDraft, of key: Name, in bucket: S3Bucket) async throws(S3Error) -> RequestBody
+    func manifest(for draft: inout VersionDraft, of key: Name, in bucket: S3Bucket) async throws(S3Error) -> RequestBody
     {
-        try await allowManifest(in: bucket, listing: nil)
+        try await authorizeManifest(in: bucket, listing: nil)
         guard case .list(let list)? = JSONValue(parsing: try await call.body.document(within: store.memory)),
             !list.isEmpty
         else {
@@ -84,7 +84,7 @@ extension SwiftCall {
         return (segment, .object(stored))
     }
 
-    /// Nil unless the object is a static large object. The parts of an upload are no objects, so it has no segments.
+    /// The manifest of a static large object; nil for other objects. An S3 multipart object has an empty manifest.
     func showManifest(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response? {
         var object = try await call.open(access, in: bucket, hasContent: true, isRaw: true)
         guard object.entry.joined != nil || object.entry.tag.parts > 0 else { return nil }
@@ -124,7 +124,7 @@ extension SwiftCall {
             levels.append(level)
             manifests = nested
         }
-        return await remove(inTurns: levels.reversed(), stopsAtFailure: true)
+        return await remove(inStages: levels.reversed(), stopsAtFailure: true)
     }
 
     private func entries(ofManifest resource: Resource, mustExist: Bool) async throws(S3Error) -> [JSONValue] {
@@ -159,11 +159,11 @@ extension SwiftCall {
             return container.map { Resource($0, Name(first.text + (resource.key.map { "/\($0)" } ?? ""))) } ?? resource
         }
         return await remove(
-            inTurns: [resources.filter { $0.key != nil }, resources.filter { $0.key == nil }], stopsAtFailure: false)
+            inStages: [resources.filter { $0.key != nil }, resources.filter { $0.key == nil }], stopsAtFailure: false)
     }
 
     /// Removes each group after the one before it, and reports on all. As in Swift, the status is in the body.
-    private func remove(inTurns groups: [[Resource]], stopsAtFailure: Bool) async -> S3Response {
+    private func remove(inStages groups: [[Resource]], stopsAtFailure: Bool) async -> S3Response {
         var (deleted, missing, errors) = (0, 0, [(name: String, status: Int, reason: String)]())
         for group in groups where errors.isEmpty || !stopsAtFailure {
             let results = await group.map(width: S3Limits.deletesInFlight) { resource throws(S3Error) in

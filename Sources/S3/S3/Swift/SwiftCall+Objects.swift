@@ -25,8 +25,8 @@ extension SwiftCall {
         }
     }
 
-    /// An ETag is in quotes unless it is the MD5 of the content. Objects that S3 got in parts count as static large
-    /// objects, so that clients do not compare theirs.
+    /// The response headers for an object. Its ETag is quoted unless it is the MD5 of the content. S3 multipart objects
+    /// appear as static large objects, so that clients do not check their ETag as an MD5.
     func fields(of object: StoredObject) -> ResponseFields {
         let (entry, details) = (object.entry, object.details)
         let digest = entry.tag.digest.hexadecimal
@@ -36,10 +36,10 @@ extension SwiftCall {
             ("Last-Modified", S3Timestamp(milliseconds: entry.modified).header),
         ]
         for field in details.fields where field.name != "content-disposition" {
-            if let word = Name(field.name).dropping(S3Call.metadataPrefix) {
+            if let suffix = Name(field.name).dropping(S3Call.metadataPrefix) {
                 // As in Swift, a temporary URL shows only public metadata.
-                guard !query.has("temp_url_sig") || word.text.hasPrefix("public-") else { continue }
-                fields.append((Self.metadataPrefix + word.text, field.value))
+                guard !query.has("temp_url_sig") || suffix.text.hasPrefix("public-") else { continue }
+                fields.append((Self.metadataPrefix + suffix.text, field.value))
             } else if !field.name.hasPrefix("x-amz-") {
                 fields.append((field.name, field.value))
             }
@@ -64,8 +64,8 @@ extension SwiftCall {
         return value.map { [("content-disposition", $0)] } ?? []
     }
 
-    /// What the headers give a new version.
-    func draft(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> ObjectDraft {
+    /// Builds a new version's metadata from Swift's headers.
+    func draft(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> VersionDraft {
         var draft = try await call.draft(of: key, in: bucket)
         if let prefix = request.fields["x-object-manifest"], !prefix.isEmpty {
             let resource = Resource(path: "/" + (PercentCoding.decode(prefix) ?? ""), bucketOfHost: nil)
@@ -73,7 +73,7 @@ extension SwiftCall {
                 query["multipart-manifest"] != "put"
             else { throw S3Error(.invalidArgument, "X-Object-Manifest must be CONTAINER/PREFIX") }
             try resource.key?.checkKey()
-            try await allowManifest(in: bucket, listing: prefix)
+            try await authorizeManifest(in: bucket, listing: prefix)
             draft.details.segmentPrefix = prefix
         }
         draft.expires = try expiry()
@@ -134,7 +134,7 @@ extension SwiftCall {
             if source.isRaw {
                 draft.joined = object.entry.joined
                 draft.details.segmentPrefix = stated.details.segmentPrefix ?? object.details.segmentPrefix
-                if object.isManifest { try await allowManifest(in: bucket, listing: draft.details.segmentPrefix) }
+                if object.isManifest { try await authorizeManifest(in: bucket, listing: draft.details.segmentPrefix) }
                 if draft.joined != nil { _ = try await call.joined(object, in: source.bucket, hasContent: true) }
             }
             try await call.copyTags(of: object, source, to: &draft, to.key, in: bucket)
@@ -148,7 +148,7 @@ extension SwiftCall {
     }
 
     /// Replaces an object's metadata. In a bucket with versions, this makes a new version.
-    func describe(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
+    func replaceMetadata(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let stated = try await draft(of: key, in: bucket)
         let source = CopySource(bucket: bucket, access: Access(.putObject, key), isRaw: true)
         _ = try await call.withSource(source) { object throws(S3Error) in
@@ -157,9 +157,9 @@ extension SwiftCall {
                 draft.details.fields += object.details.fields.filter { $0.name == "content-type" }
             }
             (draft.joined, draft.details.tags) = (object.entry.joined, object.details.tags)
-            // A client that sets one header does not mean to drop the content.
+            // Keep the segment prefix: without it, a metadata update would empty a dynamic large object.
             if request.fields["x-object-manifest"] == nil { draft.details.segmentPrefix = object.details.segmentPrefix }
-            if object.isManifest, bucket.record.hasLock { throw S3Call.manifestWithLock }
+            if object.isManifest, bucket.record.hasLock { throw S3Call.lockedManifestError }
             if object.key != nil, draft.key == nil { try await store.masterKeys.encrypt(&draft, .cluster) }
             return try await call.copy(object, source, to: key, draft, in: bucket)
         }

@@ -2,10 +2,10 @@ import Authentication
 import S3Format
 import Wire
 
-/// A request of Swift whose caller is known. It acts through an `S3Call`, so that the same permissions, versions, locks
-/// and quotas apply.
+/// An authenticated Swift request. It runs through an `S3Call`, so that the same permissions, versions, locks and
+/// quotas apply.
 struct SwiftCall: Sendable {
-    /// Has the request's headers in the words of S3.
+    /// The same request, with its headers translated to those of S3.
     let call: S3Call
     let request: S3Request
     let query: Address
@@ -15,7 +15,7 @@ struct SwiftCall: Sendable {
     static let verbs = ["GET": "Get", "HEAD": "Head", "PUT": "Put", "POST": "Post", "DELETE": "Delete", "COPY": "Copy"]
     static let wrongMethod = S3Error(.methodNotAllowed, "The method is not allowed for this resource.")
     private static let sharedHeaders = Set(
-        S3Call.keptHeaders + Conditions.headers + [
+        S3Call.storedHeaders + Conditions.headers + [
             "content-length", "content-md5", "transfer-encoding", "range", "if-range",
         ])
     private static let unsupportedHeaders: Set<String> = [
@@ -43,9 +43,9 @@ struct SwiftCall: Sendable {
             else {
                 throw .notImplemented("The header \(name)")
             }
-            if let word = Name(name).dropping(Self.metadataPrefix) {
-                guard !word.isEmpty else { throw S3Error(.invalidArgument, "Metadata needs a name") }
-                translated.fields.add(S3Call.metadataPrefix + word.text, value)
+            if let suffix = Name(name).dropping(Self.metadataPrefix) {
+                guard !suffix.isEmpty else { throw S3Error(.invalidArgument, "Metadata needs a name") }
+                translated.fields.add(S3Call.metadataPrefix + suffix.text, value)
             } else if name == "etag", request.method == "PUT", query["multipart-manifest"] != "put",
                 request.fields["x-copy-from"] == nil
             {
@@ -74,7 +74,7 @@ struct SwiftCall: Sendable {
     /// Whether the caller has all rights of the account's user.
     var isOwner: Bool { call.caller.user == account && call.caller.scope == nil }
 
-    func answer(_ resource: Resource) async throws(S3Error) -> S3Response {
+    func handle(_ resource: Resource) async throws(S3Error) -> S3Response {
         if query.has("bulk-delete"), resource.key == nil, ["POST", "DELETE"].contains(request.method) {
             return try await deleteInBulk(in: resource.bucket)
         }
@@ -109,7 +109,8 @@ struct SwiftCall: Sendable {
         case "COPY":
             return try await copy(
                 .init(bucket: container, key: key), to: try Self.object(request.fields["destination"] ?? ""))
-        case "POST": return try await describe(key, in: try await call.bucket(container, for: Access(.putObject, key)))
+        case "POST":
+            return try await replaceMetadata(key, in: try await call.bucket(container, for: Access(.putObject, key)))
         default:
             if query["multipart-manifest"] == "delete" { return try await deleteWithSegments(key, in: container) }
             try await remove(resource)
@@ -117,7 +118,7 @@ struct SwiftCall: Sendable {
         }
     }
 
-    /// The object in a header.
+    /// Parses `CONTAINER/OBJECT` from a header.
     private static func object(_ header: String) throws(S3Error) -> RequestOptions.Object {
         let resource = Resource(named: PercentCoding.decode(header) ?? "")
         guard let container = resource.bucket, let key = resource.key else {

@@ -9,7 +9,7 @@ enum SwiftLimits {
     /// The answer to `/info`.
     static let info: JSONValue = {
         func number(_ value: some BinaryInteger) -> JSONValue { .number(Int64(value)) }
-        func list(_ words: String...) -> JSONValue { .list(words.map(JSONValue.text)) }
+        func list(_ tokens: String...) -> JSONValue { .list(tokens.map(JSONValue.text)) }
         let core: [String: JSONValue] = [
             "max_file_size": number(S3Limits.maxPutBytes), "max_object_name_length": number(S3Limits.maxKeyBytes),
             "max_container_name_length": number(S3FormatLimits.bucketName),

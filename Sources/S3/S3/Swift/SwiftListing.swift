@@ -19,15 +19,15 @@ struct SwiftListing {
 
     private(set) var listing = ListingQuery()
     let limit: Int
-    private let statedLimit: Int?
+    private let requestedLimit: Int?
     let format: Format
     private let end: Name
     /// With `path`, only the objects directly in a directory are listed.
     let hidesDirectories: Bool
 
     init(_ request: S3Request, _ query: Address) throws(S3Error) {
-        statedLimit = try query.count("limit")
-        limit = statedLimit ?? SwiftLimits.namesPerRequest
+        requestedLimit = try query.count("limit")
+        limit = requestedLimit ?? SwiftLimits.namesPerRequest
         guard limit <= SwiftLimits.namesPerRequest else {
             throw S3Error(.preconditionFailed, "Maximum limit is \(SwiftLimits.namesPerRequest)")
         }
@@ -42,7 +42,7 @@ struct SwiftListing {
     }
 
     var options: RequestOptions.Listing {
-        .init(prefix: listing.prefix, delimiter: listing.delimiter, limit: statedLimit)
+        .init(prefix: listing.prefix, delimiter: listing.delimiter, limit: requestedLimit)
     }
 
     static func isTrue(_ text: String?) -> Bool { ["true", "1", "yes", "on", "t", "y"].contains(text?.lowercased()) }

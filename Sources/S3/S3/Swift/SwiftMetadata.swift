@@ -5,7 +5,7 @@ import Wire
 struct SwiftMetadata {
     private(set) var fields: [ObjectDetails.Field]
 
-    /// These would switch on features that do not exist here.
+    /// Metadata names that enable Swift features which are not implemented.
     private static let unsupported = ["quota-bytes", "quota-count", "web-", "access-control-"]
 
     init(_ stored: Bytes?) { fields = (try? ObjectDetails(decoding: stored ?? .empty).fields) ?? [] }

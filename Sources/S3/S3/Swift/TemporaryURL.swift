@@ -4,7 +4,7 @@ import Wire
 
 /// A URL for one object, or for a prefix, that is signed with a key in the metadata of its account or container.
 struct TemporaryURL {
-    /// The ends of the names of those keys.
+    /// The suffixes of the metadata names that hold signing keys.
     static let keyNames = ["-meta-temp-url-key", "-meta-temp-url-key-2"]
     private static let invalid = S3Error(.accessDenied, "The temporary URL is wrong, or has expired", status: 401)
     private static let rights: [String: Set<KeyScope.Right>] = [
@@ -16,7 +16,7 @@ struct TemporaryURL {
     private let signature: Bytes
     private let rights: Set<KeyScope.Right>
     private let expires: Int64
-    /// The texts of which one must be signed.
+    /// The strings to sign. The signature must match one of them.
     private let texts: [String]
 
     init(_ request: S3Request, _ address: Address, _ account: Name, _ resource: Resource) throws(S3Error) {
@@ -26,7 +26,7 @@ struct TemporaryURL {
             let expires = Int64(end) ?? S3Timestamp(iso: end)?.seconds,
             key.utf8.starts(with: (address["temp_url_prefix"] ?? "").utf8)
         else { throw Self.invalid }
-        // A manifest or a copy would reach other objects.
+        // A manifest or a copy would give access to other objects.
         let isRead = rights.contains(.read)
         guard
             isRead
@@ -45,7 +45,8 @@ struct TemporaryURL {
         }
     }
 
-    /// The account's user, with only the rights that the method needs. A container's key reaches no other container.
+    /// Verifies the URL, and returns the account's user with only the rights that the method needs. A container's key
+    /// is valid for that container only.
     func caller(in store: S3Store) async throws(S3Error) -> Caller {
         guard expires >= store.clock.now().seconds, account.utf8.count <= S3FormatLimits.text else {
             throw Self.invalid

@@ -22,7 +22,7 @@ package struct AccessRequest: Sendable {
     package var key: Name?
     /// The prefix of a listing.
     package var prefix: Name?
-    /// The values for a condition key. `tag` is in lower case, so it may stand for several tags.
+    /// Returns the request's values for a condition key. Tag names ignore case, so `tag` may match several tags.
     package var values: @Sendable (ConditionKey, _ tag: String) -> [String] = { _, _ in [] }
 
     package init(_ caller: Caller, _ action: S3Action, bucket: Name, key: Name? = nil, prefix: Name? = nil) {
@@ -63,7 +63,7 @@ package enum BucketACL: String, Sendable {
     }
 }
 
-/// What a bucket's owner has ruled out, whatever its policy and ACL say.
+/// Restrictions on public access, which override the bucket's policy and ACL.
 package struct PublicAccessBlock: Sendable {
     package var blocksPublicACLs = false
     package var ignoresPublicACLs = false

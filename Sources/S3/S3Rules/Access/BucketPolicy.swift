@@ -1,6 +1,6 @@
 import Wire
 
-/// A bucket policy. One with an element that is not understood is refused, because ignoring it could open the bucket.
+/// A parsed bucket policy. Unknown elements are refused, because ignoring one could grant unintended access.
 package struct BucketPolicy: Sendable {
     enum Effect: String {
         case allow = "Allow"
@@ -9,28 +9,31 @@ package struct BucketPolicy: Sendable {
 
     private struct Statement {
         var effect: Effect
-        /// Nil for everybody.
+        /// The principals; nil for `*`.
         var users: Set<Name>?
         var excludesUsers: Bool
         var actions: Set<S3Action>
         var resources: [Wildcard]
         var excludesResources: Bool
         var conditions: [PolicyCondition]
-        /// The actions for each name in the document. Names of actions that do not exist here are left out.
+        /// The actions that each name or pattern in the statement matches. Unimplemented actions are left out.
         var namedActions: [String: Set<S3Action>]
 
-        /// Why it can never apply. For a Deny, one such action is enough, because its owner counts on each.
+        /// The reason why the statement can never apply, if any. A Deny is faulty if one of its actions can never
+        /// match, an Allow only if none can.
         func fault(in bucket: Name) -> String? {
             if let fault = conditions.compactMap(\.fault).first { return fault }
             if excludesUsers, users == nil { return "NotPrincipal * leaves nobody" }
             let hasBucket = excludesResources || resources.contains { $0.matches(bucket.text) }
             let hasObjects = excludesResources || resources.contains(where: \.canMatchKeys)
-            let idle = namedActions.filter { _, actions in
+            let ineffective = namedActions.filter { _, actions in
                 !actions.contains { action in
                     (action.isOnObject ? hasObjects : hasBucket) && conditions.allSatisfy { $0.canHold(for: action) }
                 }
             }
-            guard let name = idle.keys.min(), effect == .deny || idle.count == namedActions.count else { return nil }
+            guard let name = ineffective.keys.min(), effect == .deny || ineffective.count == namedActions.count else {
+                return nil
+            }
             return
                 "The action \(name) fits no resource or condition of its statement: objects are \(resourcePrefix)\(bucket)/*, "
                 + "and the bucket is \(resourcePrefix)\(bucket)"
@@ -53,28 +56,30 @@ package struct BucketPolicy: Sendable {
     private let statements: [Statement]
     /// Whether a condition asks for the tags of the object.
     package let needsObjectTags: Bool
-    /// Whether it allows something to everybody, from anywhere.
+    /// Whether a statement allows access to any user from any network.
     package let isPublic: Bool
     /// See `BucketSettings.faults`.
     let faults: [String]
 
-    /// The users that its principals name.
+    /// The users that the policy names as principals.
     package var users: Set<Name> { Set(statements.flatMap { $0.users ?? [] }) }
-    /// Whether it needs `ClusterFeature.morePolicyConditions`.
-    package var hasExtensions: Bool { statements.contains { $0.conditions.contains(where: \.isExtension) } }
+    /// True if this requires `ClusterFeature.morePolicyConditions`.
+    package var usesExtendedConditions: Bool { statements.contains { $0.conditions.contains(where: \.isExtended) } }
 
     package init(_ document: Bytes, of bucket: Name) throws(S3Error) {
-        guard document.count <= Self.maxBytes else { throw Self.refused("A policy has at most \(Self.maxBytes) bytes") }
+        guard document.count <= Self.maxBytes else {
+            throw Self.malformed("A policy has at most \(Self.maxBytes) bytes")
+        }
         guard let policy = JSONValue(parsing: document) else {
-            throw Self.refused(
+            throw Self.malformed(
                 "The policy is not valid JSON, or has the same member twice")
         }
         try Self.expect(["Version", "Id", "Statement"], in: policy)
         guard ["2012-10-17", "2008-10-17"].contains(policy["Version"].map(\.scalar) ?? "2012-10-17") else {
-            throw Self.refused("The Version of a policy is 2012-10-17")
+            throw Self.malformed("The Version of a policy is 2012-10-17")
         }
         guard let list = policy["Statement"]?.elements, !list.isEmpty else {
-            throw Self.refused("A policy needs a Statement")
+            throw Self.malformed("A policy needs a Statement")
         }
         statements = try list.map { value throws(S3Error) in try Self.statement(value, of: bucket) }
         let hasOldVariables = policy["Version"]?.scalar != "2012-10-17" && String(document).contains("${")
@@ -97,43 +102,43 @@ package struct BucketPolicy: Sendable {
 
     // MARK: Parsing
 
-    static func refused(_ reason: String) -> S3Error { S3Error(.malformedPolicy, reason) }
+    static func malformed(_ reason: String) -> S3Error { S3Error(.malformedPolicy, reason) }
 
     static func members(of value: JSONValue) throws(S3Error) -> [String: JSONValue] {
-        guard case .object(let members) = value else { throw refused("The policy has a value where {…} is expected") }
+        guard case .object(let members) = value else { throw malformed("The policy has a value where {…} is expected") }
         return members
     }
 
     private static func expect(_ names: Set<String>, in value: JSONValue) throws(S3Error) {
         for name in try members(of: value).keys where !names.contains(name) {
-            throw refused("The element \(name) is not supported here: use \(names.sorted().joined(separator: ", "))")
+            throw malformed("The element \(name) is not supported here: use \(names.sorted().joined(separator: ", "))")
         }
     }
 
     /// A string, or a list of at least one.
-    static func texts(_ value: JSONValue, of name: String) throws(S3Error) -> [String] {
-        let texts = value.elements.compactMap(\.scalar)
-        guard !texts.isEmpty, texts.count == value.elements.count else {
-            throw refused("\(name) needs a string, or a list of strings")
+    static func strings(_ value: JSONValue, of name: String) throws(S3Error) -> [String] {
+        let strings = value.elements.compactMap(\.scalar)
+        guard !strings.isEmpty, strings.count == value.elements.count else {
+            throw malformed("\(name) needs a string, or a list of strings")
         }
-        return texts
+        return strings
     }
 
     static func pattern(_ text: String, isLiteral: Bool = false) throws(S3Error) -> Wildcard {
         guard let pattern = Wildcard(policy: text, isLiteral: isLiteral) else {
-            throw refused("'\(text)' has a variable that is not supported: there is ${aws:username}")
+            throw malformed("'\(text)' has a variable that is not supported: there is ${aws:username}")
         }
         return pattern
     }
 
-    /// The value of `name` or of its negation, of which a statement has exactly one.
-    private static func either(
+    /// Reads an element such as `Action`, or its negation `NotAction`. A statement must have exactly one of the two.
+    private static func valueOrNegation(
         _ name: String, in statement: JSONValue
     ) throws(S3Error) -> (value: JSONValue, isNegated: Bool) {
         switch (statement[name], statement["Not" + name]) {
         case (let value?, nil): return (value, false)
         case (nil, let value?): return (value, true)
-        default: throw refused("A statement needs either \(name) or Not\(name)")
+        default: throw malformed("A statement needs either \(name) or Not\(name)")
         }
     }
 
@@ -145,11 +150,13 @@ package struct BucketPolicy: Sendable {
             ],
             in: value)
         guard let effect = value["Effect"]?.scalar.flatMap(Effect.init) else {
-            throw refused("The Effect of a statement is Allow or Deny")
+            throw malformed("The Effect of a statement is Allow or Deny")
         }
-        let (principal, action) = (try either("Principal", in: value), try either("Action", in: value))
-        let resource = try either("Resource", in: value)
-        guard effect == .deny || !principal.isNegated else { throw refused("NotPrincipal goes only with Deny") }
+        let (principal, action) = (
+            try valueOrNegation("Principal", in: value), try valueOrNegation("Action", in: value)
+        )
+        let resource = try valueOrNegation("Resource", in: value)
+        guard effect == .deny || !principal.isNegated else { throw malformed("NotPrincipal goes only with Deny") }
         var named = try actions(action.value)
         if action.isNegated { named = ["NotAction": Set(S3Action.allCases).subtracting(named.values.joined())] }
         return Statement(
@@ -162,10 +169,10 @@ package struct BucketPolicy: Sendable {
     private static func users(_ value: JSONValue) throws(S3Error) -> Set<Name>? {
         if value == .text("*") { return nil }
         try expect(["AWS"], in: value)
-        let all = try texts(value["AWS"] ?? .null, of: "Principal")
+        let all = try strings(value["AWS"] ?? .null, of: "Principal")
         let users = try all.filter { $0 != "*" }.map { text throws(S3Error) in
             guard let user = Name(text).dropping(userPrefix), !user.isEmpty, !user.text.contains("*") else {
-                throw refused("The principal '\(text)' is not supported: use * or \(userPrefix)NAME")
+                throw malformed("The principal '\(text)' is not supported: use * or \(userPrefix)NAME")
             }
             return user
         }
@@ -175,11 +182,11 @@ package struct BucketPolicy: Sendable {
     private static func actions(_ value: JSONValue) throws(S3Error) -> [String: Set<S3Action>] {
         var actions: [String: Set<S3Action>] = [:]
         let names = S3Action.allCases.map { (action: $0, name: $0.name) }
-        for text in Set(try texts(value, of: "Action")) {
+        for text in Set(try strings(value, of: "Action")) {
             let pattern = Wildcard(text.lowercased())
             let found = names.filter { pattern.matches($0.name) }.map(\.action)
-            guard !found.isEmpty || S3Action.otherNames.contains(where: { pattern.matches($0) }) else {
-                throw refused("Policy has invalid action '\(text)'")
+            guard !found.isEmpty || S3Action.unimplementedNames.contains(where: { pattern.matches($0) }) else {
+                throw malformed("Policy has invalid action '\(text)'")
             }
             if !found.isEmpty { actions[text] = Set(found) }
         }
@@ -187,11 +194,11 @@ package struct BucketPolicy: Sendable {
     }
 
     private static func resources(_ value: JSONValue, of bucket: Name) throws(S3Error) -> [Wildcard] {
-        try texts(value, of: "Resource").map { text throws(S3Error) in
+        try strings(value, of: "Resource").map { text throws(S3Error) in
             guard let path = text == "*" ? text : Name(text).dropping(resourcePrefix)?.text,
                 Wildcard(path.prefix { $0 != "/" }).matches(bucket.text)
             else {
-                throw refused("Policy has invalid resource '\(text)': it must begin with \(resourcePrefix)\(bucket)")
+                throw malformed("Policy has invalid resource '\(text)': it must begin with \(resourcePrefix)\(bucket)")
             }
             return try pattern(path)
         }

@@ -1,5 +1,5 @@
-/// What a condition of a policy tests. The raw value is its name in lower case. A name that ends with a slash is followed by
-/// the name of a tag.
+/// What a condition of a policy tests. The raw value is its name in lower case. A name that ends with a slash is
+/// followed by the name of a tag.
 package enum ConditionKey: String, Sendable {
     case currentTime = "aws:currenttime"
     case epochTime = "aws:epochtime"
@@ -41,10 +41,10 @@ package enum ConditionKey: String, Sendable {
         }
     }
 
-    var namesTag: Bool { self == .existingTag || self == .requestedTag }
+    var takesTagName: Bool { self == .existingTag || self == .requestedTag }
 
-    /// Whether it needs `ClusterFeature.morePolicyConditions`.
-    var isExtension: Bool {
+    /// True if this requires `ClusterFeature.morePolicyConditions`.
+    var isExtended: Bool {
         [
             .createsObject, .epochTime, .principalARN, .ifMatch, .ifNoneMatch, .retainUntil, .retentionDays,
             .retentionMode, .tlsVersion,

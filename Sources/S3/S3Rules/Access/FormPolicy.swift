@@ -16,8 +16,8 @@ package struct FormPolicy: Sendable {
     package private(set) var sizes: ClosedRange<UInt64> = 0 ... .max
 
     /// Fields that need no condition. A checksum only makes the gateway stricter.
-    private static let freeFields = ["awsaccesskeyid", "policy", "signature", "x-amz-signature"]
-    private static let freePrefixes = ["x-ignore-", "x-amz-checksum-"]
+    private static let exemptFields = ["awsaccesskeyid", "policy", "signature", "x-amz-signature"]
+    private static let exemptPrefixes = ["x-ignore-", "x-amz-checksum-"]
 
     private static func invalid(_ reason: String) -> S3Error {
         S3Error(.invalidPolicyDocument, "Invalid Policy: \(reason)")
@@ -43,22 +43,22 @@ package struct FormPolicy: Sendable {
             }
             return
         }
-        let words = condition.elements.compactMap(\.scalar)
-        guard words.count == 3, condition.elements.count == 3 else { throw invalid }
-        switch words[0].lowercased() {
+        let tokens = condition.elements.compactMap(\.scalar)
+        guard tokens.count == 3, condition.elements.count == 3 else { throw invalid }
+        switch tokens[0].lowercased() {
         case "content-length-range":
-            guard let least = UInt64(words[1]), let most = UInt64(words[2]), least <= most,
+            guard let least = UInt64(tokens[1]), let most = UInt64(tokens[2]), least <= most,
                 sizes.overlaps(least...most)
             else { throw invalid }
             sizes = sizes.clamped(to: least...most)
-        case let name where (name == "eq" || name == "starts-with") && words[1].hasPrefix("$"):
+        case let name where (name == "eq" || name == "starts-with") && tokens[1].hasPrefix("$"):
             conditions.append(
-                Condition(field: words[1].dropFirst().lowercased(), value: words[2], isPrefix: name != "eq"))
+                Condition(field: tokens[1].dropFirst().lowercased(), value: tokens[2], isPrefix: name != "eq"))
         default: throw invalid
         }
     }
 
-    /// Throws unless the fields meet all conditions, and each has one. Their names are in lower case.
+    /// Throws if a condition fails, or if a field has no condition. Field names must be in lower case.
     package func check(_ fields: [String: String], at now: S3Timestamp) throws(S3Error) {
         func denied(_ reason: String) -> S3Error { S3Error(.accessDenied, "Invalid according to Policy: \(reason)") }
         guard now <= expiration else { throw denied("Policy expired.") }
@@ -72,8 +72,8 @@ package struct FormPolicy: Sendable {
                 parts.allSatisfy({ condition.isPrefix ? $0.utf8.starts(with: wanted) : $0.utf8.elementsEqual(wanted) })
             else { throw denied("Policy Condition failed for the field \(condition.field)") }
         }
-        let covered = Set(conditions.map(\.field) + Self.freeFields)
-        for name in fields.keys where !covered.contains(name) && !Self.freePrefixes.contains(where: name.hasPrefix) {
+        let covered = Set(conditions.map(\.field) + Self.exemptFields)
+        for name in fields.keys where !covered.contains(name) && !Self.exemptPrefixes.contains(where: name.hasPrefix) {
             throw denied("Extra input fields: \(name)")
         }
     }

@@ -16,13 +16,13 @@ package struct PolicyCondition: Sendable {
     private let isNegated: Bool
     /// The result for a request without the key.
     private let holdsIfAbsent: Bool
-    /// One for each value of the condition.
+    /// One test for each value that the condition lists.
     private let tests: [Test]
-    /// Whether only certain users or networks can meet it.
+    /// Whether the condition restricts access to specific users or networks.
     let limitsCallers: Bool
-    /// Whether it needs `ClusterFeature.morePolicyConditions`.
-    let isExtension: Bool
-    /// Why it tests nothing.
+    /// True if this requires `ClusterFeature.morePolicyConditions`.
+    let isExtended: Bool
+    /// The reason why the condition is invalid, if any.
     let fault: String?
 
     var needsObjectTags: Bool { key == .existingTag }
@@ -33,20 +33,20 @@ package struct PolicyCondition: Sendable {
         var all: [PolicyCondition] = []
         for (operation, keys) in try BucketPolicy.members(of: block) {
             let members = try BucketPolicy.members(of: keys)
-            guard !members.isEmpty else { throw BucketPolicy.refused("The condition \(operation) has no key") }
+            guard !members.isEmpty else { throw BucketPolicy.malformed("The condition \(operation) has no key") }
             for (key, values) in members {
-                all.append(try PolicyCondition(operation, key, try BucketPolicy.texts(values, of: key)))
+                all.append(try PolicyCondition(operation, key, try BucketPolicy.strings(values, of: key)))
             }
         }
         return all
     }
 
-    private init(_ operation: String, _ stated: String, _ values: [String]) throws(S3Error) {
-        let end = stated.firstIndex(of: "/").map(stated.index(after:)) ?? stated.endIndex
-        guard let key = ConditionKey(rawValue: stated[..<end].lowercased()) else {
-            throw BucketPolicy.refused("The condition key \(stated) is not supported")
+    private init(_ operation: String, _ keyName: String, _ values: [String]) throws(S3Error) {
+        let end = keyName.firstIndex(of: "/").map(keyName.index(after:)) ?? keyName.endIndex
+        guard let key = ConditionKey(rawValue: keyName[..<end].lowercased()) else {
+            throw BucketPolicy.malformed("The condition key \(keyName) is not supported")
         }
-        (self.key, tag) = (key, stated[end...].lowercased())
+        (self.key, tag) = (key, keyName[end...].lowercased())
         let isOptional = operation.hasSuffix("IfExists")
         let name = String(operation.dropLast(isOptional ? "IfExists".count : 0))
         let positive = Self.negations[name] ?? name
@@ -55,7 +55,8 @@ package struct PolicyCondition: Sendable {
             guard
                 let test = try Self.test(positive, key, key == .copySource ? String(value.trimmingPrefix("/")) : value)
             else {
-                throw BucketPolicy.refused("The condition \(operation) is not supported for \(stated) and '\(value)'")
+                throw BucketPolicy.malformed(
+                    "The condition \(operation) is not supported for \(keyName) and '\(value)'")
             }
             return test
         }
@@ -65,11 +66,11 @@ package struct PolicyCondition: Sendable {
             || key == .principalARN && !isNegated && !isOptional && name != "Null"
                 && !values.joined().contains(where: "*?$".contains)
             || operation == "IpAddress" && values.allSatisfy { IPNetwork($0)?.length ?? 0 >= 8 }
-        isExtension =
-            key.isExtension || values.contains { Double($0) != nil && (key.type == .date || Int64($0) == nil) }
+        isExtended =
+            key.isExtended || values.contains { Double($0) != nil && (key.type == .date || Int64($0) == nil) }
         fault =
-            if key.namesTag, end == stated.endIndex {
-                "The condition key \(stated) needs the name of a tag"
+            if key.takesTagName, end == keyName.endIndex {
+                "The condition key \(keyName) needs the name of a tag"
             } else if operation == "NullIfExists" { "There is no condition NullIfExists: use Null" } else { nil }
     }
 
@@ -80,24 +81,24 @@ package struct PolicyCondition: Sendable {
     ]
 
     /// Nil if the operator is unknown, or does not fit the key or the value.
-    private static func test(_ name: String, _ key: ConditionKey, _ wanted: String) throws(S3Error) -> Test? {
+    private static func test(_ name: String, _ key: ConditionKey, _ operand: String) throws(S3Error) -> Test? {
         switch (name, key.type) {
         case ("Null", _):
-            guard let wantsAbsent = Bool(wanted.lowercased()) else { return nil }
-            // A listing without a prefix has the empty one.
+            guard let wantsAbsent = Bool(operand.lowercased()) else { return nil }
+            // A listing always has a prefix, so an empty one counts as absent.
             return { value, _ in (key == .prefix && value.isEmpty) == wantsAbsent }
         case ("Bool", .flag):
-            guard let flag = Bool(wanted.lowercased()) else { return nil }
+            guard let flag = Bool(operand.lowercased()) else { return nil }
             return { value, _ in Bool(value) == flag }
         case ("IpAddress", .address):
-            guard let network = IPNetwork(wanted) else { return nil }
+            guard let network = IPNetwork(operand) else { return nil }
             return { value, _ in network.contains(value) }
         case ("StringEquals", .text), ("StringEquals", .flag), ("StringEquals", .number), ("StringLike", .text),
             ("ArnEquals", _) where key == .principalARN, ("ArnLike", _) where key == .principalARN:
-            let pattern = try BucketPolicy.pattern(wanted, isLiteral: name == "StringEquals")
+            let pattern = try BucketPolicy.pattern(operand, isLiteral: name == "StringEquals")
             return { pattern.matches($0, user: $1) }
         case ("StringEqualsIgnoreCase", .text):
-            let pattern = try BucketPolicy.pattern(wanted.lowercased(), isLiteral: true)
+            let pattern = try BucketPolicy.pattern(operand.lowercased(), isLiteral: true)
             return { pattern.matches($0.lowercased(), user: $1.map { Name($0.text.lowercased()) }) }
         case (_, .number), (_, .date):
             // A date may be given in seconds since 1970.
@@ -107,7 +108,7 @@ package struct PolicyCondition: Sendable {
             }
             let isNumeric = key.type == .number || key == .epochTime && name.hasPrefix("Numeric")
             guard let rest = Name(name).dropping(isNumeric ? "Numeric" : "Date"),
-                let compare = comparisons[rest.text], let limit = parse(wanted)
+                let compare = comparisons[rest.text], let limit = parse(operand)
             else { return nil }
             return { value, _ in parse(value).map { compare($0, limit) } ?? false }
         default: return nil

@@ -1,7 +1,7 @@
 import S3Format
 import Wire
 
-/// What a request needs the permission for. The raw value is the action's name in policies, apart from case.
+/// An action that policies allow or deny. The raw value is its name in policies, ignoring case.
 package enum S3Action: String, CaseIterable, Sendable {
     case getObject, getObjectVersion, getObjectAcl, getObjectVersionAcl, getObjectTagging, getObjectVersionTagging
     case getObjectAttributes, getObjectVersionAttributes, getObjectRetention, getObjectLegalHold
@@ -18,7 +18,7 @@ package enum S3Action: String, CaseIterable, Sendable {
     case getBucketPublicAccessBlock, putBucketPublicAccessBlock, getBucketOwnershipControls, putBucketOwnershipControls
     case getAccelerateConfiguration, getBucketLogging, getBucketNotification, getBucketRequestPayment
     case getReplicationConfiguration, getBucketWebsite, deleteBucketWebsite
-    /// Restricted keys tell these apart from `listBucket` and `putObjectLegalHold`. Policies do not.
+    /// Only restricted keys distinguish these actions. Policies treat them as `listBucket` and `putObjectLegalHold`.
     case headBucket, liftLegalHold
 
     /// The name in policies, in lower case.
@@ -30,8 +30,8 @@ package enum S3Action: String, CaseIterable, Sendable {
         }
     }
 
-    /// Actions that common policies name, and that no request here needs from a bucket's policy.
-    static let otherNames = [
+    /// Actions that are valid in a policy, but are never checked against one.
+    static let unimplementedNames = [
         "CreateBucket", "ListAllMyBuckets", "GetObjectTorrent",
         "GetObjectVersionTorrent", "RestoreObject", "PutAccelerateConfiguration", "PutBucketLogging",
         "PutBucketNotification", "PutBucketRequestPayment", "PutBucketWebsite", "PutReplicationConfiguration",
@@ -58,7 +58,7 @@ package enum S3Action: String, CaseIterable, Sendable {
         }
     }
 
-    /// The right that a restricted key needs; nil if no right is enough.
+    /// The right that a restricted key needs; nil if no right grants this action.
     fileprivate var right: KeyScope.Right? {
         switch self {
         case .getObject, .getObjectVersion, .getObjectAcl, .getObjectVersionAcl, .getObjectTagging,
@@ -78,11 +78,11 @@ package enum S3Action: String, CaseIterable, Sendable {
 }
 
 extension KeyScope {
-    package func reaches(_ bucket: Name) -> Bool { self.bucket ?? bucket == bucket }
+    package func includes(_ bucket: Name) -> Bool { self.bucket ?? bucket == bucket }
 
     func allows(_ request: AccessRequest) -> Bool {
-        guard reaches(request.bucket) else { return false }
-        // Clients ask for these before they do anything else.
+        guard includes(request.bucket) else { return false }
+        // Every key may read these, because clients do so before any other request.
         if [.headBucket, .getBucketLocation, .getBucketVersioning, .getBucketObjectLockConfiguration].contains(
             request.action)
         {

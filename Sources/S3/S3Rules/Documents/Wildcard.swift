@@ -13,8 +13,8 @@ package struct Wildcard: Sendable {
 
     package init(_ pattern: some StringProtocol) { add(pattern) }
 
-    /// A pattern of a policy, which may contain `${aws:username}`, `${*}`, `${?}` and `${$}`. With `isLiteral`, only
-    /// these are special. Nil for any other variable.
+    /// Parses a policy's pattern, which may contain `${aws:username}`, `${*}`, `${?}` and `${$}`. Returns nil for any
+    /// other variable. With `isLiteral`, `*` and `?` are not wildcards.
     init?(policy pattern: String, isLiteral: Bool = false) {
         var rest = pattern[...]
         while let start = rest.firstRange(of: "${") {

@@ -9,14 +9,14 @@ extension XMLElement {
         self = element
     }
 
-    /// Parses a new document, in which each element must have what it is for: text, or other elements.
+    /// Parses a document, and refuses text where child elements belong, or child elements where text belongs.
     package init(strictDocument bytes: Bytes) throws(S3Error) {
         try self.init(document: bytes)
-        guard let name = misshapen else { return }
+        guard let name = malformedElement else { return }
         throw S3Error(.malformedXML, "\(name) has text in the place of elements, or the reverse")
     }
 
-    /// The elements below a root that have other elements.
+    /// The elements that contain child elements. All others, except the root, contain text.
     private static let containers: Set<String> = [
         "AbortIncompleteMultipartUpload", "And", "ApplyServerSideEncryptionByDefault", "BlockedEncryptionTypes",
         "Bucket", "CORSRule", "DefaultRetention",
@@ -25,12 +25,12 @@ extension XMLElement {
         "Tag", "TagSet", "Tags", "Transition",
     ]
 
-    /// The first element in this container whose content a reader would ignore.
-    var misshapen: String? {
+    /// The name of the first element that has text instead of child elements, or the reverse.
+    var malformedElement: String? {
         guard text.allSatisfy(\.isWhitespace) else { return name }
         for child in children {
             if Self.containers.contains(child.name) {
-                if let name = child.misshapen { return name }
+                if let name = child.malformedElement { return name }
             } else if !child.children.isEmpty {
                 return child.name
             }
@@ -38,7 +38,8 @@ extension XMLElement {
         return nil
     }
 
-    /// Throws unless this is the element `name`, and each child is one of `single`, at most once, or of `repeated`.
+    /// Checks the element's name and children. A child in `single` may occur once, and one in `repeated` any number of
+    /// times. Other children are refused.
     package func expect(_ name: String? = nil, _ single: [String], repeated: [String] = []) throws(S3Error) {
         guard name ?? self.name == self.name else { throw .malformed }
         var seen: Set<String> = []
@@ -50,19 +51,19 @@ extension XMLElement {
     }
 
     /// The text of a child, without surrounding white space.
-    package func word(_ name: String) -> String? {
+    package func trimmedText(_ name: String) -> String? {
         self[name].map { $0.text.split(whereSeparator: \.isWhitespace).joined(separator: " ") }
     }
 
     package func number(_ name: String) throws(S3Error) -> Int64? {
-        guard let word = word(name) else { return nil }
-        guard let number = Int64(word) else { throw S3Error(.malformedXML, "\(name) must be a whole number") }
+        guard let value = trimmedText(name) else { return nil }
+        guard let number = Int64(value) else { throw S3Error(.malformedXML, "\(name) must be a whole number") }
         return number
     }
 
     package func flag(_ name: String) throws(S3Error) -> Bool? {
-        guard let word = word(name) else { return nil }
-        guard let flag = Bool(word.lowercased()) else { throw S3Error(.malformedXML, "\(name) must be true or false") }
+        guard let value = trimmedText(name) else { return nil }
+        guard let flag = Bool(value.lowercased()) else { throw S3Error(.malformedXML, "\(name) must be true or false") }
         return flag
     }
 }

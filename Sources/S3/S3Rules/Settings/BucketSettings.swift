@@ -2,9 +2,9 @@ import S3Format
 import S3Wire
 import Wire
 
-/// The documents that configure a bucket, and what they say. They are stored as clients wrote them.
+/// The configuration documents of a bucket, as they are stored and in parsed form.
 package final class BucketSettings: Sendable {
-    /// The raw value is the key of the stored row. For S3's documents it is also the query word.
+    /// The raw value is the omap key of the setting. For S3's documents it is also the query parameter.
     package enum Setting: String, CaseIterable, Sendable {
         case policy, lifecycle, cors, tagging, encryption, publicAccessBlock, ownershipControls
         case objectLock = "object-lock"
@@ -14,7 +14,7 @@ package final class BucketSettings: Sendable {
         case metadata
         /// The decimal ID of the pool for new content.
         case dataPool = "data-pool"
-        /// Present once an object has been given a time of removal.
+        /// Present once any object in the bucket has had a Swift expiry time.
         case expiring
     }
 
@@ -31,7 +31,8 @@ package final class BucketSettings: Sendable {
     /// The retention of new versions.
     package let retention: (mode: Retention.Mode, days: UInt64)?
     package let dataPool: PoolID?
-    /// Why rules do not do what they say. New settings have no faults, but stored ones must still load.
+    /// Descriptions of rules that are malformed or can never apply. New settings with faults are refused, but stored
+    /// ones must still load.
     package let faults: [String]
 
     /// Whether new objects are encrypted with the cluster's key.
@@ -56,23 +57,24 @@ package final class BucketSettings: Sendable {
         faults =
             (policy?.faults ?? [])
             + (rules?.children ?? []).compactMap { rule in
-                rule.misshapen.map {
-                    "The lifecycle rule '\(rule.word("ID") ?? "")' has a malformed \($0), and removes nothing"
+                rule.malformedElement.map {
+                    "The lifecycle rule '\(rule.trimmedText("ID") ?? "")' has a malformed \($0), and removes nothing"
                 }
             }
         cors = try xml(.cors, CORSRules.init)
         retention = try xml(.objectLock, Self.retention)
-        _ = try xml(.tagging) { document throws(S3Error) in try TagSet.tags(in: document, atMost: TagSet.ofBucket) }
+        _ = try xml(.tagging) { document throws(S3Error) in try TagSet.tags(in: document, atMost: TagSet.maxPerBucket) }
         _ = try xml(.encryption, Self.checkEncryption)
         _ = try xml(.ownershipControls, Self.checkOwnership)
     }
 
     private static func retention(_ document: XMLElement) throws(S3Error) -> (mode: Retention.Mode, days: UInt64)? {
         try document.expect("ObjectLockConfiguration", ["ObjectLockEnabled", "Rule"])
-        guard document.word("ObjectLockEnabled") == "Enabled" else { throw .malformed }
+        guard document.trimmedText("ObjectLockEnabled") == "Enabled" else { throw .malformed }
         guard let rule = document["Rule"] else { return nil }
         try rule.expect(nil, ["DefaultRetention"])
-        guard let retention = rule["DefaultRetention"], let mode = retention.word("Mode").flatMap(Retention.Mode.init)
+        guard let retention = rule["DefaultRetention"],
+            let mode = retention.trimmedText("Mode").flatMap(Retention.Mode.init)
         else { throw .malformed }
         try retention.expect(nil, ["Mode", "Days", "Years"])
         let (days, years) = (try retention.number("Days"), try retention.number("Years"))
@@ -91,14 +93,14 @@ package final class BucketSettings: Sendable {
         }
         try rule.expect(nil, ["ApplyServerSideEncryptionByDefault", "BucketKeyEnabled"])
         try method.expect(nil, ["SSEAlgorithm", "KMSMasterKeyID"])
-        guard method.word("SSEAlgorithm") == "AES256", method.word("KMSMasterKeyID") ?? "" == "" else {
+        guard method.trimmedText("SSEAlgorithm") == "AES256", method.trimmedText("KMSMasterKeyID") ?? "" == "" else {
             throw S3Error(.notImplemented, "There is no key management service: use the algorithm AES256")
         }
     }
 
     private static func checkOwnership(_ document: XMLElement) throws(S3Error) {
         try document.expect("OwnershipControls", ["Rule"])
-        guard document["Rule"]?.word("ObjectOwnership") == "BucketOwnerEnforced" else {
+        guard document["Rule"]?.trimmedText("ObjectOwnership") == "BucketOwnerEnforced" else {
             throw S3Error(.notImplemented, "The owner of a bucket owns all its objects: use BucketOwnerEnforced")
         }
     }

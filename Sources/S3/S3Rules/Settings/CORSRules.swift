@@ -26,8 +26,8 @@ package struct CORSRules: Sendable {
     private static func rule(_ element: XMLElement) throws(S3Error) -> Rule {
         try element.expect(
             nil, ["ID", "MaxAgeSeconds"], repeated: ["AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader"])
-        func words(_ name: String) -> [String] { element.all(name).map { $0.text.filter { !$0.isWhitespace } } }
-        let (origins, allowed, headers) = (words("AllowedOrigin"), words("AllowedMethod"), words("AllowedHeader"))
+        func values(_ name: String) -> [String] { element.all(name).map { $0.text.filter { !$0.isWhitespace } } }
+        let (origins, allowed, headers) = (values("AllowedOrigin"), values("AllowedMethod"), values("AllowedHeader"))
         guard !origins.isEmpty, !allowed.isEmpty else {
             throw S3Error(.malformedXML, "A CORS rule needs an AllowedOrigin and an AllowedMethod")
         }
@@ -39,7 +39,7 @@ package struct CORSRules: Sendable {
         }
         return Rule(
             origins: origins, methods: allowed, headers: headers.map { Wildcard($0.lowercased()) },
-            exposed: words("ExposeHeader"), maxAge: try element.number("MaxAgeSeconds"))
+            exposed: values("ExposeHeader"), maxAge: try element.number("MaxAgeSeconds"))
     }
 
     /// The response headers from the first rule that allows the request; nil if none does. `headers` is the value of

@@ -20,13 +20,13 @@ package struct LifecycleRule: Sendable {
     private var date: UInt64?
     /// Whether a delete marker without older versions is removed at once.
     private(set) var removesMarkers = false
-    /// The days after which a version is removed, from when a newer one was written.
+    /// The number of days for which a version is kept after it becomes noncurrent.
     private(set) var noncurrentDays: UInt64?
-    /// The number of older versions that stay regardless.
+    /// The number of noncurrent versions that are kept regardless of their age.
     private(set) var keptVersions: UInt64 = 0
     package private(set) var uploadDays: UInt64?
 
-    /// The enabled rules of a `LifecycleConfiguration`. Misshapen ones, which earlier releases have stored, are left out.
+    /// The enabled rules of a `LifecycleConfiguration`. Malformed rules that an earlier release has stored are skipped.
     static func all(in document: XMLElement) throws(S3Error) -> [LifecycleRule] {
         try document.expect("LifecycleConfiguration", [], repeated: ["Rule"])
         guard (1...maxRules).contains(document.children.count) else {
@@ -36,7 +36,9 @@ package struct LifecycleRule: Sendable {
         guard Set(rules.map(\.id)).count == rules.count else {
             throw S3Error(.invalidArgument, "Rule ID must be unique. Found same ID for more than one rule")
         }
-        return zip(rules, document.children).filter { $1.word("Status") == "Enabled" && $1.misshapen == nil }.map(\.0)
+        return zip(rules, document.children).filter {
+            $1.trimmedText("Status") == "Enabled" && $1.malformedElement == nil
+        }.map(\.0)
     }
 
     private init(_ rule: XMLElement) throws(S3Error) {
@@ -49,7 +51,7 @@ package struct LifecycleRule: Sendable {
         guard id.utf8.count <= Self.maxIDBytes else {
             throw S3Error(.invalidArgument, "The ID of a rule has at most \(Self.maxIDBytes) bytes")
         }
-        guard ["Enabled", "Disabled"].contains(rule.word("Status")),
+        guard ["Enabled", "Disabled"].contains(rule.trimmedText("Status")),
             rule["Prefix"] == nil || rule["Filter"]?.children.isEmpty ?? true
         else { throw .malformed }
         if let filter = rule["Filter"] { try read(filter: filter) }
@@ -105,7 +107,7 @@ package struct LifecycleRule: Sendable {
         try expiration.expect(nil, ["Days", "Date", "ExpiredObjectDeleteMarker"])
         days = try Self.positive("Days", in: expiration)
         removesMarkers = try expiration.flag("ExpiredObjectDeleteMarker") ?? false
-        if let text = expiration.word("Date") {
+        if let text = expiration.trimmedText("Date") {
             guard let time = S3Timestamp(iso: text)?.milliseconds, time % Self.day == 0 else {
                 throw S3Error(.invalidArgument, "'Date' must be at midnight GMT, as in 2027-01-31T00:00:00Z")
             }
@@ -117,8 +119,8 @@ package struct LifecycleRule: Sendable {
     var filtersBySize: Bool { largerThan != nil || smallerThan != nil }
     var filtersByContent: Bool { !tags.isEmpty || filtersBySize }
 
-    /// Whether the rule does anything but abort uploads.
-    package var concernsVersions: Bool { days != nil || date != nil || removesMarkers || noncurrentDays != nil }
+    /// False for a rule that only aborts uploads.
+    package var expiresVersions: Bool { days != nil || date != nil || removesMarkers || noncurrentDays != nil }
 
     package func covers(_ name: Bytes) -> Bool { name.count >= prefix.count && name[0..<prefix.count] == prefix }
 

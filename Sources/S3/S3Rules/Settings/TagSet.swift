@@ -7,7 +7,7 @@ package enum TagSet {
     package typealias Tag = ObjectDetails.Field
 
     /// The maximum number of tags of an object and of a bucket.
-    package static let (ofObject, ofBucket) = (10, 50)
+    package static let (maxPerObject, maxPerBucket) = (10, 50)
     /// The maximum number of characters of a tag's key and value.
     private static let (keyLength, valueLength) = (128, 256)
 
@@ -22,13 +22,13 @@ package enum TagSet {
     /// Parses the header `x-amz-tagging`, which is written like a query.
     package static func tags(inHeader text: String) throws(S3Error) -> [Tag] {
         let tags = try text.split(separator: "&").map { item throws(S3Error) in
-            let words = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            guard let name = PercentCoding.decode(words[0], plusIsSpace: true),
-                let value = PercentCoding.decode(words.count > 1 ? words[1] : "", plusIsSpace: true)
+            let tokens = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+            guard let name = PercentCoding.decode(tokens[0], plusIsSpace: true),
+                let value = PercentCoding.decode(tokens.count > 1 ? tokens[1] : "", plusIsSpace: true)
             else { throw S3Error(.invalidArgument, "x-amz-tagging must be percent-encoded UTF-8, as in a=1&b=2") }
             return Tag(name, value)
         }
-        return try checked(tags, atMost: ofObject)
+        return try checked(tags, atMost: maxPerObject)
     }
 
     package static func header(of tags: [Tag]) -> String {

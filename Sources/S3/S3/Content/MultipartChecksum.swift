@@ -2,10 +2,10 @@ import Authentication
 import Wire
 
 /// Computes a multipart object's checksum from the checksums of its parts.
-package enum JoinedChecksum {
+package enum MultipartChecksum {
     /// The FULL_OBJECT checksum, combined from the parts' CRCs. Nil for algorithms that cannot be combined, and for
     /// malformed values.
-    package static func ofWhole(_ parts: [(value: String, size: UInt64)], _ kind: ChecksumKind) -> String? {
+    package static func fullObject(_ parts: [(value: String, size: UInt64)], _ kind: ChecksumKind) -> String? {
         let (bits, polynomial): (UInt64, UInt64)
         switch kind {
         case .crc32: (bits, polynomial) = (32, 0xedb8_8320)
@@ -39,7 +39,7 @@ package enum JoinedChecksum {
     }
 
     /// The checksum of the parts' checksums, followed by the number of parts. Nil for malformed values.
-    package static func ofParts(_ parts: [(value: String, size: UInt64)], _ kind: ChecksumKind) -> String? {
+    package static func composite(_ parts: [(value: String, size: UInt64)], _ kind: ChecksumKind) -> String? {
         var checksum = ContentChecksum(kind)
         for part in parts {
             guard let bytes = Base64.decode(part.value), bytes.count == kind.size else { return nil }

@@ -44,19 +44,19 @@ public enum S3Limits {
     static let clockSkew: Int64 = 900
     /// The maximum lifetime of a presigned URL, in seconds.
     static let presignedLifetime: Int64 = 7 * 24 * 3600
-    /// Log2 of the size of the pieces into which content is cut.
+    /// Log2 of the size of the pieces into which content is split.
     static let pieceOrder: UInt8 = 23
-    /// The same for the data pool of a bucket, which gets each piece in one request.
+    /// Log2 of the piece size in a bucket's own data pool, where each piece is written in one request.
     static let wholePieceOrder: UInt8 = 22
-    /// A stored time that is further ahead, in milliseconds, comes from a wrong clock.
+    /// Milliseconds by which a stored time may lie in the future. A later time comes from a wrong clock.
     static let clockTolerance: UInt64 = 60_000
     /// How often a gateway checks itself.
     static let checkPeriod: Duration = .seconds(5)
     /// The pause after a search for objects under a missing master key, as a multiple of the search's duration.
     static let keySearchPauseFactor: UInt64 = 20
-    /// How many buckets with invalid rules a gateway names.
+    /// The maximum number of buckets with invalid rules that a gateway reports.
     static let reportedBuckets = 50
-    /// Smaller content stays in `s3.data`.
+    /// The minimum size of content in a bucket's own data pool. Smaller content stays in `s3.data`.
     static let minBytesInDataPool: UInt64 = 256 << 10
     /// The longest retention, in milliseconds.
     static let maxRetention: UInt64 = 36_525 * 86_400_000
@@ -94,7 +94,7 @@ public enum S3Limits {
     /// Milliseconds between sweeps, across all gateways.
     static let sweepPeriod: UInt64 = 600_000
     /// Attempts to remove a bucket that appears to be empty.
-    static let removalRounds = 8
+    static let removalAttempts = 8
     /// Concurrent removals of content.
     static let removalsInFlight = 16
     /// Milliseconds for which users and buckets are cached.

@@ -6,7 +6,7 @@ import Testing
 import Wire
 
 /// Cleanup after gateways that crash.
-@Suite struct RunTests {
+@Suite struct OrphanTests {
     /// A gateway dies after each possible number of cluster requests. Every acknowledged object must be readable, and
     /// no orphaned content may remain.
     @Test func crashLeavesNoOrphans() async throws {
@@ -17,9 +17,9 @@ import Wire
             fixture.data.begin(stopsBefore: stop / 2)
             fixture.index.begin(stopsBefore: stop)
             var acknowledged: [String: Int] = [:]
-            for (place, size) in [3000, 10, 2_500_000, 4000, 5000].enumerated() {
-                let name = "k\(place % 3)"
-                let content = [UInt8](repeating: UInt8(place), count: size)
+            for (index, size) in [3000, 10, 2_500_000, 4000, 5000].enumerated() {
+                let name = "k\(index % 3)"
+                let content = [UInt8](repeating: UInt8(index), count: size)
                 if await fixture.ask("PUT", "/mails/\(name)", content, pieces: 1 << 20).status == 200 {
                     acknowledged[name] = size
                 }
@@ -125,8 +125,8 @@ import Wire
         let content = [UInt8](repeating: 1, count: 5000)
         let other = fixture.another()
         #expect(await fixture.ask("PUT", "/mails/a", content).status == 200)
-        let place = try #require(try await other.store.contentLocation(of: "a", in: "mails"))
-        fixture.store.contentTracker.abandon(place, after: S3Error(.preconditionFailed, "it is there"))
+        let location = try #require(try await other.store.contentLocation(of: "a", in: "mails"))
+        fixture.store.contentTracker.abandon(location, after: S3Error(.preconditionFailed, "it is there"))
         await fixture.store.collector.finish()
         #expect(try await fixture.ask("GET", "/mails/a").bytes == content)
     }
@@ -138,8 +138,8 @@ import Wire
         let size = 20 << 20
         let body = Pieces([UInt8](repeating: 1, count: size - 1), 1 << 20)
         // One byte is missing.
-        let answer = await fixture.ask("PUT", "/mails/a", [], ["content-length": "\(size)"], source: body)
-        #expect(answer.status == 400)
+        let response = await fixture.ask("PUT", "/mails/a", [], ["content-length": "\(size)"], source: body)
+        #expect(response.status == 400)
         fixture.data.begin(stopsBefore: stop)
         await fixture.store.collector.finish()
         fixture.data.begin()

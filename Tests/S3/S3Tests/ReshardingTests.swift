@@ -7,7 +7,7 @@ import Testing
 import Wire
 
 /// Index shards are split and merged while two gateways write, and moves are interrupted at every step.
-@Suite struct DivisionTests {
+@Suite struct ReshardingTests {
     private let fixture: Fixture
 
     init() async throws {
@@ -31,11 +31,11 @@ import Wire
         var generator = SeededGenerator(seed: seed)
         let other = fixture.another()
         var expected: [String: UInt8] = [:]
-        for round in 0..<260 {
+        for step in 0..<260 {
             let gateway = generator.oneIn(2) ? fixture : other
             // The bucket first grows, then shrinks.
             let name = "k\(generator.next() % 90)"
-            if generator.oneIn(round < 160 ? 5 : 2) || round > 230 {
+            if generator.oneIn(step < 160 ? 5 : 2) || step > 230 {
                 #expect(await gateway.ask("DELETE", "/mails/\(name)").status == 204, "seed \(seed)")
                 expected[name] = nil
             } else {
@@ -167,10 +167,10 @@ import Wire
         let other = fixture.another()
         let names = try await makeThreeShards()
         fixture.index.begin()
-        let answer = try await other.text(
+        let response = try await other.text(
             "POST", "/mails?delete",
             "<Delete>\(names.map { "<Object><Key>\($0)</Key></Object>" }.joined())</Delete>")
-        #expect(!answer.contains("<Error>"))
+        #expect(!response.contains("<Error>"))
         #expect(try await keys(fixture) == [])
         #expect(fixture.index.requests < 10 * names.count)
     }

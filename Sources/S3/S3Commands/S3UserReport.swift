@@ -16,7 +16,7 @@ struct S3KeyReport: Report, Hashable, Sendable {
 
     init(_ user: Name, _ key: S3Users.User.Key) {
         (self.user, accessKey, secretKey) = (user, key.access, key.secret)
-        (bucket, prefix, allow) = (key.scope?.bucket, key.scope?.prefix, key.scope?.words)
+        (bucket, prefix, allow) = (key.scope?.bucket, key.scope?.prefix, key.scope?.rightNames)
     }
 
     /// What a restricted key may do.
@@ -117,29 +117,31 @@ struct S3BucketInfo: Report, Hashable, Sendable {
 }
 
 /// Example commands that configure clients with a key. A restricted key gets only those that it may run.
-enum S3ClientLines {
+enum S3ClientExamples {
     static func text(_ key: S3KeyReport, _ endpoint: String) -> String {
         func may(_ rights: KeyScope.Right...) -> Bool { rights.allSatisfy { key.allow?.contains($0.rawValue) ?? true } }
         let (bucket, prefix) = (key.bucket?.text ?? "backups", key.prefix?.text ?? "")
-        let (place, aws) = ("\(bucket)/\(prefix)", "aws --endpoint-url \(endpoint) s3")
-        let file = word("s3://\(place)FILE")
+        let (path, aws) = ("\(bucket)/\(prefix)", "aws --endpoint-url \(endpoint) s3")
+        let file = shellQuoted("s3://\(path)FILE")
         var commands = ["export AWS_ACCESS_KEY_ID='\(key.accessKey)' AWS_SECRET_ACCESS_KEY='\(key.secretKey)'"]
         if key.allow == nil {
             commands.append("\(aws) mb s3://\(bucket)")
         } else {
-            if may(.list) { commands.append("\(aws) ls \(word("s3://\(place)"))") }
+            if may(.list) { commands.append("\(aws) ls \(shellQuoted("s3://\(path)"))") }
             if may(.write) { commands.append("\(aws) cp FILE \(file)") }
             if may(.read) { commands.append("\(aws) cp \(file) FILE") }
             if may(.delete) { commands.append("\(aws) rm \(file)") }
         }
-        if may(.read, .list, .write) { commands.append("restic -r \(word("s3:\(endpoint)/\(place)restic")) init") }
+        if may(.read, .list, .write) {
+            commands.append("restic -r \(shellQuoted("s3:\(endpoint)/\(path)restic")) init")
+        }
         var rclone = [
             "rclone config create nacre s3 provider=Other endpoint=\(endpoint) access_key_id='\(key.accessKey)' "
                 + "secret_access_key='\(key.secretKey)'"
         ]
         // rclone lists whole directories. It takes a path without a final slash for an object first.
-        let directory = prefix.isEmpty ? bucket : prefix.hasSuffix("/") ? place : place + "DIRECTORY/"
-        if may(.list) { rclone.append("rclone ls \(word("nacre:\(directory)"))") }
+        let directory = prefix.isEmpty ? bucket : prefix.hasSuffix("/") ? path : path + "DIRECTORY/"
+        if may(.list) { rclone.append("rclone ls \(shellQuoted("nacre:\(directory)"))") }
         return """
             access key  \(key.accessKey)
             secret key  \(key.secretKey)\(key.scope.map { "\nmay only    \($0)" } ?? "")
@@ -153,8 +155,8 @@ enum S3ClientLines {
             """
     }
 
-    /// The text as one word of a shell.
-    private static func word(_ text: String) -> String {
+    /// Quotes text as one shell argument.
+    private static func shellQuoted(_ text: String) -> String {
         if text.allSatisfy({ $0.isLetter || $0.isNumber || "-_./:".contains($0) }) { return text }
         return "'" + text.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
     }
