@@ -19,9 +19,9 @@ import Wire
         await fixture.ask("PUT", target, [UInt8](repeating: 1, count: units * Self.unit), fields, pieces: 1 << 20)
     }
 
-    private func usage() async throws -> S3Store.BucketUsage {
+    private func usage() async throws -> BucketUsage {
         await fixture.store.collector.finish()
-        return try #require(try await fixture.store.usage(of: "alice").first)
+        return try #require(try await fixture.store.usageScanner.usage(of: "alice").first)
     }
 
     @Test func replacedAndRemovedDataDoesNotCountAgainstQuota() async {
@@ -61,9 +61,9 @@ import Wire
         let upload = try await fixture.beginUpload("/mails/a")
         var tag: String?
         for _ in 0..<16 {
-            let answer = await put(asPart ? upload + "&partNumber=1" : "/mails/a", units: 1)
-            tag = answer["etag"]
-            #expect(answer.status == 200 && fixture.data.objects.names.count <= 9)
+            let response = await put(asPart ? upload + "&partNumber=1" : "/mails/a", units: 1)
+            tag = response["etag"]
+            #expect(response.status == 200 && fixture.data.objects.names.count <= 9)
         }
         if asPart { #expect(await fixture.complete(upload, tag).status == 200) }
         #expect(try await fixture.ask("GET", "/mails/a").bytes.count == Self.unit)

@@ -3,40 +3,40 @@ import Wire
 
 /// CompleteMultipartUpload.
 extension S3Call {
-    func completeUpload(_ key: Name, in bucket: S3Store.Bucket) async throws(S3Error) -> S3Response {
+    func completeUpload(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let number = try uploadNumber()
         let completion = try Completion(try await document(), request.fields)
         do throws(S3Error) { return try await complete(number, completion, key, in: bucket) } catch {
             // An earlier response may have been lost, or the same request may be in flight twice.
-            guard !error.isUncertain, let answer = try await responseIfCompleted(number, completion, key, in: bucket)
+            guard !error.isUncertain, let response = try await responseIfCompleted(number, completion, key, in: bucket)
             else { throw error }
-            return answer
+            return response
         }
     }
 
     /// The response for an upload that is already completed; nil if it is not.
     private func responseIfCompleted(
-        _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Store.Bucket
+        _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Bucket
     ) async throws(S3Error) -> S3Response? {
         func isResult(_ entry: ObjectEntry) -> Bool {
             if case .upload(number, _) = entry.location { true } else { false }
         }
-        guard let entry = try await store.firstVersion(of: key, in: bucket, where: isResult),
-            var object = try await store.version(entry.version, of: key, in: bucket),
+        guard let entry = try await store.bucketReader.firstVersion(of: key, in: bucket, where: isResult),
+            var object = try await store.bucketReader.version(entry.version, of: key, in: bucket),
             case .upload(number, let attempt) = object.entry.location
         else { return nil }
         var access = Access(.putObject, key)
         access.upload = (object.details, object.entry.lock)
         try await authorize(access, in: bucket)
         if object.details.checksumKind != nil {
-            object = try store.unlock(object, clientKey: try options.clientKey?.secret.get())
+            object = try store.masterKeys.unlock(object, clientKey: try options.clientKey?.secret.get())
         }
         // The gateway that completed the upload may have stopped before the cleanup.
-        store.collector.run { [store] in await store.removeUnusedParts(number, keeping: attempt) }
+        store.collector.queueUnusedParts(of: number, keeping: attempt)
         guard object.entry.tag == completion.tag else { throw Completion.invalidPart }
         try completion.check(size: object.entry.size)
         if let kind = completion.checksum?.kind {
-            guard kind == object.details.checksumKind, completion.states(object.details.checksum) else {
+            guard kind == object.details.checksumKind, completion.matchesChecksum(object.details.checksum) else {
                 throw kind.mismatch
             }
         }
@@ -44,7 +44,7 @@ extension S3Call {
     }
 
     private func complete(
-        _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Store.Bucket
+        _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Bucket
     ) async throws(S3Error) -> S3Response {
         let upload = try await upload(of: key, in: bucket)
         let hasChecksums =
@@ -62,29 +62,29 @@ extension S3Call {
         details.fields.removeAll { Conditions.headers.contains($0.name) }
         let conditions = try Conditions(ofChange: stated)
         // The parts already count against the quota.
-        let reservation = try await store.reserve(0, for: .completion(key), in: bucket)
+        let reservation = try await store.quotas.reserve(0, for: .completion(key), in: bucket)
         defer { withExtendedLifetime(reservation) {} }
-        let (attempt, size, checksum) = try await keepParts(completion, of: upload, secret)
+        let (attempt, size, checksum) = try await storeManifest(completion, of: upload, secret)
         if let checksum { details.fields.append(checksum) }
         let content = StoredContent(size: size, location: .upload(number, attempt: attempt), digest: .empty)
-        let draft = ObjectDraft(details: details, lock: upload.record.lock, key: secret)
+        let draft = VersionDraft(details: details, lock: upload.record.lock, key: secret)
         while true {
             let expected = try await expectedEntry(conditions, key, in: bucket)
             guard
                 let entry = try await store.put(
                     key, content, tag: completion.tag, draft, in: bucket, expecting: expected, upload: number)
             else { continue }
-            store.collector.run { [store] in await store.removeUnusedParts(number, keeping: attempt) }
+            store.collector.queueUnusedParts(of: number, keeping: attempt)
             return completionResponse(key, in: bucket, entry, details)
         }
     }
 
     /// Validates the parts that the client selected, and stores their manifest.
-    private func keepParts(
-        _ completion: Completion, of upload: S3Store.Upload, _ secret: ObjectKey?
+    private func storeManifest(
+        _ completion: Completion, of upload: OpenUpload, _ secret: ObjectKey?
     ) async throws(S3Error) -> (attempt: UInt32, size: UInt64, checksum: ObjectDetails.Field?) {
         while true {
-            var parts = try completion.choose(from: try await store.parts(of: upload.number))
+            var parts = try completion.select(from: try await store.uploadStore.parts(of: upload.number))
             for index in parts.indices {
                 parts[index].checksum = secret?.reveal(parts[index].checksum) ?? parts[index].checksum
             }
@@ -93,14 +93,14 @@ extension S3Call {
                 parts[index].checksum = secret?.conceal(parts[index].checksum) ?? parts[index].checksum
             }
             let numbered = zip(completion.parts, parts).map { (number: $0.number, part: $1) }
-            if let attempt = try await store.keep(numbered, of: upload.number) {
+            if let attempt = try await store.uploadStore.storeManifest(numbered, of: upload.number) {
                 return (attempt, parts.reduce(0) { $0 + $1.size }, checksum)
             }
         }
     }
 
     private func completionResponse(
-        _ key: Name, in bucket: S3Store.Bucket, _ entry: ObjectEntry, _ details: ObjectDetails
+        _ key: Name, in bucket: S3Bucket, _ entry: ObjectEntry, _ details: ObjectDetails
     ) -> S3Response {
         let host = request.fields["host"] ?? ""
 
@@ -129,7 +129,7 @@ extension S3Call {
                 guard try await store.checksum(kind, of: part, secret) == value else { throw Completion.invalidPart }
             }
         }
-        let kinds = Set([ofUpload, completion.checksum?.kind, try wantedChecksum()].compactMap { $0 })
+        let kinds = Set([ofUpload, completion.checksum?.kind, try requestedChecksum()].compactMap { $0 })
         guard let kind = kinds.first else { return nil }
         guard kinds.count == 1 else {
             throw S3Error(.invalidRequest, "The upload and its completion must have the same checksum algorithm.")
@@ -143,9 +143,10 @@ extension S3Call {
             let sums = parts.map { (value: $0.checksum, size: $0.size) }
             return types.lazy
                 .compactMap {
-                    $0 == "COMPOSITE" ? JoinedChecksum.ofParts(sums, kind) : JoinedChecksum.ofWhole(sums, kind)
+                    $0 == "COMPOSITE"
+                        ? MultipartChecksum.composite(sums, kind) : MultipartChecksum.fullObject(sums, kind)
                 }
-                .first { completion.checksum == nil || completion.states($0) }
+                .first { completion.checksum == nil || completion.matchesChecksum($0) }
         }
         // If the upload has no checksum algorithm, the algorithm of its parts' checksums is unknown.
         if ofUpload != nil || completion.checksum != nil, let sum = joined(parts) { return .init(kind.field, sum) }

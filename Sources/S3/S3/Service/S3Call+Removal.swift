@@ -5,18 +5,18 @@ import Wire
 extension S3Call {
     /// Removes a version, or the current object. Returns the delete marker that was added or removed, if any.
     func remove(
-        _ access: Access, in bucket: Bucket, _ conditions: RemovalConditions? = nil
+        _ access: Access, in bucket: S3Bucket, _ conditions: RemovalConditions? = nil
     ) async throws(S3Error) -> ObjectEntry? {
         let key = access.key ?? ""
         let addsMarker = access.version == nil && bucket.record.versioning != .off
-        let reservation = addsMarker ? try await store.reserveMarker(for: key, in: bucket) : nil
+        let reservation = addsMarker ? try await store.quotas.reserveMarker(for: key, in: bucket) : nil
         defer { withExtendedLifetime(reservation) {} }
         if access.version == nil, conditions?.isEmpty ?? true, bucket.settings.policy?.needsObjectTags != true {
             if addsMarker { return try await store.addMarker(to: key, in: bucket) }
             if let failure = try await store.remove([key], in: bucket).first { throw failure.reason }
             return nil
         }
-        while let object = try await store.version(access.version, of: key, in: bucket) {
+        while let object = try await store.bucketReader.version(access.version, of: key, in: bucket) {
             guard isAllowed(access, in: bucket, tags: object.details.tags) else { throw .denied }
             if let conditions, !conditions.isEmpty {
                 try conditions.check(try await joined(object, in: bucket, hasContent: false).entry)
@@ -33,7 +33,7 @@ extension S3Call {
         return addsMarker && conditions?.isEmpty ?? true ? try await store.addMarker(to: key, in: bucket) : nil
     }
 
-    func delete(_ access: Access, in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func delete(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let marker = try await remove(access, in: bucket, try RemovalConditions(request.fields))
         var fields: ResponseFields = marker == nil ? [] : [("x-amz-delete-marker", "true")]
         if bucket.record.versioning != .off, let version = access.version ?? marker?.version {
@@ -43,9 +43,10 @@ extension S3Call {
     }
 
     /// An object in a multi-object delete.
-    private struct Listed: Sendable {
+    private struct DeleteEntry: Sendable {
         var key: Name
         var version: String?
+        var tag: String?
         var conditions: RemovalConditions
 
         init(_ element: XMLElement) throws(S3Error) {
@@ -54,11 +55,11 @@ extension S3Call {
             try element.expect(nil, known)
             guard let text = element["Key"]?.text, !text.isEmpty else { throw .malformed }
             (key, conditions) = (Name(text), try RemovalConditions(element))
-            version = element["VersionId"]?.text
+            (version, tag) = (element["VersionId"]?.text, element["ETag"]?.text)
         }
     }
 
-    func deleteSeveral(in bucket: Bucket) async throws(S3Error) -> S3Response {
+    func deleteObjects(in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let document = try await document()
         let elements = document.all("Object")
         try document.expect("Delete", ["Quiet"], repeated: ["Object"])
@@ -67,7 +68,7 @@ extension S3Call {
             throw .malformed
         }
         // Nothing is removed unless the whole request is understood.
-        let objects = try elements.map(Listed.init)
+        let objects = try elements.map(DeleteEntry.init)
         let results = try await remove(objects, in: bucket)
         return S3Response(
             XMLDocument("DeleteResult") { xml in
@@ -91,13 +92,14 @@ extension S3Call {
             })
     }
 
-    private func remove(_ objects: [Listed], in bucket: Bucket) async throws(S3Error) -> [Result<ObjectEntry?, S3Error>]
-    {
-        let isPlain = { (object: Listed) in
+    private func remove(_ objects: [DeleteEntry], in bucket: S3Bucket) async throws(S3Error) -> [Result<
+        ObjectEntry?, S3Error
+    >] {
+        let isPlain = { (object: DeleteEntry) in
             object.version == nil && object.conditions.isEmpty && (try? object.key.checkKey()) != nil
                 && isAllowed(Access(.deleteObject, object.key), in: bucket)
         }
-        // These need one request for each shard.
+        // Unconditional deletes without versions are batched into one request per shard.
         if bucket.record.versioning == .off, bucket.settings.policy?.needsObjectTags != true,
             objects.allSatisfy(isPlain)
         {
@@ -108,7 +110,8 @@ extension S3Call {
         }
         return await objects.map(width: S3Limits.deletesInFlight) { object throws(S3Error) in
             try object.key.checkKey()
-            let access = Access(.deleteObject, object.key, try RequestOptions.version(object.version))
+            var access = Access(.deleteObject, object.key, try RequestOptions.version(object.version))
+            access.ifMatch = object.tag
             try await authorize(access, in: bucket)
             return try await remove(access, in: bucket, object.conditions)
         }

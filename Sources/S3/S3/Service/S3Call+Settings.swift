@@ -6,14 +6,16 @@ import Wire
 extension S3Call {
     /// Changes settings. Throws if that would open the bucket further than its owner or the administrator allows.
     func configure(
-        _ bucket: Bucket, _ edit: (inout BucketRecord, inout S3Store.Documents) throws(S3Error) -> Void
+        _ bucket: S3Bucket, _ edit: (inout BucketRecord, inout BucketDocuments) throws(S3Error) -> Void
     ) async throws(S3Error) {
-        let admitsAnonymous = await store.admitsAnonymous
-        try await store.configure(
-            bucket, check: { old, new throws(S3Error) in try Self.checkOpening(old, new, admitsAnonymous) }, edit)
+        let allowsAnonymous = await store.allowsAnonymous
+        try await store.catalog.configure(
+            bucket, check: { old, new throws(S3Error) in try Self.checkPublicAccess(old, new, allowsAnonymous) }, edit)
     }
 
-    static func checkOpening(_ old: BucketSettings?, _ new: BucketSettings, _ admitsAnonymous: Bool) throws(S3Error) {
+    static func checkPublicAccess(_ old: BucketSettings?, _ new: BucketSettings, _ allowsAnonymous: Bool)
+        throws(S3Error)
+    {
         let byACL = new.acl != nil && new.acl != old?.acl
         let byPolicy = new.policy?.isPublic == true && new.documents[.policy] != old?.documents[.policy]
         guard !(byACL && new.publicAccessBlock.blocksPublicACLs),
@@ -21,7 +23,7 @@ extension S3Call {
         else {
             throw S3Error(.accessDenied, "The bucket's public access block forbids this")
         }
-        guard admitsAnonymous || !byPolicy && (!byACL || new.acl == .authenticatedRead) else {
+        guard allowsAnonymous || !byPolicy && (!byACL || new.acl == .authenticatedRead) else {
             throw S3Error(
                 .accessDenied,
                 "Public buckets are off: an administrator can run `nacre config set global s3_anonymous_access true`")
@@ -33,7 +35,7 @@ extension S3Call {
         setting == .lifecycle ? [("x-amz-transition-default-minimum-object-size", "all_storage_classes_128K")] : []
     }
 
-    func show(_ setting: BucketSettings.Setting, of bucket: Bucket) throws(S3Error) -> S3Response {
+    func show(_ setting: BucketSettings.Setting, of bucket: S3Bucket) throws(S3Error) -> S3Response {
         if let document = bucket.settings.documents[setting] {
             return S3Response(
                 200, [("Content-Type", setting == .policy ? "application/json" : "application/xml")], .bytes(document)
@@ -51,7 +53,7 @@ extension S3Call {
             codes[setting] ?? .objectLockConfigurationNotFound, "The bucket has no \(setting.rawValue) configuration")
     }
 
-    func set(_ setting: BucketSettings.Setting, of bucket: Bucket) async throws(S3Error) -> S3Response {
+    func set(_ setting: BucketSettings.Setting, of bucket: S3Bucket) async throws(S3Error) -> S3Response {
         var document = try await body.document(within: store.memory)
         if setting != .policy {
             var element = try XMLElement(strictDocument: document)
@@ -63,9 +65,11 @@ extension S3Call {
             document = XMLDocument(element).bytes
         }
         let settings = try BucketSettings([setting: document], of: bucket.name)
-        if let fault = try await store.faults(of: settings).first { throw S3Error(.malformedPolicy, fault) }
-        if settings.policy?.hasExtensions == true { try await store.require(.morePolicyConditions) }
-        if setting == .encryption { _ = try await store.verifiedMasterKey() }
+        if let fault = try await store.userDirectory.faults(of: settings).first {
+            throw S3Error(.malformedPolicy, fault)
+        }
+        if settings.policy?.usesExtendedConditions == true { try await store.index.require(.morePolicyConditions) }
+        if setting == .encryption { _ = try await store.masterKeys.verifiedNewestKey() }
         try await configure(bucket) { record, documents throws(S3Error) in
             documents[setting] = document
             guard setting == .objectLock else { return }
@@ -77,7 +81,7 @@ extension S3Call {
         return S3Response([.policy, .tagging].contains(setting) ? 204 : 200, Self.fields(of: setting))
     }
 
-    func showPolicyStatus(of bucket: Bucket) throws(S3Error) -> S3Response {
+    func showPolicyStatus(of bucket: S3Bucket) throws(S3Error) -> S3Response {
         let settings = bucket.settings
         guard settings.policy != nil || settings.acl != nil else { return try show(.policy, of: bucket) }
         return S3Response(
@@ -85,19 +89,19 @@ extension S3Call {
         )
     }
 
-    func showVersioning(of bucket: Bucket) -> S3Response {
+    func showVersioning(of bucket: S3Bucket) -> S3Response {
         let status: [BucketRecord.Versioning: String] = [.enabled: "Enabled", .suspended: "Suspended"]
         return S3Response(
             XMLDocument("VersioningConfiguration") { $0.add("Status", ifAny: status[bucket.record.versioning]) })
     }
 
-    func setVersioning(of bucket: Bucket) async throws(S3Error) -> S3Response {
+    func setVersioning(of bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let document = try await document()
         try document.expect("VersioningConfiguration", ["Status", "MfaDelete", "MFADelete"])
-        guard document.word("MfaDelete") ?? document.word("MFADelete") ?? "Disabled" == "Disabled" else {
+        guard document.trimmedText("MfaDelete") ?? document.trimmedText("MFADelete") ?? "Disabled" == "Disabled" else {
             throw .notImplemented("MfaDelete")
         }
-        guard let status = document.word("Status") else { return S3Response() }
+        guard let status = document.trimmedText("Status") else { return S3Response() }
         guard ["Enabled", "Suspended"].contains(status) else { throw .malformed }
         try await configure(bucket) { record, _ throws(S3Error) in
             record.versioning = status == "Enabled" ? .enabled : .suspended
@@ -108,12 +112,12 @@ extension S3Call {
         return S3Response()
     }
 
-    /// Answers a request for a setting that no bucket can have.
-    func fixedSetting(_ word: String) throws(S3Error) -> S3Response {
+    /// Responds to a read of an unimplemented setting as if it were not configured.
+    func fixedSetting(_ selector: String) throws(S3Error) -> S3Response {
         func document(_ name: String, _ body: (inout XMLDocument) -> Void = { _ in }) -> S3Response {
             S3Response(XMLDocument(name, body))
         }
-        switch word {
+        switch selector {
         case "requestPayment": return document("RequestPaymentConfiguration") { $0.add("Payer", "BucketOwner") }
         case "logging": return document("BucketLoggingStatus")
         case "notification": return document("NotificationConfiguration")
@@ -122,7 +126,7 @@ extension S3Call {
             throw S3Error(.noSuchWebsiteConfiguration, "The specified bucket does not have a website configuration")
         case "replication":
             throw S3Error(.replicationConfigurationNotFound, "The replication configuration was not found")
-        default: preconditionFailure("S3Operation lists the setting \(word), which has no answer")
+        default: preconditionFailure("S3Operation lists the setting \(selector), which has no answer")
         }
     }
 }

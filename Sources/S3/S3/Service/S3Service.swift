@@ -24,24 +24,24 @@ public final class S3Service: Sendable {
 
     public init(_ store: S3Store, _ options: Options = Options()) {
         (self.store, self.options) = (store, options)
-        requestIDPrefix = String(store.now().milliseconds, radix: 16, uppercase: true)
+        requestIDPrefix = String(store.clock.now().milliseconds, radix: 16, uppercase: true)
     }
 
     /// The names of S3's operations in metrics and in the access log.
     package static var operationNames: [String] { S3Operation.table.map(\.name) }
 
     /// The current time in header format.
-    public var dateHeader: String { store.now().header }
+    public var dateHeader: String { store.clock.now().header }
     /// The memory of all requests and connections.
     package var memory: MemoryBudget { store.memory }
 
-    /// Tells health of an internal error.
-    package func noteFailure(_ error: S3Error) {
-        if error.code == .internalError { store.services.noteFailure(error.description) }
+    /// Reports an internal error to the cluster's health. Other errors are ignored.
+    package func reportFailure(_ error: S3Error) {
+        if error.code == .internalError { store.services.reportFailure(error.description) }
     }
 
     /// Handles a request. `body` is read only when and as far as needed, so the client may hold it back until then.
-    public func answer(_ request: S3Request, _ body: any ContentSource) async -> S3Response {
+    public func handle(_ request: S3Request, _ body: any ContentSource) async -> S3Response {
         let number = nextRequest.add(1, ordering: .relaxed).oldValue
         let (began, request) = (ContinuousClock.now, request.inOriginForm)
         var record = RequestRecord(
@@ -52,7 +52,7 @@ public final class S3Service: Sendable {
             response = try await route(request, body, &record)
         } catch {
             if error.code == .internalError { store.report("\(request.method) \(record.path): \(error)") }
-            noteFailure(error)
+            reportFailure(error)
             let isHead = request.method == "HEAD"
             response =
                 record.isSwift
@@ -69,7 +69,7 @@ public final class S3Service: Sendable {
         response.fields = HeaderText.safe(response.fields)
         let time = began.duration(to: .now)
         statistics.add(record, response, time)
-        options.accessLog?(record.line(response, time, at: store.now()))
+        options.accessLog?(record.line(response, time, at: store.clock.now()))
         return response
     }
 
@@ -78,14 +78,14 @@ public final class S3Service: Sendable {
     ) async throws(S3Error) -> S3Response {
         let address = try Address(request.target)
         let bucketOfHost = bucket(ofHost: request.fields["host"])
-        // Buckets may have the names that Swift's paths begin with.
+        // A signed request is always for S3, because a bucket may be named `swift` or `auth`.
         if bucketOfHost == nil, !request.isSigned(address) {
             if Self.isHealthCheck(request, address) {
                 record.operation = "HealthCheck"
                 return try await health(request, address)
             }
             if let path = SwiftPath(request) {
-                return try await answer(swift: request, address, path, body, &record)
+                return try await handle(swift: request, address, path, body, &record)
             }
         }
         let resource = Resource(path: address.path, bucketOfHost: bucketOfHost)
@@ -95,7 +95,7 @@ public final class S3Service: Sendable {
         if request.method == "POST", resource.key == nil, let bucket = resource.bucket, !address.has("delete"),
             request.fields["content-type"]?.lowercased().hasPrefix("multipart/form-data") == true
         {
-            return try await answer(form: request, address, body, to: bucket, &record)
+            return try await handle(form: request, address, body, to: bucket, &record)
         }
         let (caller, signatures) = try await authenticate(request, address, bucketOfHost)
         record.user = caller.user
@@ -104,16 +104,16 @@ public final class S3Service: Sendable {
         request.fields = stated.removing(where: S3Operation.isDefaultHeader)
         let operation = try S3Operation.find(request, address, on: resource)
         record.operation = operation.name
-        var options = try RequestOptions(stated, from: record.origin, at: store.now())
+        var options = try RequestOptions(stated, from: record.origin, at: store.clock.now())
         try options.read(address, for: operation.kind)
         // The checksum in CompleteMultipartUpload covers the object, not the request body.
         let hasChecksum = if case .onObject(.completeUpload, _) = operation.kind { false } else { true }
-        let form = try RequestBody.Form(request.fields["x-amz-content-sha256"])
+        let format = try RequestBody.Format(request.fields["x-amz-content-sha256"])
         let call = S3Call(
             store: store, request: request, address: address, options: options, origin: record.origin, caller: caller,
-            body: try RequestBody(body, of: request, form, signatures, hasChecksum: hasChecksum))
+            body: try RequestBody(body, of: request, format, signatures, hasChecksum: hasChecksum))
         record.body = call.body
-        return try await call.answer(operation, on: resource)
+        return try await call.handle(operation, on: resource)
     }
 
     /// The bucket in a virtual-hosted host name.
@@ -131,7 +131,7 @@ public final class S3Service: Sendable {
     /// Nil unless a rule of the bucket allows the request.
     private func corsFields(for request: S3Request, in bucket: Name?) async -> ResponseFields? {
         guard let bucket, let origin = request.fields["origin"] else { return nil }
-        return try? await store.bucket(bucket).settings.cors?.fields(
+        return try? await store.catalog.bucket(bucket).settings.cors?.fields(
             origin: origin, method: request.fields["access-control-request-method"] ?? request.method,
             headers: request.fields["access-control-request-headers"])
     }
@@ -158,7 +158,9 @@ public final class S3Service: Sendable {
     }
 
     private func health(_ request: S3Request, _ address: Address) async throws(S3Error) -> S3Response {
-        guard await store.isReachable() else { throw S3Error(.serviceUnavailable, "The cluster does not answer.") }
+        guard await store.health.isReachable() else {
+            throw S3Error(.serviceUnavailable, "The cluster does not answer.")
+        }
         guard store.health.faults.isEmpty else {
             throw S3Error(.serviceUnavailable, "The gateway cannot serve correctly: see `nacre health detail`.")
         }

@@ -6,7 +6,7 @@ import Testing
 import Wire
 
 /// Cleanup after gateways that crash.
-@Suite struct RunTests {
+@Suite struct OrphanTests {
     /// A gateway dies after each possible number of cluster requests. Every acknowledged object must be readable, and
     /// no orphaned content may remain.
     @Test func crashLeavesNoOrphans() async throws {
@@ -17,9 +17,9 @@ import Wire
             fixture.data.begin(stopsBefore: stop / 2)
             fixture.index.begin(stopsBefore: stop)
             var acknowledged: [String: Int] = [:]
-            for (place, size) in [3000, 10, 2_500_000, 4000, 5000].enumerated() {
-                let name = "k\(place % 3)"
-                let content = [UInt8](repeating: UInt8(place), count: size)
+            for (index, size) in [3000, 10, 2_500_000, 4000, 5000].enumerated() {
+                let name = "k\(index % 3)"
+                let content = [UInt8](repeating: UInt8(index), count: size)
                 if await fixture.ask("PUT", "/mails/\(name)", content, pieces: 1 << 20).status == 200 {
                     acknowledged[name] = size
                 }
@@ -27,7 +27,7 @@ import Wire
             await fixture.store.collector.finish()
             fixture.index.begin()
             fixture.data.begin()
-            try await other.store.recover(7)
+            try await other.store.contentTracker.recover(7)
             other.clock.advance(seconds: 7200)
             try await other.store.sweep()
             var contents = 0
@@ -47,7 +47,7 @@ import Wire
         #expect(await fixture.ask("PUT", "/mails").status == 200)
         let content = [UInt8](repeating: 1, count: 2049)
         for _ in 0..<1001 { #expect(await fixture.ask("PUT", "/mails/a", content).status == 200) }
-        await fixture.store.endInstance()
+        await fixture.store.contentTracker.endInstance()
         #expect(!fixture.index.objects.names.contains("run.7"))
     }
 
@@ -62,7 +62,7 @@ import Wire
             #expect(await other.ask("PUT", "/mails").status == 200)
         }
         #expect(await fixture.ask("PUT", "/mails/a", content).status == 200)
-        try await other.store.recover(7)
+        try await other.store.contentTracker.recover(7)
         #expect(try await other.ask("GET", "/mails/a").bytes == content)
     }
 
@@ -74,7 +74,7 @@ import Wire
         let name = try #require(fixture.data.objects.names.first)
         let lost = ObjectName(name.replacing(".0.0", with: ".1.0"))
         _ = try await fixture.data.perform([.write(offset: 1 << 20, data: Bytes("x"))], on: lost)
-        try await fixture.another().store.recover(7)
+        try await fixture.another().store.contentTracker.recover(7)
         #expect(fixture.data.objects.names == [name])
     }
 
@@ -91,7 +91,7 @@ import Wire
             #expect(await fixture.ask("PUT", "/mails/a", [], fields).status == 200)
         }
         #expect(try await fixture.ask("GET", "/mails/a").bytes == content)
-        await fixture.store.endInstance()
+        await fixture.store.contentTracker.endInstance()
         #expect(!fixture.index.objects.names.contains("run.7"))
     }
 
@@ -112,7 +112,7 @@ import Wire
         #expect(await fixture.ask("DELETE", "/mails/b").status == 204)
         fixture.clock.advance(seconds: 11)
         #expect(await put("d", 10) == 200)
-        #expect(try await fixture.store.usage(of: "alice").map(\.objects) == [3])
+        #expect(try await fixture.store.usageScanner.usage(of: "alice").map(\.objects) == [3])
         try await S3Users(index: fixture.index).limit("alice", objects: 0, bytes: nil)
         fixture.clock.advance(seconds: 11)
         #expect(await put("e", 10) == 200)
@@ -125,8 +125,8 @@ import Wire
         let content = [UInt8](repeating: 1, count: 5000)
         let other = fixture.another()
         #expect(await fixture.ask("PUT", "/mails/a", content).status == 200)
-        let place = try #require(try await other.store.contentLocation(of: "a", in: "mails"))
-        fixture.store.abandon(place, after: S3Error(.preconditionFailed, "it is there"))
+        let location = try #require(try await other.store.contentLocation(of: "a", in: "mails"))
+        fixture.store.contentTracker.abandon(location, after: S3Error(.preconditionFailed, "it is there"))
         await fixture.store.collector.finish()
         #expect(try await fixture.ask("GET", "/mails/a").bytes == content)
     }
@@ -138,12 +138,12 @@ import Wire
         let size = 20 << 20
         let body = Pieces([UInt8](repeating: 1, count: size - 1), 1 << 20)
         // One byte is missing.
-        let answer = await fixture.ask("PUT", "/mails/a", [], ["content-length": "\(size)"], source: body)
-        #expect(answer.status == 400)
+        let response = await fixture.ask("PUT", "/mails/a", [], ["content-length": "\(size)"], source: body)
+        #expect(response.status == 400)
         fixture.data.begin(stopsBefore: stop)
         await fixture.store.collector.finish()
         fixture.data.begin()
-        try await fixture.another().store.recover(7)
+        try await fixture.another().store.contentTracker.recover(7)
         #expect(fixture.data.objects.names.isEmpty)
     }
 }
