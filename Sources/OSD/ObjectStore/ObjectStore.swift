@@ -14,13 +14,13 @@ import Wire
 /// The write path: `load` brings what it needs into memory. `submit` applies the transaction to the objects in memory,
 /// and collects the changed keys and the blocks in a `Batch`. `endOfTurn` writes the batch durably as one journal
 /// record (group commit). A batch is committed, and the owner is notified, when its record, its data and all earlier
-/// batches are complete. The blocks stay in the journal (`kept`) until the ring is about to overwrite them; then they
-/// are written back to their final location. The keys (`changes`) wait for a checkpoint. It gives them to the metadata
+/// batches are complete. The blocks stay in the journal (`Writeback`) until the ring is about to overwrite them; then they
+/// are written back to their final location. The keys (`MetadataView`) wait for a checkpoint. It gives them to the metadata
 /// store without using that store's log, flushes device and metadata store, and then moves the start of replay in the
 /// superblock.
 ///
 /// Invariants:
-/// - `uncommittedUnits` contains exactly what is submitted but not committed, and `kept` exactly what is committed but
+/// - `recent` contains all data that is submitted but not committed, and `writeback` exactly what is committed but
 ///   not at its final location. A generation of keys is given to the metadata store only when all of it is committed.
 /// - A block is written to its final location, and a freed unit is used again, only when the commit point on the device
 ///   has reached its LSN (see `RecordHeader`).
@@ -32,113 +32,111 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     /// The cluster, OSD and store id.
     public var identity: StoreIdentity { superblock.identity }
     /// Why the store has stopped; nil while it works.
-    public internal(set) var stopReason: StoreError?
+    public private(set) var stopReason: StoreError?
 
     /// Blocks that could not be restored because the journal was damaged or the block file was truncated, in the order
     /// of the objects. They were found at this startup, or at an earlier one whose owner did not clear the list. Reads
     /// of these blocks fail until they are overwritten completely. Everything else is as it was committed.
-    public internal(set) var damagedObjects: [DamagedObject] = []
-    /// The keys that record these losses in the metadata store.
-    var lossKeys: [Bytes] = []
+    public var damagedObjects: [DamagedObject] { damage.objects }
 
+    /// The components refer to the device as `unowned`. So it is closed first, which ends its I/O before any buffer is
+    /// freed.
     let device: Device
     let keys: Keys
     let options: StoreOptions
-    var superblock: Superblock
+    let geometry: StoreGeometry
+    let buffers = BufferPool()
 
+    // The components. Each uses only those listed before it, and none calls the store.
+    let metadata: MetadataView<Keys>
+    let recent: RecentBlocks
+    let writeback: Writeback<Device>
+    let allocator: ExtentAllocator<Device, Keys>
+    let workingSet: WorkingSet<Device, Keys>
+    let reader: DataReader<Device>
+    let coalescing: CoalescingPlanner<Device, Keys>
+    let resharing: ResharingPlanner<Device, Keys>
     var journal: Journal
+    var deviceTracker = DeviceTracker()
+    private var damage = DamageReport()
+
     /// The number that the next new object gets.
     var nextObject: UInt64
-    let buffers = BufferPool()
-    /// The buffer that takes the next journalled block.
-    var chunk: BlockBuffer
-    var chunkUsed = 0
     /// The shared buffer for the keys of submitted transactions. It saves an allocation for each transaction.
     var keyWriter = KeyBatchWriter(capacity: StoreLimits.keyBufferBytes)
-
-    // Changes that the metadata store or the final locations do not have yet.
-    struct JournalledBlock {
-        var lsn: UInt64
-        var content: BlockReference
-    }
-    /// Journalled blocks in memory: all uncommitted ones, and the latest committed ones. Also direct writes to parts of
-    /// units, until they are committed.
-    var journalled = BlockTable<JournalledBlock>()
-    /// The committed blocks in `journalled`, oldest first.
-    var latest = Queue<(block: UInt64, lsn: UInt64)>()
-    /// The journal locations of committed blocks that have not been written back yet.
-    var kept = KeptBlocks()
-    /// The blocks that are being written to their final location.
-    var writeBack: WriteBack?
-    /// How many more rounds of writeback may start in this quiet second.
-    var idleWritebacks = 0
-    /// A directly written unit. `index` is the position of its first block in `buffer`.
-    struct UncommittedUnit {
-        var buffer: BlockBuffer
-        var index: Int
-        /// The mask of the unit's blocks that hold data.
-        var blocks: UInt16
-    }
-    /// Units that are submitted but not committed. A block in `journalled` is newer than the same block here.
-    var uncommittedUnits: [UInt32: UncommittedUnit] = [:]
-    /// Changes of keys that the metadata store does not have yet.
-    var changes = KeyGenerations()
-
-    var space: Space
-    var filling = HoleFilling()
-
-    var objects: ObjectCache
-    /// The last value passed to `setCacheSize`.
-    var cacheSize: Int?
-    var loads = Loads()
-    /// The unit map pages that the current transaction has changed, and the shared extents that are in no page yet.
-    var changedPages: [UInt32] = []
-    var changedSharedExtents: [UnitExtent] = []
-    var conversion = FormatConversion()
-    var coalescing = Coalescing()
-    var resharing = Resharing()
     /// Whether the current transaction overwrites whole units in place.
     var isOverwritingUnits = false
     /// Empty between transactions.
     var directWrite = DirectWrite()
 
+    var superblock: Superblock
+    /// The superblock being written.
+    var superblockBuffer: BlockBuffer?
     var checkpoint = CheckpointPhase.idle
     /// The last LSN that a checkpoint was asked to cover.
     var requestedCheckpointLSN: UInt64 = 0
     var isCheckpointWanted: Bool { requestedCheckpointLSN >= superblock.position.lsn }
     /// The newest epoch that the owner knows, until a batch includes it.
     var unloggedEpoch: (epoch: Epoch, checksum: UInt32, level: FormatLevel)?
-    /// The superblock being written.
-    var superblockBuffer: BlockBuffer?
-
-    var reads: [UInt64: ReadOperation] = [:]
-    let cache: BlockCache?
-    var nextRead: UInt64 = 0
-    /// Reads that are queued but not submitted to the device.
-    var readsQueued = 0
     /// Calls of `secondPassed` since the last read began.
     var secondsSinceRead = 2
-    var deviceTracker = DeviceTracker()
-    var refusals = ReadRefusals()
 
     var completions: [Completion] = []
     private var drained: [Completion] = []
     private var deviceCompletions: [IOCompletion] = []
-    /// Counters of rare paths and of bytes, for tests and measurement.
-    public internal(set) var counters = StoreCounters()
+    /// The counters that belong to no component.
+    var ownCounters: StoreCounters
 
-    /// For `open`, after it has replayed the journal.
-    init(device: Device, keys: Keys, options: StoreOptions, superblock: Superblock) {
+    /// Builds the store from the result of a completed replay.
+    init(device: Device, keys: Keys, options: StoreOptions, superblock: Superblock, replay: Replay<Device, Keys>) {
         self.device = device
         self.keys = keys
         self.options = options
         self.superblock = superblock
+        geometry = StoreGeometry(superblock)
         journal = Journal(superblock, batchesInFlight: options.batchesInFlight)
-        space = Space(superblock, growth: options.growth)
         nextObject = superblock.nextObject
-        chunk = BlockBuffer(count: StoreLimits.chunkSize, from: buffers)
-        cache = BlockCache(bytes: options.dataCacheBytes)
-        objects = ObjectCache(objects: options.cachedObjects, units: options.cachedUnits)
+        ownCounters = replay.counters
+
+        let cache = BlockCache(bytes: options.dataCacheBytes)
+        metadata = MetadataView(keys: keys)
+        recent = RecentBlocks(geometry: geometry, buffers: buffers, committedLimit: options.blocksInMemory)
+        writeback = Writeback(device: device, geometry: geometry, buffers: buffers, kept: replay.kept)
+        allocator = ExtentAllocator(device: device, keys: keys, geometry: geometry, metadata: metadata, space: Space(superblock, growth: options.growth), conversion: replay.conversion)
+        workingSet = WorkingSet(device: device, keys: keys, geometry: geometry, buffers: buffers, cache: cache, recent: recent, writeback: writeback, metadata: metadata, allocator: allocator, options: options)
+        reader = DataReader(device: device, geometry: geometry, buffers: buffers, cache: cache, recent: recent, writeback: writeback)
+        coalescing = CoalescingPlanner(geometry: geometry, metadata: metadata, allocator: allocator, workingSet: workingSet)
+        resharing = ResharingPlanner(geometry: geometry, buffers: buffers, workingSet: workingSet)
+    }
+
+    /// Completes `open`: finds the units in use, the holes and the damaged objects.
+    func loadSpaceAndDamage() throws(StoreError) {
+        try allocator.loadExtents()
+        // The journal may still hold blocks of extents that replay has freed.
+        writeback.discard { !allocator.isInUse(block: $0) }
+        try allocator.loadHoles()
+        damage = try DamageReport(device: device, geometry: geometry, metadata: metadata) { writeback.location(of: $0) }
+    }
+
+    /// Clears the list of damaged objects, after the owner has submitted transactions that record it. Until then, every
+    /// open reports the list, because the first one may have been only a store check, or may have ended early.
+    public func clearDamagedObjects() {
+        guard !damage.lossKeys.isEmpty else { return }
+        log { _, writer in
+            for key in damage.lossKeys { writer.remove(key) }
+        }
+        damage = DamageReport()
+    }
+
+    /// Counters of rare paths and of bytes, for tests and measurement.
+    public var counters: StoreCounters {
+        var all = ownCounters
+        metadata.addCounters(to: &all)
+        writeback.addCounters(to: &all)
+        allocator.addCounters(to: &all)
+        workingSet.addCounters(to: &all)
+        reader.addCounters(to: &all)
+        return all
     }
 
     // MARK: - The owner's turn
@@ -170,8 +168,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         do throws(StoreError) {
             let batch = try body()
             if !directWrite.isEmpty { beginDirectWrite(batch) }
-            putChangedRecords(into: batch, &keyWriter)
-            add(keyWriter.take(), to: batch)
+            putChangedRecords(&keyWriter)
+            metadata.append(keyWriter.take(), to: batch)
             if keyWriter.bytesTaken > StoreLimits.keyBufferBytes - StoreLimits.blockSize {
                 keyWriter = KeyBatchWriter(capacity: StoreLimits.keyBufferBytes)
             }
@@ -220,11 +218,11 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             for completion in drained { body(completion) }
             drained.removeAll(keepingCapacity: true)
         }
-        loads.releaseFinished()
+        workingSet.releaseFinished()
     }
 
     /// True when everything submitted is committed and no read is in flight.
-    public var isIdle: Bool { journal.isIdle && reads.isEmpty && loads.isIdle }
+    public var isIdle: Bool { journal.isIdle && reader.isIdle && workingSet.loads.isIdle }
 
     /// Requests a checkpoint of everything submitted so far, so that a restart has none of it to replay.
     /// `isCheckpointing` tells when it is done.
@@ -240,21 +238,49 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// The number of blocks whose content is in the journal, away from their neighbours, which slows long reads. If
     /// there are many, they are written back in quiet seconds (`secondPassed`).
-    public var blocksInJournal: Int { kept.count }
+    public var blocksInJournal: Int { writeback.kept.count }
 
     /// True while a checkpoint is requested or in progress.
     public var isCheckpointing: Bool { isCheckpointWanted || checkpoint != .idle }
 
+    /// To be called about once a second. Checks whether others have freed or taken space on the file system: a full
+    /// store gets no requests that would make it check. In a second with few writes it also does waiting work: the
+    /// commit point covers the last records, keys and blocks are written to their final locations, and more of the
+    /// journal is prepared.
+    public func secondPassed() {
+        let isQuiet = journal.secondPassed(directBytes: ownCounters.directBytes, superblock)
+        secondsSinceRead += 1
+        logEpoch()
+        if isQuiet {
+            requestCommitPoint()
+            checkpointWhenIdle()
+        }
+        writeback.secondPassed(isQuiet: isQuiet)
+        allocator.refreshGrowable()
+        guard allocator.space.isMetadataShort, checkpoint == .idle, stopReason == nil else { return }
+        // Holes wait for the commit point, and there may be no later record to advance it.
+        if allocator.space.nextHoleLSN.map({ $0 > journal.durableCommitPoint }) ?? chooseHoles() { requestCommitPoint() }
+    }
+
     // MARK: - Internals
+
+    /// Changes keys in an internal transaction.
+    func log<Failure: Error>(_ body: (Batch, inout KeyBatchWriter) throws(Failure) -> Void) throws(Failure) {
+        let batch = journal.openBatch(nextObject: nextObject)
+        var writer = KeyBatchWriter(capacity: 256)
+        try body(batch, &writer)
+        metadata.append(writer.finish(), to: batch)
+        batch.nextObject = nextObject
+    }
 
     func closeBatch() {
         guard let batch = journal.gathering else { return }
         logEpoch()
         journal.closeBatch()
-        changes.noteClosed(batch)
+        metadata.closed(batch)
         // However much waits to be written, the records of one generation must fit into the journal, so that it can be
         // checkpointed.
-        if changes.activeRecordBytes >= superblock.journalLength / 2 { closeGeneration() }
+        if metadata.changes.activeRecordBytes >= superblock.journalLength / 2 { closeGeneration() }
     }
 
     @inline(__always)
@@ -274,7 +300,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     func submitToDevice() {
-        readsQueued = 0
+        reader.queueSubmitted()
         do throws(DeviceError) {
             try device.submit()
         } catch {
@@ -296,16 +322,16 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         guard stopReason == nil else { return }
         // The order matters: if none of the blocks that were read is still needed, no completion would trigger another
         // call.
-        continueWriteback()
+        writeback.continueRound(head: journal.head.offset, secondsSinceRead: secondsSinceRead)
         advanceCheckpoint()
-        startWriteback()
+        writeback.startRound(before: writebackLimit, head: journal.head.offset)
         releaseFreed()
         punchHoles()
-        growAhead()
+        allocator.growAhead()
         prepareJournal()
-        objects.trim()
+        workingSet.trim()
         guard stopReason == nil else { return }
-        if loads.hasLookups { keys.submitLookups() }
+        if workingSet.loads.hasLookups { keys.submitLookups() }
         submitToDevice()
     }
 
@@ -325,16 +351,21 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         }
         switch tag.kind {
         case .journal, .beside: completeBatchWrite(tag.number)
-        case .home: completeWritebackWrite()
+        case .home: writeback.completeWrite()
         case .read: completeRead(tag.number, result: completion.result)
         case .load: completeBlockRead(tag.number)
         case .flush: completeFlush()
         case .superblock: completeSuperblock()
-        case .grow: completeGrowth(completion.result)
-        case .punch: completePunch(of: UInt32(tag.number), completion.result)
-        case .fill, .fillFlush: completeFill(tag, completion.result)
+        case .grow: allocator.completeGrowth(completion.result)
+        case .punch: allocator.completePunch(of: UInt32(tag.number), completion.result)
+        case .fill, .fillFlush: removeKeys(ofHoles: allocator.completeFill(tag, completion.result))
         case .prepare: journal.endPreparing()
-        case .recall: completeWritebackRead(Int(tag.number), completion.result)
+        case .recall:
+            do throws(StoreError) {
+                try writeback.completeRead(Int(tag.number), completion.result)
+            } catch {
+                stop(error)
+            }
         }
     }
 
@@ -344,21 +375,9 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         guard stopReason == nil else { return }
         stopReason = reason
         completions.append(.failed(reason))
-        let loading = loads.waiting.compactMap { if case .read(let read) = $0.purpose { read.token } else { nil } }
-        for token in (reads.values.map(\.token) + Set(loading)).sorted() {
+        let loading = workingSet.loads.waiting.compactMap { if case .read(let read) = $0.purpose { read.token } else { nil } }
+        for token in (reader.abandonAll() + Set(loading)).sorted() {
             completions.append(.read(token, .failure(reason)))
         }
-        abandonedReads = Array(reads.values)
-        reads = [:]
     }
-
-    /// Reads in flight when the store stopped: the device may still write into their memory.
-    var abandonedReads: [ReadOperation] = []
-}
-
-/// An object that has lost the newest content of some of its blocks.
-public struct DamagedObject: Hashable, Sendable {
-    public var object: ObjectID
-    /// Numbers of the blocks of 4 KiB in it, in order.
-    public var blocks: [UInt64]
 }

@@ -14,21 +14,16 @@ extension ObjectStore {
         }
         // A retried read still counts as hanging. Otherwise the OSD would come back for a few seconds, and then hang on
         // the same sector again.
-        return reads.values.contains { $0.refusals > 0 } ? "a read that hung is being retried" : nil
+        return reader.isRetryingHungRead ? "a read that hung is being retried" : nil
     }
 
     /// The oldest work of each kind that the device has.
     private var deviceWork: [DeviceWork] {
         var works: [DeviceWork] = []
         if let write = journal.oldestWrite { works.append(write) }
-        if let (number, read) = reads.min(by: { $0.key < $1.key }) {
-            works.append(DeviceWork(kind: .read, number: number, left: read.outstanding))
-        }
-        if let read = loads.oldestRead { works.append(read) }
-        if let round = writeBack {
-            let left = round.reads + round.writes + round.blocks.count - round.next
-            works.append(DeviceWork(kind: .home, number: round.first, left: left))
-        }
+        if let read = reader.oldestRead { works.append(read) }
+        if let read = workingSet.loads.oldestRead { works.append(read) }
+        if let round = writeback.deviceWork { works.append(round) }
         if let write = journal.preparingWrite { works.append(write) }
         switch checkpoint {
         case .writingMark, .writingSuperblock:

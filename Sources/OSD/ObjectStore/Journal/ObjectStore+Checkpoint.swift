@@ -56,12 +56,12 @@ extension ObjectStore {
         switch checkpoint {
         case .idle:
             guard
-                isCheckpointWanted || journal.freeBytes(superblock) < superblock.journalLength / 2 || changes.hasEnded
-                    || changes.activeBytes > StoreLimits.checkpointKeyBytes
+                isCheckpointWanted || journal.freeBytes(superblock) < superblock.journalLength / 2 || metadata.changes.hasEnded
+                    || metadata.changes.activeBytes > StoreLimits.checkpointKeyBytes
             else { return writeSuperblockIfDue() }
-            if !changes.hasEnded { closeGeneration() }
+            if !metadata.changes.hasEnded { closeGeneration() }
             // A checkpoint begins when the last record of the oldest generation is committed.
-            guard let target = changes.firstEnd else { return }
+            guard let target = metadata.changes.firstEnd else { return }
             if journal.durableCommitPoint < target.lsn - 1 {
                 checkpoint = .writingMark(target, writeSuperblock(position: superblock.position))
             } else {
@@ -69,20 +69,20 @@ extension ObjectStore {
                 advanceCheckpoint()
             }
         case .writingBack(let target):
-            guard kept.isEmpty(before: firstKeptIndex(at: target.offset)) else { return }
+            guard writeback.kept.isEmpty(before: geometry.firstKeptIndex(at: target.offset)) else { return }
             device.flush(tag: IOTag(.flush, 0))
             var own = KeyBatchWriter(capacity: 64)
             own.put(StoreKeys.binding, Binding(store: superblock.identity.store, lsn: target.lsn).encoded())
             // Store the block lists as they are now, because that is the state that the flush covers.
-            kept.writeChanges(into: &own)
-            changes.addToOldestGeneration(own.finish())
+            writeback.writeBlockLists(into: &own)
+            metadata.addToOldestGeneration(own.finish())
             checkpoint = .flushingDevice(target)
         case .flushingKeys(let target):
             switch keys.pollFlush() {
             case .idle, .running: return
             case .failed(let error): stop(StoreError(.failed, error.description))
             case .done:
-                changes.endWriting()
+                metadata.endFlush()
                 checkpoint = .writingSuperblock(writeSuperblock(position: target))
             }
         case .flushingDevice, .writingSuperblock, .writingMark:
@@ -94,41 +94,37 @@ extension ObjectStore {
     /// search the pending changes until more writes trigger a checkpoint.
     func checkpointWhenIdle() {
         guard checkpoint == .idle, !isCheckpointWanted,
-            changes.activeBytes >= StoreLimits.idleKeyThreshold(journal: superblock.journalLength) || isWritebackBlocked
+            metadata.changes.activeBytes >= StoreLimits.idleKeyThreshold(journal: superblock.journalLength) || writeback.needsCheckpoint(replayStart: superblock.position.offset)
         else { return }
         requestCheckpoint()
-        counters.idleCheckpoints += 1
+        ownCounters.idleCheckpoints += 1
     }
 
     /// Writes a superblock outside a checkpoint: to store a new format version, or a requested commit point that no
     /// record has carried.
     private func writeSuperblockIfDue() {
-        guard journal.isCommitPointDue || conversion.isVersionWriteDue else { return }
+        guard journal.isCommitPointDue || allocator.conversion.isVersionWriteDue else { return }
         checkpoint = .writingMark(nil, writeSuperblock(position: superblock.position))
     }
 
     /// Closes the active generation of key changes, unless it is empty.
     func closeGeneration() {
         closeBatch()
-        changes.end(committed: journal.committed)
+        metadata.endGeneration(committed: journal.committed)
     }
 
     func completeFlush() {
         guard case .flushingDevice(let target) = checkpoint else {
             preconditionFailure("a flush completes while the checkpoint is \(checkpoint)")
         }
-        let (changes, before) = self.changes.beginWriting()
-        keys.beginFlush(of: {
-            _ = before
-            return [changes.inOrder()]
-        })
+        metadata.beginFlush()
         checkpoint = .flushingKeys(target)
     }
 
     /// Starts writing the next superblock, with the current state.
     private func writeSuperblock(position: JournalPosition) -> Superblock {
         var next = journal.superblock(after: superblock, position: position)
-        if conversion.isVersionWriteDue { next.version = Superblock.newestVersion }
+        if allocator.conversion.isVersionWriteDue { next.version = Superblock.newestVersion }
         let buffer = BlockBuffer(count: StoreLimits.blockSize, from: buffers)
         next.encode(into: buffer.bytes)
         superblockBuffer = buffer
@@ -140,7 +136,7 @@ extension ObjectStore {
     func completeSuperblock() {
         superblockBuffer = nil
         // The other superblock copy was written earlier, and the version never decreases.
-        if superblock.version == Superblock.newestVersion { conversion.noteVersionWritten() }
+        if superblock.version == Superblock.newestVersion { allocator.noteVersionWritten() }
         switch checkpoint {
         case .writingMark(let target, let next):
             superblock = next
@@ -150,11 +146,17 @@ extension ObjectStore {
             superblock = next
             journal.noteDurable(next)
             checkpoint = .idle
-            counters.checkpoints += 1
-            refreshGrowable()
+            ownCounters.checkpoints += 1
+            allocator.refreshGrowable()
             chooseHoles()
         case .idle, .writingBack, .flushingDevice, .flushingKeys:
             preconditionFailure("a superblock completes while the checkpoint is \(checkpoint)")
         }
+    }
+
+    /// The journal offset before which blocks may be written back. A durable commit point covers those records.
+    @inline(__always)
+    var writebackLimit: UInt64 {
+        if case .writingBack(let target) = checkpoint { target.offset } else { superblock.position.offset }
     }
 }

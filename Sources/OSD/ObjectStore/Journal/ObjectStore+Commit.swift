@@ -4,21 +4,21 @@ extension ObjectStore {
     /// Whether a batch has to wait for the checkpoint of earlier ones, because its keys would be too many to keep in
     /// memory.
     private func hasTooManyKeys(_ batch: Batch) -> Bool {
-        guard let oldest = changes.firstLSN, batch.lsn > oldest else { return false }
-        return changes.bytes > StoreLimits.maxPendingKeyBytes
+        guard let oldest = metadata.changes.firstLSN, batch.lsn > oldest else { return false }
+        return metadata.changes.bytes > StoreLimits.maxPendingKeyBytes
     }
 
     /// Writes the oldest closed batch as the next record. False when the journal has no space for it yet, or too many
     /// keys are in memory.
     func seal(_ batch: Batch) -> Bool {
         guard journal.hasSpace(for: batch, superblock), !hasTooManyKeys(batch) else {
-            counters.journalFull += 1
+            ownCounters.journalFull += 1
             return false
         }
         let meta = BlockBuffer(count: RecordHeader.metaBytes(body: batch.bodyBytes), from: buffers)
         journal.seal(batch, into: meta, superblock)
-        counters.records += 1
-        counters.journalBytes += UInt64(batch.recordBytes)
+        ownCounters.records += 1
+        ownCounters.journalBytes += UInt64(batch.recordBytes)
         writeToRing(batch, parts: parts(of: batch, meta))
         return true
     }
@@ -34,7 +34,7 @@ extension ObjectStore {
     private func writeToRing(_ batch: Batch, parts: [UnsafeRawBufferPointer]) {
         let length = superblock.ringLength
         let overwritten = (batch.end.offset - min(batch.end.offset, length)) / UInt64(StoreLimits.blockSize)
-        precondition(kept.isEmpty(before: overwritten), "record \(batch.lsn) goes over blocks that are not home")
+        precondition(writeback.kept.isEmpty(before: overwritten), "record \(batch.lsn) goes over blocks that are not home")
         let offset = (batch.end.offset - UInt64(batch.recordBytes)) % length
         let tag = IOTag(.journal, batch.lsn)
         let bytesToEnd = Int(length - offset)
@@ -43,7 +43,7 @@ extension ObjectStore {
             device.write(parts, at: StoreLimits.journalStart + offset, durable: true, tag: tag)
             return
         }
-        counters.wraps += 1
+        ownCounters.wraps += 1
         var first: [UnsafeRawBufferPointer] = []
         var second: [UnsafeRawBufferPointer] = []
         var left = bytesToEnd
@@ -73,37 +73,18 @@ extension ObjectStore {
     /// checkpoint and writeback.
     private func commit(_ batch: Batch) {
         for token in batch.tokens { completions.append(.committed(token)) }
-        changes.committed(batch.lsn, end: batch.end)
-        for unit in batch.directUnits { uncommittedUnits[unit] = nil }
-        for extent in batch.directParts {
-            for block in blocks(of: extent) where journalled[block]?.lsn == batch.lsn {
-                journalled.removeValue(for: block)
-            }
-        }
-        // The blocks are at the end of the record.
-        let first = batch.end.offset / UInt64(StoreLimits.blockSize) - UInt64(batch.blocks.count)
-        for (n, block) in batch.blocks.enumerated() {
-            kept.put(block.entry.block, at: first + UInt64(n))
-            latest.append((block.entry.block, batch.lsn))
-        }
-        while latest.count > options.blocksInMemory, let (block, lsn) = latest.popFirst() {
-            if journalled[block]?.lsn == lsn { journalled.removeValue(for: block) }
-        }
+        metadata.committed(batch)
+        recent.committed(batch)
+        writeback.committed(batch)
         for extent in batch.freed { forget(extent) }
-        space.committed(batch)
-    }
-
-    /// The numbers of an extent's blocks in the file.
-    private func blocks(of extent: UnitExtent) -> Range<UInt64> {
-        let first = firstBlock(of: extent)
-        return first..<first + UInt64(extent.count)
+        allocator.committed(batch)
     }
 
     /// Drops the content of a freed extent.
     private func forget(_ extent: UnitExtent) {
-        let blocks = blocks(of: extent)
-        if kept.mayHave(anyOf: blocks) { for block in blocks { kept.remove(block) } }
-        if journalled.mayHave(anyOf: blocks) { for block in blocks { journalled.removeValue(for: block) } }
+        let blocks = geometry.blocks(of: extent)
+        writeback.discard(blocks)
+        recent.discard(blocks)
         for block in blocks { forgetRead(at: block) }
     }
 }

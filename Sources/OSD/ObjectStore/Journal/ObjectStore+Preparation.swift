@@ -11,7 +11,7 @@ extension ObjectStore {
         let zeros = BlockBuffer(count: piece.count, from: buffers)
         _ = zeros.bytes.initializeMemory(as: UInt8.self, repeating: 0)
         journal.beginPreparing(piece, with: zeros)
-        counters.preparations += 1
+        ownCounters.preparations += 1
         device.write(
             [UnsafeRawBufferPointer(zeros.bytes)], at: StoreLimits.journalStart + piece.lowerBound, durable: false,
             tag: IOTag(.prepare, 0))

@@ -66,11 +66,8 @@ package struct Superblock: Equatable {
     /// Where the first data unit begins.
     package var dataStart: UInt64 { StoreLimits.journalStart + ringLength }
 
-    /// The file block number for a journal index. Journal indices keep growing around the ring.
-    package func block(ofJournal journalIndex: UInt64) -> UInt64 {
-        let blockSize = UInt64(StoreLimits.blockSize)
-        return StoreLimits.journalStart / blockSize + journalIndex % (ringLength / blockSize)
-    }
+    /// The file block number for a journal index.
+    package func block(ofJournal journalIndex: UInt64) -> UInt64 { StoreGeometry(self).block(ofJournal: journalIndex) }
 
     /// The offset of the superblock copy that this generation is written to.
     var offset: UInt64 { StoreLimits.superblockOffsets[Int(generation & 1)] }

@@ -38,6 +38,12 @@ final class CachedObject {
 
     init(id: ObjectID) { (self.id, key) = (id, StoreKeys.object(id)) }
 
+    /// The object number. The object must exist.
+    var number: UInt64 {
+        guard let number = record?.number else { preconditionFailure("object \(id) does not exist") }
+        return number
+    }
+
     /// Sets the record as read from the metadata store; nil if there is none.
     func load(_ stored: ObjectRecord?) {
         (record, isLoaded) = (stored, true)

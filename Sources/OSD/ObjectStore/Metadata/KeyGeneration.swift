@@ -61,7 +61,7 @@ struct KeyGeneration {
     }
 
     /// Notes that keys of the object are among the changes.
-    mutating func note(_ object: ObjectID) {
+    mutating func markChanged(_ object: ObjectID) {
         let bit = Int(object.reversedHash) & (Self.objectBits - 1)
         changedObjects[bit >> 6] |= 1 << UInt64(bit & 63)
     }
@@ -76,7 +76,7 @@ struct KeyGeneration {
     mutating func append(_ keys: KeyBatch) { logged.append(keys) }
 
     /// Records that a batch of this generation was closed.
-    mutating func noteClosed(_ batch: Batch) {
+    mutating func closed(_ batch: Batch) {
         recordBytes += UInt64(batch.recordBytes)
         lastLSN = batch.lsn
     }

@@ -31,10 +31,10 @@ struct KeyGenerations {
     mutating func append(_ keys: KeyBatch) { active.append(keys) }
 
     /// A batch of changes is closed.
-    mutating func noteClosed(_ batch: Batch) { active.noteClosed(batch) }
+    mutating func closed(_ batch: Batch) { active.closed(batch) }
 
     /// Notes that keys of the object are among the changes.
-    mutating func note(_ object: ObjectID) { active.note(object) }
+    mutating func markChanged(_ object: ObjectID) { active.markChanged(object) }
 
     /// False when the metadata store has the current record and units of the object.
     func mayHaveChanged(_ object: ObjectID) -> Bool {

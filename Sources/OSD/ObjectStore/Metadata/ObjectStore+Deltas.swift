@@ -31,7 +31,7 @@ extension ObjectStore {
     }
 
     private func units(of id: ObjectID) throws(StoreError) -> [UnitRecord?] {
-        let object = try cached(id, offset: 0, length: StorageLimits.objectSize)
+        let object = try workingSet.cached(id, offset: 0, length: StorageLimits.objectSize)
         return (0..<object.unitCount).map(object.unit)
     }
 

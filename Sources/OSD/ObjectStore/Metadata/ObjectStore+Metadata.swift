@@ -5,16 +5,16 @@ import Wire
 /// Reads of everything except data. They are answered at once, and see everything submitted, committed or not.
 extension ObjectStore {
     /// The object's size; nil when it does not exist.
-    public func stat(_ object: ObjectID) throws(StoreError) -> UInt64? { try cached(object).record?.size }
+    public func stat(_ object: ObjectID) throws(StoreError) -> UInt64? { try workingSet.cached(object).record?.size }
 
     /// An attribute's value; nil when there is none, or no object.
     public func attribute(_ object: ObjectID, _ name: Name) throws(StoreError) -> Bytes? {
-        try cached(object).record?.attribute(name)
+        try workingSet.cached(object).record?.attribute(name)
     }
 
     /// All attributes, by name; empty when there is no object.
     public func attributes(_ object: ObjectID) throws(StoreError) -> [(name: Name, value: Bytes)] {
-        (try cached(object).record?.attributes ?? []).map { ($0.name, $0.value) }.sorted { $0.0 < $1.0 }
+        (try workingSet.cached(object).record?.attributes ?? []).map { ($0.name, $0.value) }.sorted { $0.0 < $1.0 }
     }
 
     /// Up to `limit` entries of the object's omap from key `from` on, in order. Stops after the entry that brings the
@@ -22,9 +22,9 @@ extension ObjectStore {
     public func omap(
         _ object: ObjectID, from: Bytes = .empty, limit: Int, bytes: Int = .max
     ) throws(StoreError) -> [KeyValue] {
-        guard let record = try cached(object).record, record.mayHaveOmap else { return [] }
+        guard let record = try workingSet.cached(object).record, record.mayHaveOmap else { return [] }
         let end = StoreKeys.end(ofPrefix: StoreKeys.omap(record.number, .empty))
-        return try entries(
+        return try metadata.entries(
             from: StoreKeys.omap(record.number, from), to: end, prefix: StoreKeys.omapPrefixLength, limit: limit,
             bytes: bytes)
     }
@@ -33,10 +33,10 @@ extension ObjectStore {
     /// object logs this much, and 120 bytes more for every 64 KiB of data. Callers keep clones below
     /// `StoreLimits.largestTransaction`.
     public func omapSize(_ object: ObjectID, limit: Int) throws(StoreError) -> Int {
-        guard let record = try cached(object).record, record.mayHaveOmap else { return 0 }
+        guard let record = try workingSet.cached(object).record, record.mayHaveOmap else { return 0 }
         let prefix = StoreKeys.omap(record.number, .empty)
         var size = 0
-        try scan(from: prefix, to: StoreKeys.end(ofPrefix: prefix)) { key, value in
+        try metadata.scan(from: prefix, to: StoreKeys.end(ofPrefix: prefix)) { key, value in
             size += key.count + value.count + StoreLimits.keyOverhead
             return size <= limit
         }
@@ -45,8 +45,8 @@ extension ObjectStore {
 
     /// One value of the object's omap.
     public func omapValue(_ object: ObjectID, _ key: Bytes) throws(StoreError) -> Bytes? {
-        guard let record = try cached(object).record, record.mayHaveOmap else { return nil }
-        return try value(StoreKeys.omap(record.number, key))
+        guard let record = try workingSet.cached(object).record, record.mayHaveOmap else { return nil }
+        return try metadata.value(StoreKeys.omap(record.number, key))
     }
 
     /// Up to `limit` keys of the PG in `from ..< to`, in order; without `to`, to the PG's last.
@@ -54,36 +54,18 @@ extension ObjectStore {
         -> [KeyValue]
     {
         let end = to.map { StoreKeys.group(group, $0) } ?? StoreKeys.end(ofPrefix: StoreKeys.group(group, .empty))
-        return try entries(
+        return try metadata.entries(
             from: StoreKeys.group(group, from), to: end, prefix: StoreKeys.groupPrefixLength, limit: limit)
     }
 
     /// One value of the PG's keys.
     public func groupValue(_ group: PGID, _ key: Bytes) throws(StoreError) -> Bytes? {
-        try value(StoreKeys.group(group, key))
+        try metadata.value(StoreKeys.group(group, key))
     }
 
     /// The PGs that have keys, in order.
     public func groups() throws(StoreError) -> [PGID] {
-        let all = Bytes([StoreKeys.groupTag])
-        let end = StoreKeys.end(ofPrefix: all)
-        var from = all
-        var result: [PGID] = []
-        while true {
-            var found: Bytes?
-            try scan(from: from, to: end) { key, _ in
-                found = key
-                return false
-            }
-            guard let found else { return result }
-            do throws(WireError) {
-                let group = try StoreKeys.groupID(found)
-                result.append(group)
-                from = StoreKeys.end(ofPrefix: StoreKeys.group(group, .empty))
-            } catch {
-                throw StoreError(.failed, "metadata store: \(error)")
-            }
-        }
+        try metadata.groups()
     }
 
     // MARK: - The owner's epoch
@@ -103,7 +85,7 @@ extension ObjectStore {
 
     /// The newest stored epoch with its checksum. Releases before 0.2 neither write nor read the checksum.
     public func rememberedContent() throws(StoreError) -> (epoch: Epoch, checksum: UInt32?) {
-        guard let stored = try value(StoreKeys.epoch) else { return (.none, nil) }
+        guard let stored = try metadata.value(StoreKeys.epoch) else { return (.none, nil) }
         do throws(WireError) {
             var reader = ByteReader(stored)
             return (Epoch(try reader.readU32()), reader.remaining > 0 ? try reader.readU32() : nil)
@@ -114,7 +96,7 @@ extension ObjectStore {
 
     /// The cluster's level in the newest stored epoch. Only levels from 11 on are stored; before that, the oldest.
     public func rememberedLevel() throws(StoreError) -> FormatLevel {
-        guard let stored = try value(StoreKeys.epoch), stored.count > 8 else { return .oldest }
+        guard let stored = try metadata.value(StoreKeys.epoch), stored.count > 8 else { return .oldest }
         return FormatLevel(rawValue: stored[8])
     }
 
@@ -128,74 +110,5 @@ extension ObjectStore {
             if level.supports(.deltaTransfers) { writer.writeU8(level.rawValue) }
         }
         log { _, writer in writer.put(StoreKeys.epoch, value) }
-    }
-
-    // MARK: - Keys, with what is not committed
-
-    func value(_ key: Bytes) throws(StoreError) -> Bytes? {
-        if let change = changes.change(of: key) { return change.value }
-        do throws(KeyValueError) {
-            return try keys.value(key)
-        } catch {
-            throw StoreError(.failed, error.description)
-        }
-    }
-
-    /// Scans the metadata store, merged with the pending key changes. The range must contain keys of one kind. With
-    /// `removedSingly`, none of its keys was removed as part of a range.
-    func scan(
-        from lower: Bytes, to upper: Bytes, removedSingly: Bool = false, _ body: (Bytes, Bytes) -> Bool
-    ) throws(StoreError) {
-        var newer = NewerChanges(changes.tables(of: lower[0]), from: lower, to: upper)
-        var shouldContinue = true
-        var from: Bytes? = lower
-        while shouldContinue, let start = from, start < upper {
-            from = nil
-            do throws(KeyValueError) {
-                func merge(_ key: Bytes, _ value: Bytes) -> Bool {
-                    while shouldContinue, let next = newer.first, next.key < key {
-                        newer.removeFirst()
-                        if let value = next.value { shouldContinue = body(next.key, value) }
-                    }
-                    guard shouldContinue else { return false }
-                    if let next = newer.first, next.key == key {
-                        newer.removeFirst()
-                        if let value = next.value { shouldContinue = body(key, value) }
-                    } else if let range = newer.removal(of: key) {
-                        // There may be many more removed keys: continue after them.
-                        from = range.upper
-                        return false
-                    } else {
-                        shouldContinue = body(key, value)
-                    }
-                    return shouldContinue
-                }
-                if removedSingly {
-                    try keys.scanRemovedSingly(from: start, to: upper, merge)
-                } else {
-                    try keys.scan(from: start, to: upper, merge)
-                }
-            } catch {
-                throw StoreError(.failed, error.description)
-            }
-        }
-        while shouldContinue, let next = newer.first {
-            newer.removeFirst()
-            if let value = next.value { shouldContinue = body(next.key, value) }
-        }
-    }
-
-    func entries(
-        from lower: Bytes, to upper: Bytes, prefix: Int, limit: Int, bytes: Int = .max
-    ) throws(StoreError) -> [KeyValue] {
-        var result: [KeyValue] = []
-        var size = 0
-        guard limit > 0, lower < upper else { return [] }
-        try scan(from: lower, to: upper) { key, value in
-            result.append(KeyValue(key[prefix..<key.count], value))
-            size += key.count - prefix + value.count
-            return result.count < limit && size < bytes
-        }
-        return result
     }
 }

@@ -171,4 +171,10 @@ package struct UnitRecord: Equatable {
         mixed = mixed &* 0xbf58_476d_1ce4_e5b9
         return UInt32(truncatingIfNeeded: mixed >> 32)
     }
+
+    /// The number within its object of a block of the unit at `index`.
+    @inline(__always)
+    static func blockNumber(_ index: Int, _ block: Int) -> UInt64 {
+        UInt64(index) * UInt64(StoreLimits.blocksPerUnit) + UInt64(block)
+    }
 }

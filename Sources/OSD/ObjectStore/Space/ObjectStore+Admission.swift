@@ -12,7 +12,7 @@ extension ObjectStore {
     /// unless preallocation has not kept up; then it waits for that.
     public func canAccept(_ bytes: Int, writes: Int = 1, as space: SpaceClass = .client) -> Bool {
         let needed = UInt64(bytes + writes * 2 * StoreLimits.unitSize)
-        return self.space.admits(needed, as: space) && (self.space.freeBytes >= needed || growUntilFree(needed))
+        return allocator.space.admits(needed, as: space) && (allocator.space.freeBytes >= needed || growUntilFree(needed))
     }
 
     /// Whether the transaction may be submitted. False means ENOSPC for the caller.
@@ -22,13 +22,13 @@ extension ObjectStore {
     }
 
     /// Whether `bytes` more would stay within the limit of a class. This reserves and allocates nothing.
-    public func admits(_ bytes: Int, as space: SpaceClass) -> Bool { self.space.admits(UInt64(bytes), as: space) }
+    public func admits(_ bytes: Int, as space: SpaceClass) -> Bool { allocator.space.admits(UInt64(bytes), as: space) }
 
     /// The bytes of the units that these ranges touch, and that the object does not have for itself.
     public func spaceNeeded(toWrite ranges: [Range<UInt64>], of id: ObjectID) throws(StoreError) -> Int {
         var units = 0
         for range in ranges {
-            let object = try cached(id, offset: range.lowerBound, length: UInt64(range.count))
+            let object = try workingSet.cached(id, offset: range.lowerBound, length: UInt64(range.count))
             units += unitsNeeded(object, from: Int(range.lowerBound), to: Int(range.upperBound), inPlace: true)
         }
         return units * StoreLimits.unitSize
@@ -36,16 +36,16 @@ extension ObjectStore {
 
     /// Whether the transaction finds its units if it is submitted next. It may take the store's last ones.
     public func hasSpace(for transaction: Transaction) -> Bool {
-        guard space.units.free < StoreLimits.safeFreeUnits else { return true }
+        guard allocator.space.units.free < StoreLimits.safeFreeUnits else { return true }
         let (bytes, pieces) = transaction.spaceNeeded
         let needed = UInt64(bytes + pieces * 2 * StoreLimits.unitSize)
-        return space.freeBytes >= needed || growUntilFree(needed) || space.freeBytes >= minBytesNeeded(of: transaction)
+        return allocator.space.freeBytes >= needed || growUntilFree(needed) || allocator.space.freeBytes >= minBytesNeeded(of: transaction)
     }
 
     @inline(__always)
     public func hasSpace(for change: Overwrite) -> Bool {
         // An overwrite touches two units at most.
-        space.units.free >= 2 || hasSpace(for: change.transaction)
+        allocator.space.units.free >= 2 || hasSpace(for: change.transaction)
     }
 
     /// Refuses a transaction that would not find the units it may need, before any of it is applied or logged.
@@ -53,7 +53,7 @@ extension ObjectStore {
         guard !hasSpace(for: transaction) else { return }
         throw StoreError(
             .noSpace,
-            "no space left: \(transaction.spaceNeeded.bytes) bytes were to be stored and \(space.freeBytes) are free; "
+            "no space left: \(transaction.spaceNeeded.bytes) bytes were to be stored and \(allocator.space.freeBytes) are free; "
                 + "nothing of it was logged. Add OSDs or free space on the file system, and start this one again")
     }
 
@@ -71,7 +71,7 @@ extension ObjectStore {
                 emptied.append(id)
             case .write(let id, let offset, let data):
                 let isOwn = !cloned.contains(id) && !emptied.contains(id)
-                let own = isOwn ? try? cached(id, offset: offset, length: UInt64(data.count)) : nil
+                let own = isOwn ? try? workingSet.cached(id, offset: offset, length: UInt64(data.count)) : nil
                 units += unitsNeeded(own, from: Int(offset), to: Int(offset) + data.count, inPlace: inPlace)
             case .zero(let id, let offset, let length):
                 let edges = [Int(offset), Int(offset + length)]
@@ -95,7 +95,7 @@ extension ObjectStore {
         for index in start / unitSize...(end - 1) / unitSize {
             let isWhole = start <= index * unitSize && end >= (index + 1) * unitSize
             let blocks = (min(end - index * unitSize, unitSize) + StoreLimits.blockSize - 1) / StoreLimits.blockSize
-            let isOwn = object.map { hasOwnExtent($0, index, for: blocks) } ?? false
+            let isOwn = object.map { allocator.hasOwnExtent($0, index, for: blocks) } ?? false
             if !isOwn || (isWhole && !inPlace) { count += 1 }
         }
         return count
@@ -105,23 +105,16 @@ extension ObjectStore {
     private func edgesShared(_ id: ObjectID, _ edges: [Int], isCloned: Bool) -> Int {
         edges.count { edge in
             guard edge % StoreLimits.blockSize != 0 else { return false }
-            guard !isCloned, let object = try? cached(id, offset: UInt64(edge), length: 1) else { return isCloned }
-            return object.unit(edge / StoreLimits.unitSize).map { space.units.isShared($0.extent) } ?? false
+            guard !isCloned, let object = try? workingSet.cached(id, offset: UInt64(edge), length: 1) else { return isCloned }
+            return object.unit(edge / StoreLimits.unitSize).map { allocator.space.units.isShared($0.extent) } ?? false
         }
     }
 
     /// Waits for growth until `needed` bytes are free; false when others have taken the space.
     private func growUntilFree(_ needed: UInt64) -> Bool {
-        space.extend(toDeviceSize: device.size)
-        while space.freeBytes < needed, stopReason == nil, fillHolesNow() {}
-        while space.freeBytes < needed, let size = space.nextSize {
-            do throws(DeviceError) {
-                try device.growNow(to: size)
-                addGrownUnits()
-            } catch {
-                space.allocationFailed()
-            }
-        }
-        return space.freeBytes >= needed
+        allocator.addPreallocatedUnits()
+        while allocator.space.freeBytes < needed, stopReason == nil, fillHolesNow() {}
+        while allocator.space.freeBytes < needed, allocator.growNow() {}
+        return allocator.space.freeBytes >= needed
     }
 }

@@ -14,7 +14,7 @@ extension ObjectStore {
         case .write(let id, let offset, let data):
             try write(try existing(id), offset: offset, data: data, to: batch)
         case .zero(let id, let offset, let length):
-            let object = try cached(id)
+            let object = try workingSet.cached(id)
             guard let size = object.record?.size, offset < size else { return }
             try zero(object, from: offset, to: min(size, offset + length), batch)
         case .truncate(let id, let size):
@@ -24,23 +24,23 @@ extension ObjectStore {
         case .setAttribute(let id, let name, let value):
             try existing(id).record?.set(name, value)
         case .removeAttribute(let id, let name):
-            let object = try cached(id)
+            let object = try workingSet.cached(id)
             guard object.record?.attribute(name) != nil else { return }
             object.record?.attributes.removeAll { $0.name == name }
             markChanged(object)
         case .setOmap(let id, let entries):
             let object = try existing(id)
             object.record?.mayHaveOmap = true
-            let number = number(of: object)
+            let number = object.number
             for entry in entries {
                 writer.put(
                     key: { StoreKeys.writeOmap(number, entry.key, into: &$0) }, value: { $0.writeRaw(entry.value) })
             }
         case .removeOmap(let id, let keys):
-            guard let number = try cached(id).record?.number else { return }
+            guard let number = try workingSet.cached(id).record?.number else { return }
             for key in keys { writer.remove(StoreKeys.omap(number, key)) }
         case .removeOmapRange(let id, let from, let to):
-            guard let record = try cached(id).record, record.mayHaveOmap else { return }
+            guard let record = try workingSet.cached(id).record, record.mayHaveOmap else { return }
             let end = StoreKeys.end(ofPrefix: StoreKeys.omap(record.number, .empty))
             try removeKeys(
                 from: StoreKeys.omap(record.number, from), to: to.map { StoreKeys.omap(record.number, $0) } ?? end,
@@ -50,7 +50,7 @@ extension ObjectStore {
         case .cloneRange(let id, let target, let offset, let length, let at):
             try cloneRange(id, to: target, offset: offset, length: length, at: at, batch)
         case .clearOmap(let id):
-            try clearOmap(try cached(id), batch, &writer)
+            try clearOmap(try workingSet.cached(id), batch, &writer)
         case .setGroupKeys(let group, let entries):
             for entry in entries { set(entry, of: group, &writer) }
         case .removeGroupKeys(let group, let from, let to):
@@ -68,16 +68,9 @@ extension ObjectStore {
         writer.put(key: { StoreKeys.writeGroup(group, entry.key, into: &$0) }, value: { $0.writeRaw(entry.value) })
     }
 
-    /// Adds key changes to the batch. From now on, reads see them.
-    func add(_ keys: KeyBatch, to batch: Batch) {
-        batch.keyBatches.append(keys)
-        batch.keyBytes += keys.bytes.count
-        changes.append(keys)
-    }
-
     /// Adds the transaction's key changes so far to the batch, so that reads within the transaction see them.
     func settle(_ writer: inout KeyBatchWriter, into batch: Batch) {
-        if writer.count > 0 { add(writer.take(), to: batch) }
+        if writer.count > 0 { metadata.append(writer.take(), to: batch) }
     }
 
     /// Removes the keys of the range. A few are removed one by one, which costs the metadata store least. Many are
@@ -95,10 +88,10 @@ extension ObjectStore {
         // The keys of many small ranges could still exceed the transaction's record, for example when an index is
         // split.
         let isLarge = batch.keyBytes + writer.count >= StoreLimits.batchTarget(journal: superblock.journalLength)
-        if !isLarge, !isLogged, try !hasManyStoredKeys(from: lower, to: upper) {
+        if !isLarge, !isLogged, try !metadata.hasManyStoredKeys(from: lower, to: upper) {
             settle(&writer, into: batch)
             var found: [Bytes] = []
-            try scan(from: lower, to: upper) { key, _ in
+            try metadata.scan(from: lower, to: upper) { key, _ in
                 found.append(key)
                 return found.count <= StoreLimits.keysRemovedSingly
             }
@@ -108,22 +101,6 @@ extension ObjectStore {
             }
         }
         writer.removeRange(lower, upper)
-    }
-
-    /// Whether the metadata store has many keys in the range, ignoring pending changes. If so, the pending changes need
-    /// not be sorted, for example when PGs trim their logs.
-    private func hasManyStoredKeys(from lower: Bytes, to upper: Bytes) throws(StoreError) -> Bool {
-        var count = 0
-        if lower[0] == StoreKeys.groupTag { counters.blockingReads += 1 }
-        do throws(KeyValueError) {
-            try keys.scan(from: lower, to: upper) { _, _ in
-                count += 1
-                return count <= StoreLimits.keysRemovedSingly
-            }
-        } catch {
-            throw StoreError(.failed, error.description)
-        }
-        return count > StoreLimits.keysRemovedSingly
     }
 
     private func clearOmap(_ object: CachedObject, _ batch: Batch, _ writer: inout KeyBatchWriter) throws(StoreError) {
@@ -138,66 +115,42 @@ extension ObjectStore {
 
     func markChanged(_ object: CachedObject) {
         object.recordChanged = true
-        objects.noteChange(of: object)
+        workingSet.noteChange(of: object)
     }
 
     /// The object, which is created if it does not exist. Its record will be written.
     func existing(_ id: ObjectID) throws(StoreError) -> CachedObject {
-        let object = try cached(id)
+        let object = try workingSet.cached(id)
         if object.record == nil {
             object.replace(with: ObjectRecord(number: nextObject))
-            coalescing.noteVersion(id)
+            coalescing.versionChanged(id)
             nextObject += 1
         }
         markChanged(object)
         return object
     }
 
-    func number(of object: CachedObject) -> UInt64 {
-        guard let record = object.record else { preconditionFailure("object \(object.id) does not exist") }
-        return record.number
-    }
-
     /// Adds the keys of all records and units that the transaction has changed.
-    func putChangedRecords(into batch: Batch, _ writer: inout KeyBatchWriter) {
-        for object in objects.changed {
-            changes.note(object.id)
-            if let record = object.record {
-                for index in object.changedUnits {
-                    if let unit = object.unit(index) {
-                        writer.put {
-                            StoreKeys.writeUnit(record.number, UInt32(index), into: &$0)
-                        } value: {
-                            unit.encode(into: &$0)
-                        }
-                    } else {
-                        writer.remove(StoreKeys.unit(record.number, UInt32(index)))
-                    }
-                }
-                if object.recordChanged {
-                    writer.put(key: { $0.writeRaw(object.key) }, value: { record.encode(into: &$0) })
-                }
-            }
-        }
-        objects.endChanges()
-        if !changedPages.isEmpty || !changedSharedExtents.isEmpty { putReferences(&writer) }
+    func putChangedRecords(_ writer: inout KeyBatchWriter) {
+        workingSet.putChangedRecords(&writer)
+        allocator.putChangedReferences(&writer)
     }
 
     func remove(_ id: ObjectID, _ batch: Batch, _ writer: inout KeyBatchWriter) throws(StoreError) {
-        let object = try cached(id)
+        let object = try workingSet.cached(id)
         guard let record = object.record else { return }
-        try loadUnits(of: object)
+        try workingSet.loadUnits(of: object)
         try clearOmap(object, batch, &writer)
         // Units that this transaction has punched out before still have their old keys.
         var indices = object.changedUnits.filter { object.unit($0) == nil }
         for index in 0..<object.unitCount {
             guard let unit = object.unit(index) else { continue }
-            try release(unit, batch)
+            try allocator.release(unit, batch)
             indices.append(index)
         }
         // Coalesce even if this version shares nothing: recovery may have put it between two versions that do.
-        if conversion.hasNewVersion, id.snap != .head { coalesceAfter(object, &writer) }
-        coalescing.noteVersion(id)
+        if allocator.conversion.hasNewVersion, id.snap != .head { coalescing.schedule(after: object, &writer) }
+        coalescing.versionChanged(id)
         if indices.count > StoreLimits.keysRemovedSingly {
             // One transaction may remove thousands of large objects, and one record must hold it.
             writer.removeRange(StoreKeys.unit(record.number, 0), StoreKeys.unit(record.number, .max))
@@ -206,7 +159,7 @@ extension ObjectStore {
         }
         writer.remove(object.key)
         // Pin the object until the transaction ends, because the metadata store has an outdated record until then.
-        objects.noteChange(of: object)
+        workingSet.noteChange(of: object)
         object.replace(with: nil)
         object.changedUnits = []
         object.recordChanged = false
@@ -225,7 +178,7 @@ extension ObjectStore {
     private func zero(_ object: CachedObject, from start: UInt64, to end: UInt64, _ batch: Batch) throws(StoreError) {
         guard start < end, let size = object.record?.size else { return }
         let indices = CachedObject.units(offset: start, length: end - start)
-        try loadUnits(indices, of: object)
+        try workingSet.loadUnits(indices, of: object)
         let blockSize = UInt64(StoreLimits.blockSize)
         let end = end == size ? (end + blockSize - 1) / blockSize * blockSize : end
         let unitSize = UInt64(StoreLimits.unitSize)
@@ -241,7 +194,7 @@ extension ObjectStore {
         _ object: CachedObject, unit before: UnitRecord, index: Int, from start: Int, to end: Int, _ batch: Batch
     ) throws(StoreError) {
         var unit = before
-        let whole = Self.blocks(wholeIn: start, end), touched = Self.blocks(touching: start, end)
+        let whole = BlockMask.covered(by: start, end), touched = BlockMask.touched(by: start, end)
         if touched & ~whole & unit.present != 0 {
             try makeWritable(&unit, of: object, index, keeping: ~whole, capacity: 1, batch)
         }
@@ -258,7 +211,7 @@ extension ObjectStore {
         }
         guard unit != before else { return }
         try store(&unit, in: object, index, batch)
-        objects.noteChange(of: object)
+        workingSet.noteChange(of: object)
     }
 
     // MARK: - Data
@@ -266,7 +219,7 @@ extension ObjectStore {
     func write(_ object: CachedObject, offset: UInt64, data: Bytes, to batch: Batch) throws(StoreError) {
         precondition(
             offset + UInt64(data.count) <= StorageLimits.objectSize, "write to \(object.id) at \(offset)+\(data.count)")
-        try loadUnits(CachedObject.units(offset: offset, length: UInt64(data.count)), of: object)
+        try workingSet.loadUnits(CachedObject.units(offset: offset, length: UInt64(data.count)), of: object)
         let unitSize = StoreLimits.unitSize
         var done = 0
         while done < data.count {
@@ -274,7 +227,7 @@ extension ObjectStore {
             let within = at % unitSize
             var whole = within == 0 ? (data.count - done) / unitSize : 0
             if isOverwritingUnits, whole > 0 {
-                whole = hasOwnExtent(object, at / unitSize, for: StoreLimits.blocksPerUnit) ? 0 : 1
+                whole = allocator.hasOwnExtent(object, at / unitSize, for: StoreLimits.blocksPerUnit) ? 0 : 1
             }
             if whole > 0 {
                 try writeUnits(object, at / unitSize, data[done..<done + whole * unitSize], batch)
@@ -282,7 +235,7 @@ extension ObjectStore {
             } else {
                 let count = min(unitSize - within, data.count - done)
                 try writeBlocks(object, at / unitSize, within, data[done..<done + count], batch)
-                counters.overwrittenUnits += count == unitSize ? 1 : 0
+                ownCounters.overwrittenUnits += count == unitSize ? 1 : 0
                 done += count
             }
         }
@@ -290,15 +243,10 @@ extension ObjectStore {
         if end > object.record?.size ?? 0 { object.record?.size = end }
     }
 
-    /// Whether the object has an extent for this unit that is not shared and has space for blocks `0 ..< count`.
-    func hasOwnExtent(_ object: CachedObject, _ index: Int, for count: Int) -> Bool {
-        object.unit(index).map { count <= $0.extent.count && !space.units.isShared($0.extent) } ?? false
-    }
-
     /// Writes whole units directly to new space. The units that held the range before are freed.
     private func writeUnits(_ object: CachedObject, _ first: Int, _ data: Bytes, _ batch: Batch) throws(StoreError) {
         let unitSize = StoreLimits.unitSize
-        let owner = number(of: object)
+        let owner = object.number
         var done = 0
         while done < data.count {
             let wanted = min((data.count - done) / unitSize, StoreLimits.largestDirectWrite / unitSize)
@@ -309,7 +257,7 @@ extension ObjectStore {
                     let index = first + done / unitSize + n
                     let number = firstUnit + UInt32(n)
                     var unit = UnitRecord(extent: UnitExtent(unit: number))
-                    let finalBlock = firstBlock(of: unit.extent)
+                    let finalBlock = geometry.firstBlock(of: unit.extent)
                     for block in 0..<StoreLimits.blocksPerUnit {
                         // Copies and checksums block by block, while the block is in the innermost CPU cache.
                         let from = n * unitSize + block * StoreLimits.blockSize
@@ -319,17 +267,15 @@ extension ObjectStore {
                         let plain = Checksum.crc32c(UnsafeRawBufferPointer(target))
                         batch.direct.append(BlockEntry(block: finalBlock + UInt64(block), checksum: plain))
                         unit.set(
-                            block, checksum: plain ^ UnitRecord.seed(object: owner, block: blockNumber(index, block)))
+                            block, checksum: plain ^ UnitRecord.seed(object: owner, block: UnitRecord.blockNumber(index, block)))
                     }
                     // A smaller write may have to be merged with this unit before it is on disk.
-                    batch.directUnits.append(number)
-                    uncommittedUnits[number] = UncommittedUnit(
-                        buffer: buffer, index: n * StoreLimits.blocksPerUnit, blocks: .max)
-                    if let before = object.unit(index) { try release(before, batch) }
+                    recent.add(unit: number, in: buffer, at: n * StoreLimits.blocksPerUnit, blocks: .max, batch)
+                    if let before = object.unit(index) { try allocator.release(before, batch) }
                     object.setUnit(index, unit)
                 }
             }
-            writeDirectly(buffer, at: offset(of: firstUnit), batch)
+            writeDirectly(buffer, at: geometry.offset(of: firstUnit), batch)
             done += count * unitSize
         }
     }
@@ -342,8 +288,8 @@ extension ObjectStore {
         let needed = (start + data.count + StoreLimits.blockSize - 1) / StoreLimits.blockSize
         if let found = object.unit(index) {
             unit = found
-            if needed > unit.extent.count || space.units.isShared(unit.extent) {
-                let whole = Self.blocks(wholeIn: start, start + data.count)
+            if needed > unit.extent.count || allocator.space.units.isShared(unit.extent) {
+                let whole = BlockMask.covered(by: start, start + data.count)
                 try makeWritable(&unit, of: object, index, keeping: ~whole, capacity: needed, batch)
             }
         } else {
@@ -378,12 +324,12 @@ extension ObjectStore {
         _ content: Content,
         _ batch: Batch
     ) throws(StoreError) {
-        let reference = nextJournalBlock()
+        let reference = recent.nextJournalBlock()
         let target = reference.bytes
-        let seed = UnitRecord.seed(object: number(of: object), block: blockNumber(index, block))
+        let seed = UnitRecord.seed(object: object.number, block: UnitRecord.blockNumber(index, block))
         var isIntact = true
         if content.count < StoreLimits.blockSize {
-            isIntact = try fill(target, with: block, of: unit, seed: seed)
+            isIntact = try workingSet.fill(target, with: block, of: unit, seed: seed)
         }
         switch content {
         case .bytes(let bytes):
@@ -394,6 +340,14 @@ extension ObjectStore {
         let plain = Checksum.crc32c(UnsafeRawBufferPointer(target))
         // A block whose old content failed its checksum stays unreadable, because the rest of it is unknown.
         unit.set(block, checksum: isIntact ? plain ^ seed : ~(plain ^ seed))
-        journalBlock(reference, checksum: plain, at: firstBlock(of: unit.extent) + UInt64(block), batch)
+        journalBlock(reference, checksum: plain, at: geometry.firstBlock(of: unit.extent) + UInt64(block), batch)
+    }
+
+    /// Makes `content` the newest of the block at `finalBlock`.
+    @inline(__always)
+    func journalBlock(_ content: BlockReference, checksum: UInt32, at finalBlock: UInt64, _ batch: Batch) {
+        batch.blocks.append(Batch.Block(entry: BlockEntry(block: finalBlock, checksum: checksum), content: content))
+        recent.add(content, at: finalBlock, batch)
+        forgetRead(at: finalBlock)
     }
 }

@@ -49,7 +49,7 @@ extension ObjectStore {
     /// space, but when the store is full, new space is reserved for other writes. False if this is too much for one
     /// record.
     func overwritesUnits(_ transaction: Transaction) -> Bool {
-        guard space.isFull else { return false }
+        guard allocator.space.isFull else { return false }
         let bytes = transaction.operations.reduce(0) { sum, operation in
             if case .write(_, _, let data) = operation { sum + data.count } else { sum }
         }
@@ -67,9 +67,9 @@ extension ObjectStore {
     }
 
     private func loggedBytes(ofCloneOf id: ObjectID, limit: Int) throws(StoreError) -> Int {
-        let object = try cached(id)
+        let object = try workingSet.cached(id)
         guard let record = object.record else { return 0 }
-        try loadUnits(of: object)
+        try workingSet.loadUnits(of: object)
         var bytes = record.attributes.reduce(0) { $0 + $1.name.utf8.count + $1.value.count }
         // The unit's record, and the references to each of its extents.
         for index in 0..<object.unitCount {

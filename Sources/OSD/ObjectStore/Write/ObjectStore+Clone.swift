@@ -15,19 +15,19 @@ extension ObjectStore {
     /// Makes `target` a clone of the object.
     func clone(_ id: ObjectID, to target: ObjectID, _ batch: Batch, _ writer: inout KeyBatchWriter) throws(StoreError) {
         guard id != target else { return }
-        let source = try cached(id)
+        let source = try workingSet.cached(id)
         guard let record = source.record else { return try remove(target, batch, &writer) }
-        try loadUnits(of: source)
+        try workingSet.loadUnits(of: source)
         try remove(target, batch, &writer)
         let copy = try existing(target)
-        let number = number(of: copy)
+        let number = copy.number
         copy.record?.size = record.size
         copy.record?.attributes = record.attributes
         if record.mayHaveOmap {
             copy.record?.mayHaveOmap = true
             settle(&writer, into: batch)
             let prefix = StoreKeys.omap(record.number, .empty)
-            for entry in try entries(
+            for entry in try metadata.entries(
                 from: prefix, to: StoreKeys.end(ofPrefix: prefix), prefix: StoreKeys.omapPrefixLength, limit: .max)
             {
                 writer.put(StoreKeys.omap(number, entry.key), entry.value)
@@ -43,11 +43,11 @@ extension ObjectStore {
     func cloneRange(
         _ id: ObjectID, to target: ObjectID, offset: UInt64, length: UInt64, at: UInt64, _ batch: Batch
     ) throws(StoreError) {
-        let source = try cached(id)
+        let source = try workingSet.cached(id)
         guard let record = source.record else { return }
-        try loadUnits(of: source)
+        try workingSet.loadUnits(of: source)
         let copy = try existing(target)
-        try loadUnits(of: copy)
+        try workingSet.loadUnits(of: copy)
         let end = min(record.size, offset + length)
         guard offset < end else { return }
         let from = Source(number: record.number, size: record.size, units: (0..<source.unitCount).map(source.unit))
@@ -59,7 +59,7 @@ extension ObjectStore {
                 from.unit(index)?.forEachExtent { held.append($0) }
             }
         }
-        for extent in held { try share(extent) }
+        for extent in held { try allocator.share(extent) }
         let last = at + (end - offset)
         precondition(last <= StorageLimits.objectSize, "\(id) \(offset)..<\(end) to \(target) at \(at)")
         var next = at
@@ -69,7 +69,7 @@ extension ObjectStore {
             try cloneUnit(from, at: offset + (next - at), count: Int(stop - next), to: copy, index, at: next, batch)
             next = stop
         }
-        for extent in held { try release(extent, batch) }
+        for extent in held { try allocator.release(extent, batch) }
         if last > copy.record?.size ?? 0 { copy.record?.size = last }
     }
 
@@ -88,14 +88,14 @@ extension ObjectStore {
         _ source: Source, at from: UInt64, count: Int, to copy: CachedObject, _ index: Int, at: UInt64, _ batch: Batch
     ) throws(StoreError) {
         let unitSize = UInt64(StoreLimits.unitSize)
-        let owner = number(of: copy)
+        let owner = copy.number
         let isAll = at % unitSize == 0 && (count == Int(unitSize) || at + UInt64(count) >= copy.record?.size ?? 0)
         if isAll, from % unitSize == 0, count == Int(unitSize) || from + UInt64(count) == source.size {
             let before = copy.unit(index)
             let unit = try source.unit(Int(from / unitSize)).map { unit throws(StoreError) in
                 try share(unit, of: source.number, Int(from / unitSize), with: owner, index)
             }
-            if let before { try release(before, batch) }
+            if let before { try allocator.release(before, batch) }
             if before != nil || unit != nil { copy.setUnit(index, unit) }
             return
         }
@@ -105,14 +105,14 @@ extension ObjectStore {
         var content = UnitContent()
         if let before = copy.unit(index) {
             // Blocks outside the range are kept.
-            content.present = before.present & ~Self.blocks(wholeIn: start, stop)
-            content.damaged = try self.copy(content.present, of: before, owner: owner, index, into: buffer)
+            content.present = before.present & ~BlockMask.covered(by: start, stop)
+            content.damaged = try workingSet.copy(content.present, of: before, owner: owner, index, into: buffer)
             (buffer.base + start).initializeMemory(as: UInt8.self, repeating: 0, count: count)
         }
         try copyRange(source, from: from, count: count, to: start, of: buffer, &content)
         if content.present == 0 {
             if let before = copy.unit(index) {
-                try release(before, batch)
+                try allocator.release(before, batch)
                 copy.setUnit(index, nil)
             }
         } else {
@@ -133,14 +133,14 @@ extension ObjectStore {
             let within = Int(at % unitSize)
             let target = start + Int(at - from)
             if let unit = source.unit(index) {
-                let wanted = unit.present & Self.blocks(touching: within, within + Int(stop - at))
-                let damaged = try copy(wanted, of: unit, owner: source.number, index, into: piece)
+                let wanted = unit.present & BlockMask.touched(by: within, within + Int(stop - at))
+                let damaged = try workingSet.copy(wanted, of: unit, owner: source.number, index, into: piece)
                 for block in 0..<StoreLimits.blocksPerUnit where wanted & (1 << UInt16(block)) != 0 {
                     let first = max(within, block * blockSize)
                     let end = min(within + Int(stop - at), (block + 1) * blockSize)
                     let targetOffset = target + (first - within)
                     (buffer.base + targetOffset).copyMemory(from: piece.base + first, byteCount: end - first)
-                    let touched = Self.blocks(touching: targetOffset, targetOffset + end - first)
+                    let touched = BlockMask.touched(by: targetOffset, targetOffset + end - first)
                     content.present |= touched
                     if damaged & (1 << UInt16(block)) != 0 { content.damaged |= touched }
                 }
@@ -157,33 +157,17 @@ extension ObjectStore {
         var damaged: UInt16 = 0
     }
 
-    /// The blocks of a unit that `start ..< end` covers completely.
-    static func blocks(wholeIn start: Int, _ end: Int) -> UInt16 {
-        let first = (start + StoreLimits.blockSize - 1) / StoreLimits.blockSize
-        return mask(first, end / StoreLimits.blockSize)
-    }
-
-    /// The blocks of a unit that `start ..< end` touches.
-    static func blocks(touching start: Int, _ end: Int) -> UInt16 {
-        mask(start / StoreLimits.blockSize, (end + StoreLimits.blockSize - 1) / StoreLimits.blockSize)
-    }
-
-    private static func mask(_ first: Int, _ end: Int) -> UInt16 {
-        guard first < end else { return 0 }
-        return UInt16(truncatingIfNeeded: (UInt32(1) << UInt32(end)) - (UInt32(1) << UInt32(first)))
-    }
-
     /// Shares a unit with another object, and returns that object's record for it.
     func share(_ unit: UnitRecord, of owner: UInt64, _ index: Int, with other: UInt64, _ otherIndex: Int)
         throws(StoreError) -> UnitRecord
     {
-        try unit.forEachExtent { extent throws(StoreError) in try share(extent) }
-        counters.sharedUnits += 1
+        try unit.forEachExtent { extent throws(StoreError) in try allocator.share(extent) }
+        ownCounters.sharedUnits += 1
         var shared = unit
         for block in 0..<StoreLimits.blocksPerUnit where unit.has(block) {
             shared.checksums[block] ^=
-                UnitRecord.seed(object: owner, block: blockNumber(index, block))
-                ^ UnitRecord.seed(object: other, block: blockNumber(otherIndex, block))
+                UnitRecord.seed(object: owner, block: UnitRecord.blockNumber(index, block))
+                ^ UnitRecord.seed(object: other, block: UnitRecord.blockNumber(otherIndex, block))
         }
         return shared
     }
@@ -197,11 +181,11 @@ extension ObjectStore {
         let kept = before.present & keeping
         if kept == 0 {
             let extent = try allocateExtent(for: object, index, blocks: needed, insteadOf: before.extent)
-            try release(before, batch)
+            try allocator.release(before, batch)
             object.setUnit(index, UnitRecord(extent: extent))
         } else {
             let buffer = BlockBuffer(count: StoreLimits.unitSize, from: buffers)
-            let damaged = try copy(kept, of: before, owner: number(of: object), index, into: buffer)
+            let damaged = try workingSet.copy(kept, of: before, owner: object.number, index, into: buffer)
             try putUnit(object, index, buffer, UnitContent(present: kept, damaged: damaged), capacity: needed, batch)
         }
         guard let unit = object.unit(index) else { preconditionFailure("unit \(index) of \(object.id) is not there") }
@@ -214,15 +198,15 @@ extension ObjectStore {
         _ object: CachedObject, _ index: Int, _ buffer: BlockBuffer, _ content: UnitContent, capacity needed: Int = 1,
         _ batch: Batch
     ) throws(StoreError) {
-        let owner = number(of: object)
+        let owner = object.number
         let end = StoreLimits.blocksPerUnit - content.present.leadingZeroBitCount
         let extent = try allocateExtent(
             for: object, index, blocks: max(needed, end), insteadOf: object.unit(index)?.extent)
         var unit = UnitRecord(extent: extent)
-        let finalBlock = firstBlock(of: unit.extent)
+        let finalBlock = geometry.firstBlock(of: unit.extent)
         for block in 0..<StoreLimits.blocksPerUnit where content.present & (1 << UInt16(block)) != 0 {
             let plain = Checksum.crc32c(UnsafeRawBufferPointer(buffer.block(block)))
-            let seed = UnitRecord.seed(object: owner, block: blockNumber(index, block))
+            let seed = UnitRecord.seed(object: owner, block: UnitRecord.blockNumber(index, block))
             let isIntact = content.damaged & (1 << UInt16(block)) == 0
             batch.direct.append(BlockEntry(block: finalBlock + UInt64(block), checksum: plain))
             unit.set(block, checksum: isIntact ? plain ^ seed : ~(plain ^ seed))
@@ -231,14 +215,13 @@ extension ObjectStore {
             // Other objects use this unit too, so index the uncommitted content per block, not per unit.
             for block in 0..<end where content.present & (1 << UInt16(block)) != 0 {
                 let reference = BlockReference(buffer: buffer, index: block)
-                journalled[finalBlock + UInt64(block)] = JournalledBlock(lsn: batch.lsn, content: reference)
+                recent.add(reference, at: finalBlock + UInt64(block), batch)
             }
             batch.directParts.append(extent)
         } else {
-            batch.directUnits.append(extent.unit)
-            uncommittedUnits[extent.unit] = UncommittedUnit(buffer: buffer, index: 0, blocks: content.present)
+            recent.add(unit: extent.unit, in: buffer, at: 0, blocks: content.present, batch)
         }
-        if let before = object.unit(index) { try release(before, batch) }
+        if let before = object.unit(index) { try allocator.release(before, batch) }
         object.setUnit(index, unit)
         let first = content.present.trailingZeroBitCount
         // There may be empty blocks between those with data. Their bytes do not matter, but must be initialised.
@@ -250,22 +233,10 @@ extension ObjectStore {
         batch.outstanding += 1
         batch.directBuffers.append(buffer)
         batch.directBytes += bytes.count
-        counters.directBytes += UInt64(bytes.count)
-        counters.copiedUnits += 1
+        ownCounters.directBytes += UInt64(bytes.count)
+        ownCounters.copiedUnits += 1
         device.write(
             [bytes], at: (finalBlock + UInt64(first)) * UInt64(StoreLimits.blockSize), durable: true,
             tag: IOTag(.beside, batch.lsn))
-    }
-
-    /// Copies the unit's `blocks` to their offsets in `buffer`, and returns those that do not verify.
-    private func copy(
-        _ blocks: UInt16, of unit: UnitRecord, owner: UInt64, _ index: Int, into buffer: BlockBuffer
-    ) throws(StoreError) -> UInt16 {
-        var damaged: UInt16 = 0
-        for block in 0..<StoreLimits.blocksPerUnit where blocks & (1 << UInt16(block)) != 0 {
-            let seed = UnitRecord.seed(object: owner, block: blockNumber(index, block))
-            if try !fill(buffer.block(block), with: block, of: unit, seed: seed) { damaged |= 1 << UInt16(block) }
-        }
-        return damaged
     }
 }

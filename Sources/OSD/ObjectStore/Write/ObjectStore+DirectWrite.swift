@@ -21,7 +21,7 @@ extension ObjectStore {
         directWrite.count += buffer.count
         batch.directBuffers.append(buffer)
         batch.directBytes += buffer.count
-        counters.directBytes += UInt64(buffer.count)
+        ownCounters.directBytes += UInt64(buffer.count)
         if buffer.count >= StoreLimits.eagerDirectWriteBytes { beginDirectWrite(batch) }
     }
 

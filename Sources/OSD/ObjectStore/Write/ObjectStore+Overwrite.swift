@@ -7,7 +7,7 @@ extension ObjectStore {
     /// cannot fail, and looks up the object once.
     public func submit(_ change: Overwrite, token: UInt64) {
         // An overwrite touches two units at most.
-        guard !space.isFull, space.units.free >= 2 else { return submit(change.transaction, token: token) }
+        guard !allocator.space.isFull, allocator.space.units.free >= 2 else { return submit(change.transaction, token: token) }
         submit(token: token) { () throws(StoreError) in
             isOverwritingUnits = false
             let batch = journal.openBatch(nextObject: nextObject)

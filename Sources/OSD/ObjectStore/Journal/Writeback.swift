@@ -1,6 +1,6 @@
 import KeyValueStore
 
-/// Writeback: how blocks move from the journal to their final location.
+/// Tracks the committed blocks that exist only in the journal, and writes them back to their final locations.
 ///
 /// An overwritten block is written to the journal, and stays there until the ring needs the space again, a lap later.
 /// If each block were written twice, throughput would be lower, and a block that is soon overwritten again never has to
@@ -9,33 +9,82 @@ import KeyValueStore
 ///
 /// The journal is longer than the part that is replayed at startup. No record overwrites the `keptLength` bytes before
 /// the start of replay, so the metadata store may say that blocks are there.
-extension ObjectStore {
+///
+/// One round of writeback runs at a time, so at most one write to each final location is in flight.
+final class Writeback<Device: BlockDevice> {
+    private unowned let device: Device
+    private let geometry: StoreGeometry
+    private let buffers: BufferPool
+    /// The journal locations of committed blocks that have not been written back yet.
+    private(set) var kept: KeptBlocks
+    private var current: WritebackRound?
+    /// How many more rounds may start in this quiet second.
+    private var idleWritebacks = 0
+    private var writebackWrites: UInt64 = 0
+    private var writebackBytes: UInt64 = 0
+
+    init(device: Device, geometry: StoreGeometry, buffers: BufferPool, kept: KeptBlocks) {
+        self.device = device
+        (self.geometry, self.buffers, self.kept) = (geometry, buffers, kept)
+    }
+
+    func addCounters(to counters: inout StoreCounters) {
+        counters.writebackWrites += writebackWrites
+        counters.writebackBytes += writebackBytes
+    }
+
+    // MARK: - Deferred blocks
+
+    /// Records the journal locations of the batch's blocks.
+    @inline(__always)
+    func committed(_ batch: Batch) {
+        // The blocks are at the end of the record.
+        let first = batch.end.offset / UInt64(StoreLimits.blockSize) - UInt64(batch.blocks.count)
+        for index in batch.blocks.indices { kept.put(batch.blocks[index].entry.block, at: first + UInt64(index)) }
+    }
+
+    /// Drops the blocks of a freed extent.
+    func discard(_ blocks: Range<UInt64>) {
+        if kept.mayHave(anyOf: blocks) { for block in blocks { kept.remove(block) } }
+    }
+
+    /// Drops the blocks whose final locations match. It visits every block, so it is only for startup.
+    func discard(where isFreed: (UInt64) -> Bool) {
+        for (finalBlock, _) in kept.all where isFreed(finalBlock) { kept.remove(finalBlock) }
+    }
+
+    /// Writes the block lists that have changed since the last checkpoint.
+    func writeBlockLists(into writer: inout KeyBatchWriter) { kept.writeChanges(into: &writer) }
+
     /// The block number on the device that has the block's newest content: in the journal, or its final location.
     func location(of finalBlock: UInt64) -> UInt64 {
         guard let journalIndex = kept.journalIndex(of: finalBlock) else { return finalBlock }
-        return superblock.block(ofJournal: journalIndex)
+        return geometry.block(ofJournal: journalIndex)
     }
 
-    /// Journal indices before the result must be written back before replay may begin at `offset`.
-    func firstKeptIndex(at offset: UInt64) -> UInt64 {
-        (offset - min(offset, superblock.keptLength)) / UInt64(StoreLimits.blockSize)
+    // MARK: - Rounds
+
+    /// The progress of the current round, for detecting a hanging device.
+    var deviceWork: DeviceWork? {
+        guard let round = current else { return nil }
+        let left = round.reads + round.writes + round.blocks.count - round.next
+        return DeviceWork(kind: .home, number: round.first, left: left)
     }
 
-    /// Starts writeback of the oldest blocks, if it is due.
-    func startWriteback() {
-        guard writeBack == nil, let oldest = kept.oldest else { return }
-        // Only blocks that a durable commit point covers may be written back. Until then, replay must find the direct
-        // writes of earlier records unchanged.
-        var covered = superblock.position.offset
-        if case .writingBack(let target) = checkpoint { covered = target.offset }
-        let due = firstKeptIndex(at: journal.head.offset)
+    /// Starts a round with the oldest blocks, if one is due. `head` is the journal offset of the next record.
+    ///
+    /// A durable commit point must cover all records before the offset `covered`. Later blocks are not written back,
+    /// because replay must find the direct writes of uncovered records unchanged.
+    func startRound(before covered: UInt64, head: UInt64) {
+        guard current == nil, let oldest = kept.oldest else { return }
+        let due = geometry.firstKeptIndex(at: head)
         let end = min(oldest + UInt64(StoreLimits.blocksPerWriteback), covered / UInt64(StoreLimits.blockSize))
         guard oldest < due || idleWritebacks > 0, oldest < end else { return }
         if oldest >= due { idleWritebacks -= 1 }
         let blocks = kept.blocks(in: oldest..<end)
         let count = Int(blocks[blocks.count - 1].journalIndex - oldest) + 1
         let buffer = BlockBuffer(count: count * StoreLimits.blockSize, from: buffers)
-        writeBack = WriteBack(buffer: buffer, first: oldest, blocks: blocks.sorted { $0.finalBlock < $1.finalBlock })
+        current = WritebackRound(buffer: buffer, first: oldest, blocks: blocks.sorted { $0.finalBlock < $1.finalBlock })
         readJournal(from: oldest, into: buffer)
     }
 
@@ -44,28 +93,28 @@ extension ObjectStore {
         let blockSize = StoreLimits.blockSize
         let count = buffer.count / blockSize
         let blocksToEnd = Int(
-            (superblock.ringLength / UInt64(blockSize)) - journalIndex % (superblock.ringLength / UInt64(blockSize)))
+            (geometry.ringLength / UInt64(blockSize)) - journalIndex % (geometry.ringLength / UInt64(blockSize)))
         for part in [0..<min(count, blocksToEnd), min(count, blocksToEnd)..<count] where !part.isEmpty {
-            writeBack?.reads += 1
+            current?.reads += 1
             let target = UnsafeMutableRawBufferPointer(
                 start: buffer.base + part.lowerBound * blockSize, count: part.count * blockSize)
-            let start = superblock.block(ofJournal: journalIndex + UInt64(part.lowerBound))
+            let start = geometry.block(ofJournal: journalIndex + UInt64(part.lowerBound))
             device.read(
                 into: target, at: start * UInt64(blockSize), tag: IOTag(.recall, UInt64(part.lowerBound)))
         }
     }
 
     /// One of the journal reads for the writeback has completed.
-    func completeWritebackRead(_ index: Int, _ result: Int64) {
-        guard let round = writeBack else { preconditionFailure("the journal was read and nobody asked for it") }
-        writeBack?.reads -= 1
+    func completeRead(_ index: Int, _ result: Int64) throws(StoreError) {
+        guard let round = current else { preconditionFailure("a writeback read completes, but none is in flight") }
+        current?.reads -= 1
         guard result < 0 else { return }
         for block in round.blocks where block.journalIndex - round.first >= UInt64(index) {
-            let start = superblock.block(ofJournal: block.journalIndex) * UInt64(StoreLimits.blockSize)
+            let start = geometry.block(ofJournal: block.journalIndex) * UInt64(StoreLimits.blockSize)
             do throws(DeviceError) {
                 guard try !device.readUnlessBad(round.content(of: block.journalIndex), at: start) else { continue }
             } catch {
-                return stop(StoreError(.failed, "the journal cannot be read: \(error)"))
+                throw StoreError(.failed, "the journal cannot be read: \(error)")
             }
             // The stale content at the final location fails its checksum, so the next read or scrub repairs it from
             // another copy.
@@ -74,12 +123,12 @@ extension ObjectStore {
     }
 
     /// Issues the next writes of the current writeback, once its blocks are in memory.
-    func continueWriteback() {
-        guard let round = writeBack, round.reads == 0 else { return }
+    func continueRound(head: UInt64, secondsSinceRead: Int) {
+        guard let round = current, round.reads == 0 else { return }
         var next = round.next, writes = round.writes
         // On a hard disk, a read waits for each write before it. So after a recent read, several writes are in flight
         // only if the journal needs the space.
-        let mayRunInParallel = secondsSinceRead > 1 || round.first < firstKeptIndex(at: journal.head.offset)
+        let mayRunInParallel = secondsSinceRead > 1 || round.first < geometry.firstKeptIndex(at: head)
         while writes < (mayRunInParallel ? StoreLimits.writebackWritesInFlight : 1), next < round.blocks.count {
             let first = round.blocks[next]
             next += 1
@@ -95,37 +144,37 @@ extension ObjectStore {
                 next += 1
                 count += 1
             }
-            counters.writebackWrites += 1
-            counters.writebackBytes += UInt64(count * StoreLimits.blockSize)
+            writebackWrites += 1
+            writebackBytes += UInt64(count * StoreLimits.blockSize)
             writes += 1
             device.write(
                 parts, at: first.finalBlock * UInt64(StoreLimits.blockSize), durable: false, tag: IOTag(.home, 0))
         }
-        writeBack?.next = next
-        writeBack?.writes = writes
-        if writes == 0 { endWriteBack() }
+        current?.next = next
+        current?.writes = writes
+        if writes == 0 { endRound() }
     }
 
-    func completeWritebackWrite() {
-        guard let round = writeBack, round.writes > 0 else {
-            preconditionFailure("a block comes home and nobody sent it")
+    func completeWrite() {
+        guard let round = current, round.writes > 0 else {
+            preconditionFailure("a writeback write completes, but none is in flight")
         }
-        writeBack?.writes -= 1
-        if round.writes == 1, round.next == round.blocks.count { endWriteBack() }
+        current?.writes -= 1
+        if round.writes == 1, round.next == round.blocks.count { endRound() }
     }
 
-    private func endWriteBack() {
-        guard let round = writeBack else { return }
+    private func endRound() {
+        guard let round = current else { return }
         for block in round.blocks where kept.journalIndex(of: block.finalBlock) == block.journalIndex {
             kept.remove(block.finalBlock)
         }
-        writeBack = nil
+        current = nil
     }
 
     /// Whether writeback to the extent may be in flight.
-    func isBeingWrittenBack(_ extent: UnitExtent) -> Bool {
-        guard let blocks = writeBack?.blocks, let last = blocks.last else { return false }
-        let first = firstBlock(of: extent), end = first + UInt64(extent.count)
+    func isWriting(to extent: UnitExtent) -> Bool {
+        guard let blocks = current?.blocks, let last = blocks.last else { return false }
+        let first = geometry.firstBlock(of: extent), end = first + UInt64(extent.count)
         guard first <= last.finalBlock else { return false }
         var low = 0, high = blocks.count
         while low < high {
@@ -136,18 +185,18 @@ extension ObjectStore {
     }
 
     /// Called every second. Allows writeback if the second was quiet.
-    func allowWriteback(isQuiet: Bool) { idleWritebacks = isQuiet ? StoreLimits.writebacksPerIdleSecond : 0 }
+    func secondPassed(isQuiet: Bool) { idleWritebacks = isQuiet ? StoreLimits.writebacksPerIdleSecond : 0 }
 
     /// Whether writeback is waiting for a checkpoint, because a restart would still replay the blocks' records.
-    var isWritebackBlocked: Bool {
+    func needsCheckpoint(replayStart: UInt64) -> Bool {
         guard kept.count >= StoreLimits.blocksPerWriteback, let oldest = kept.oldest else { return false }
-        return oldest >= superblock.position.offset / UInt64(StoreLimits.blockSize)
+        return oldest >= replayStart / UInt64(StoreLimits.blockSize)
     }
 }
 
 /// One round of writeback. Its blocks are read from the journal together, and then written in the order of their final
 /// locations.
-struct WriteBack {
+struct WritebackRound {
     let buffer: BlockBuffer
     /// The journal index of the buffer's first block.
     let first: UInt64

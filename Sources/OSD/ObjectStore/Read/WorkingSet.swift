@@ -1,0 +1,415 @@
+import KeyValueStore
+import Storage
+import Wire
+
+/// The object records, unit records and old blocks that requests need in memory.
+///
+/// Records come from the pending key changes, or else from the metadata store. A method with a `Load` starts the
+/// lookups and reads, and pins their results until the load is released. `cached`, `loadUnits` and `fill` block on the
+/// disk for anything that was not loaded. Changed objects stay in memory until `putChangedRecords`.
+final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
+    private unowned let device: Device
+    private let keys: Keys
+    private let geometry: StoreGeometry
+    private let buffers: BufferPool
+    private let cache: BlockCache?
+    private let recent: RecentBlocks
+    private let writeback: Writeback<Device>
+    private let metadata: MetadataView<Keys>
+    private let allocator: ExtentAllocator<Device, Keys>
+
+    private var objects: ObjectCache
+    /// The last value passed to `setCacheSize`.
+    private var cacheSize: Int?
+    private(set) var loads = Loads()
+    private var mergeReads: UInt64 = 0
+    private var blockingReads: UInt64 = 0
+
+    init(device: Device, keys: Keys, geometry: StoreGeometry, buffers: BufferPool, cache: BlockCache?, recent: RecentBlocks, writeback: Writeback<Device>, metadata: MetadataView<Keys>, allocator: ExtentAllocator<Device, Keys>, options: StoreOptions) {
+        self.device = device
+        self.keys = keys
+        (self.geometry, self.buffers, self.cache, self.recent) = (geometry, buffers, cache, recent)
+        (self.writeback, self.metadata, self.allocator) = (writeback, metadata, allocator)
+        objects = ObjectCache(objects: options.cachedObjects, units: options.cachedUnits)
+    }
+
+    func addCounters(to counters: inout StoreCounters) {
+        counters.mergeReads += mergeReads
+        counters.blockingReads += blockingReads
+    }
+
+    // MARK: - Records
+
+    /// The object, if it is in memory.
+    func find(_ id: ObjectID) -> CachedObject? { objects.find(id) }
+
+    /// Evicts objects while the cache is over its limits.
+    @inline(__always)
+    func trim() { objects.trim() }
+
+    /// Divides `bytes` among the record caches. They allocate the memory only as they fill.
+    func setCacheSize(_ bytes: Int) {
+        let bytes = max(bytes, StoreLimits.minRecordCacheBytes)
+        guard bytes != cacheSize else { return }
+        cacheSize = bytes
+        let share = bytes / 7
+        objects.setLimits(
+            objects: share / StoreLimits.bytesPerCachedObject, units: 5 * share / MemoryLayout<UnitRecord>.stride)
+        keys.setCacheSize(max(share, min(bytes / 2, StoreLimits.preferredKeyCacheBytes), StoreLimits.minKeyCacheBytes))
+    }
+
+    /// The object with its record.
+    func cached(_ id: ObjectID) throws(StoreError) -> CachedObject {
+        let object = objects.entry(id)
+        if !object.isLoaded { try loadRecord(of: object, for: nil) }
+        return object
+    }
+
+    /// The object with its record, and the units of a range.
+    func cached(_ id: ObjectID, offset: UInt64, length: UInt64) throws(StoreError) -> CachedObject {
+        let object = try cached(id)
+        try loadUnits(CachedObject.units(offset: offset, length: length), of: object)
+        return object
+    }
+
+    /// Loads the object's record. With a `load`, this may complete asynchronously.
+    private func loadRecord(of object: CachedObject, for load: Load?) throws(StoreError) {
+        guard metadata.changes.mayHaveChanged(object.id), let change = metadata.change(ofRecord: object.key) else {
+            return try lookUp(.record, of: object, for: load)
+        }
+        try take(change.value.map { [(object.key, $0)] } ?? [], for: .record, of: object)
+    }
+
+    /// Loads these units of the object. With a `load`, this may complete asynchronously.
+    ///
+    /// A few units are looked up by their keys. The metadata store's Bloom filters then skip most of its files, while a
+    /// scan reads from each of them. Otherwise all units are loaded.
+    func loadUnits(_ indices: Range<Int> = CachedObject.allUnits, of object: CachedObject, for load: Load? = nil)
+        throws(StoreError)
+    {
+        guard !object.hasLoaded(indices), let number = object.record?.number else { return }
+        var indices = indices.clamped(to: 0..<object.storedUnitsEnd)
+        let isFew = indices.count <= StoreLimits.maxPointLookups
+        if !isFew { indices = 0..<object.storedUnitsEnd }
+        let mayHaveChanged = metadata.changes.mayHaveChanged(object.id)
+        for index in indices where (isFew || mayHaveChanged) && !object.hasLoaded(index) {
+            let key = StoreKeys.unit(number, UInt32(index))
+            if mayHaveChanged, let change = metadata.change(ofRecord: key) {
+                try take(change.value.map { [(key, $0)] } ?? [], for: .units(index..<index + 1), of: object)
+            } else if isFew {
+                try lookUp(.units(index..<index + 1), of: object, for: load)
+            }
+        }
+        if !isFew, !object.hasLoaded(indices) { try lookUp(.units(indices), of: object, for: load) }
+    }
+
+    private func lookUp(_ wanted: Loads.Wanted, of object: CachedObject, for load: Load?) throws(StoreError) {
+        let lookup: KeyLookup
+        switch wanted {
+        case .record:
+            lookup = .key(object.key)
+        case .units(let indices):
+            // Units are removed as a range only together with their object, whose number is never used again.
+            let first = StoreKeys.unit(object.number, UInt32(indices.lowerBound))
+            lookup =
+                indices.count == 1
+                ? .key(first) : .range(first, StoreKeys.unit(object.number, UInt32(indices.upperBound)))
+        }
+        let found: KeyLookup.Found?
+        do throws(KeyValueError) {
+            found = try load == nil ? keys.find(lookup) : keys.beginLookup(lookup, tag: loads.nextNumber)
+        } catch {
+            throw StoreError(.failed, error.description)
+        }
+        if load == nil { blockingReads += 1 }
+        if let found {
+            try take(found, for: wanted, of: object)
+        } else if let load {
+            loads.beginLookup(Loads.Lookup(wanted: wanted, object: object, load: load))
+        }
+    }
+
+    /// Applies the result of a lookup. Anything loaded since the lookup began is kept, because it may be newer.
+    func take(_ found: KeyLookup.Found, for wanted: Loads.Wanted, of object: CachedObject) throws(StoreError) {
+        do throws(WireError) {
+            switch wanted {
+            case .record:
+                guard !object.isLoaded else { return }
+                object.load(try found.first.map { entry throws(WireError) in try ObjectRecord(entry.value) })
+            case .units(let indices):
+                for (key, value) in found.reversed() {
+                    let index = try StoreKeys.unitIndex(key)
+                    if !object.hasLoaded(index) { object.load(index, try UnitRecord(value)) }
+                }
+                for index in indices { object.load(index, nil) }
+                objects.updateUnitCount(of: object)
+            }
+        } catch {
+            let what = if case .record = wanted { "record" } else { "units" }
+            throw StoreError(.failed, "metadata store: \(what) of object \(object.id): \(error)")
+        }
+    }
+
+    // MARK: - Changes
+
+    /// Records that the current transaction changes the object.
+    @inline(__always)
+    func noteChange(of object: CachedObject) { objects.noteChange(of: object) }
+
+    /// Writes the keys of all object and unit records that the transaction has changed.
+    func putChangedRecords(_ writer: inout KeyBatchWriter) {
+        for object in objects.changed {
+            metadata.markChanged(object.id)
+            if let record = object.record {
+                for index in object.changedUnits {
+                    if let unit = object.unit(index) {
+                        writer.put {
+                            StoreKeys.writeUnit(record.number, UInt32(index), into: &$0)
+                        } value: {
+                            unit.encode(into: &$0)
+                        }
+                    } else {
+                        writer.remove(StoreKeys.unit(record.number, UInt32(index)))
+                    }
+                }
+                if object.recordChanged {
+                    writer.put(key: { $0.writeRaw(object.key) }, value: { record.encode(into: &$0) })
+                }
+            }
+        }
+        objects.endChanges()
+    }
+
+    /// Drops the loaded content of a block that is overwritten or freed.
+    @inline(__always)
+    func invalidate(_ finalBlock: UInt64) { loads.forget(finalBlock) }
+
+    // MARK: - Loads
+
+    func beginPass(of load: Load) { loads.beginPass(of: load) }
+    func endLookup(_ number: UInt64) -> Loads.Lookup? { loads.endLookup(number) }
+
+    /// Handles a completed block read. Returns the loads that can continue.
+    func endRead(_ number: UInt64) -> [Load] { loads.endRead(number) }
+
+    /// Unpins the load's objects and blocks.
+    func release(_ load: Load) { loads.release(load) }
+
+    /// Keeps the load's objects and blocks pinned until `releaseFinished`.
+    func finish(_ load: Load) { loads.finish(load) }
+
+    @inline(__always)
+    func releaseFinished() { loads.releaseFinished() }
+
+    // MARK: - What is needed
+
+    /// Requests the missing records and blocks for the load. Without a load, it only checks. True if none is missing.
+    func gather(_ need: StoreNeed, _ load: Load?) throws(StoreError) -> Bool {
+        switch need {
+        case .record(let id):
+            return try gather(id, offset: 0, length: 0, withHead: load)
+        case .extents(let id, let offset, let length):
+            return try gather(id, offset: offset, length: length, withHead: load)
+        case .write(let id, let offset, let length):
+            guard let object = try gather(id, offset: offset, length: length, load) else { return false }
+            let change = RangeChange(offset: offset, length: length, isWrite: true, isCloned: false)
+            return gatherEdges(of: change, in: object, load)
+        case .operations(let operations):
+            return try gather(operations, load)
+        }
+    }
+
+    private func gather(_ id: ObjectID, offset: UInt64, length: UInt64, withHead load: Load?) throws(StoreError) -> Bool
+    {
+        let hasHead = id.snap == .head ? true : try gather(id.head, units: 0..<0, load) != nil
+        return try gather(id, offset: offset, length: length, load) != nil ? hasHead : false
+    }
+
+    private func gather(_ operations: [Transaction.Operation], _ load: Load?) throws(StoreError) -> Bool {
+        var isReady = true
+        // The objects that earlier operations of the transaction clone or empty.
+        var cloned: ObjectID?, emptied: ObjectID?
+        func gatherChange(of id: ObjectID, offset: UInt64, length: UInt64, isWrite: Bool) throws(StoreError) -> Bool {
+            guard let object = try gather(id, offset: offset, length: length, load) else { return false }
+            guard emptied != id else { return true }
+            let change = RangeChange(offset: offset, length: length, isWrite: isWrite, isCloned: cloned == id)
+            return gatherEdges(of: change, in: object, load)
+        }
+        for operation in operations {
+            let hasAll: Bool
+            switch operation {
+            case .write(let id, let offset, let data):
+                hasAll = try gatherChange(of: id, offset: offset, length: UInt64(data.count), isWrite: true)
+            case .zero(let id, let offset, let length):
+                hasAll = try gatherChange(of: id, offset: offset, length: length, isWrite: false)
+            case .truncate(let id, let size):
+                hasAll = try gatherChange(of: id, offset: size, length: StorageLimits.objectSize - size, isWrite: false)
+                if size == 0 { emptied = id }
+            case .remove(let id):
+                hasAll = try gather(id, units: CachedObject.allUnits, load) != nil
+                emptied = id
+            case .clone(let id, let target), .cloneRange(let id, let target, _, _, _):
+                let hasSource = try gather(id, units: CachedObject.allUnits, load) != nil
+                hasAll = try gather(target, units: CachedObject.allUnits, load) != nil && hasSource
+                cloned = id
+            default:
+                guard let id = operation.object else { continue }
+                hasAll = try gather(id, units: 0..<0, load) != nil
+            }
+            isReady = isReady && hasAll
+        }
+        return isReady
+    }
+
+    /// The object, if its record and the units of a range are loaded.
+    func gather(_ id: ObjectID, offset: UInt64, length: UInt64, _ load: Load?) throws(StoreError) -> CachedObject? {
+        try gather(id, units: CachedObject.units(offset: offset, length: length), load)
+    }
+
+    /// The object, if its record and these units are loaded.
+    func gather(_ id: ObjectID, units: Range<Int>, _ load: Load?) throws(StoreError) -> CachedObject? {
+        guard let object = load == nil ? objects.find(id) : objects.entry(id) else { return nil }
+        if let load {
+            if load.pin(object), !object.isLoaded { try loadRecord(of: object, for: load) }
+            try loadUnits(units, of: object, for: load)
+        }
+        return object.isLoaded && object.hasLoaded(units) ? object : nil
+    }
+
+    /// A range of an object that is written or zeroed.
+    private struct RangeChange {
+        var offset: UInt64
+        var length: UInt64
+        var isWrite: Bool
+        /// True if the object is cloned before this change, so all its units are shared.
+        var isCloned: Bool
+    }
+
+    /// Only the first and last unit of a change can keep old data.
+    private func gatherEdges(of change: RangeChange, in object: CachedObject, _ load: Load?) -> Bool {
+        let indices = CachedObject.units(offset: change.offset, length: change.length)
+        guard let first = indices.first, let last = indices.last else { return true }
+        let hasFirst = gather(change, unit: first, of: object, load)
+        return (last == first || gather(change, unit: last, of: object, load)) && hasFirst
+    }
+
+    private func gather(_ change: RangeChange, unit index: Int, of object: CachedObject, _ load: Load?) -> Bool {
+        guard let unit = object.unit(index) else { return true }
+        let base = index * StoreLimits.unitSize
+        let start = max(0, Int(change.offset) - base)
+        let end = min(StoreLimits.unitSize, Int(change.offset + change.length) - base)
+        let whole = BlockMask.covered(by: start, end), touched = BlockMask.touched(by: start, end)
+        var blocks = touched & ~whole & unit.present
+        if change.isWrite || blocks != 0 {
+            let needed = change.isWrite ? StoreLimits.blocksPerUnit - touched.leadingZeroBitCount : 0
+            if allocator.mustCopy(unit, capacity: needed, isCloned: change.isCloned) { blocks = unit.present & ~whole }
+        }
+        return blocks == 0 || gather(blocks: blocks, of: unit, load)
+    }
+
+    /// True if these blocks of a unit are in memory.
+    func gather(blocks: UInt16, of unit: UnitRecord, _ load: Load?) -> Bool {
+        var isReady = true
+        var run: Range<UInt64>?
+        for block in 0..<StoreLimits.blocksPerUnit where blocks & (1 << UInt16(block)) != 0 {
+            let finalBlock = geometry.finalBlock(of: block, in: unit)
+            guard recent.newest(finalBlock) == nil, cache?.find(finalBlock) == nil else { continue }
+            isReady = isReady && loads.content(of: finalBlock) != nil
+            guard let load, !loads.join(readOf: finalBlock, load) else { continue }
+            if let found = run, found.upperBound == finalBlock,
+                writeback.location(of: finalBlock) == writeback.location(of: found.lowerBound) + UInt64(found.count)
+            {
+                run = found.lowerBound..<finalBlock + 1
+            } else {
+                if let run { read(run, for: load) }
+                run = finalBlock..<finalBlock + 1
+            }
+        }
+        if let run, let load { read(run, for: load) }
+        return isReady
+    }
+
+    private func read(_ homes: Range<UInt64>, for load: Load) {
+        let buffer = BlockBuffer(count: homes.count * StoreLimits.blockSize, from: buffers)
+        let number = loads.begin(BlockRead(finalBlocks: homes, buffer: buffer), for: load)
+        mergeReads += 1
+        let offset = writeback.location(of: homes.lowerBound) * UInt64(StoreLimits.blockSize)
+        device.read(into: buffer.bytes, at: offset, tag: IOTag(.load, number))
+    }
+
+    // MARK: - Old content
+
+    /// Copies a block from memory. False if it is not there, or does not have the checksum.
+    func copyFromMemory(_ finalBlock: UInt64, checksum: UInt32, into target: UnsafeMutableRawBufferPointer) -> Bool {
+        guard
+            let content = recent.newest(finalBlock).map({ UnsafeRawBufferPointer($0.bytes) }) ?? loads.content(of: finalBlock)
+                ?? cache?.find(finalBlock)
+        else { return false }
+        target.copyMemory(from: content)
+        return Checksum.crc32c(content) == checksum
+    }
+
+    /// Fills `target` with the content of a block of the unit, whose checksum has this seed. False when it does not
+    /// verify. Waits for the device unless the block was loaded.
+    ///
+    /// A bad sector becomes zeros, which do not verify. Throws if the device cannot read anything: otherwise the bytes
+    /// around a written part would be lost.
+    func fill(_ target: UnsafeMutableRawBufferPointer, with block: Int, of unit: UnitRecord, seed: UInt32)
+        throws(StoreError) -> Bool
+    {
+        guard unit.has(block) else {
+            _ = target.initializeMemory(as: UInt8.self, repeating: 0)
+            return true
+        }
+        let finalBlock = geometry.finalBlock(of: block, in: unit), checksum = unit.checksums[block] ^ seed
+        if copyFromMemory(finalBlock, checksum: checksum, into: target) { return true }
+        guard recent.newest(finalBlock) == nil else { return false }
+        mergeReads += 1
+        blockingReads += 1
+        do throws(DeviceError) {
+            try device.readZeroingBadBlocks(into: target, at: writeback.location(of: finalBlock) * UInt64(StoreLimits.blockSize))
+        } catch {
+            throw StoreError(.failed, "the existing data around a partial write cannot be read: \(error)")
+        }
+        return Checksum.crc32c(UnsafeRawBufferPointer(target)) == checksum
+    }
+
+    /// Copies the unit's `blocks` to their offsets in `buffer`, and returns those that do not verify.
+    func copy(
+        _ blocks: UInt16, of unit: UnitRecord, owner: UInt64, _ index: Int, into buffer: BlockBuffer
+    ) throws(StoreError) -> UInt16 {
+        var damaged: UInt16 = 0
+        for block in 0..<StoreLimits.blocksPerUnit where blocks & (1 << UInt16(block)) != 0 {
+            let seed = UnitRecord.seed(object: owner, block: UnitRecord.blockNumber(index, block))
+            if try !fill(buffer.block(block), with: block, of: unit, seed: seed) { damaged |= 1 << UInt16(block) }
+        }
+        return damaged
+    }
+
+    /// Pads a short write to block boundaries with loaded data; nil if that is unnecessary or impossible.
+    func widened(_ id: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)? {
+        let blockSize = StoreLimits.blockSize
+        let first = Int(offset) / blockSize, end = (Int(offset) + data.count + blockSize - 1) / blockSize
+        guard !data.isEmpty, data.count <= StoreLimits.maxWidenedWriteBytes, (end - first) * blockSize != data.count,
+            let object = try? gather(id, offset: offset, length: UInt64(data.count), nil), let record = object.record,
+            end * blockSize <= record.size
+        else { return nil }
+        let skipped = Int(offset) - first * blockSize
+        var isComplete = true
+        let whole = Bytes(count: (end - first) * blockSize) { target in
+            func copy(_ block: Int) -> Bool {
+                let within = block % StoreLimits.blocksPerUnit, start = (block - first) * blockSize
+                guard let unit = object.unit(block / StoreLimits.blocksPerUnit), unit.has(within) else { return false }
+                let checksum = unit.checksums[within] ^ UnitRecord.seed(object: record.number, block: UInt64(block))
+                let part = UnsafeMutableRawBufferPointer(rebasing: target[start..<start + blockSize])
+                return copyFromMemory(geometry.finalBlock(of: within, in: unit), checksum: checksum, into: part)
+            }
+            if skipped > 0 { isComplete = copy(first) }
+            if skipped + data.count < target.count, skipped == 0 || end - first > 1 {
+                isComplete = isComplete && copy(end - 1)
+            }
+            data.withUnsafeBytes { UnsafeMutableRawBufferPointer(rebasing: target[skipped...]).copyMemory(from: $0) }
+        }
+        return isComplete ? (UInt64(first * blockSize), whole) : nil
+    }
+}

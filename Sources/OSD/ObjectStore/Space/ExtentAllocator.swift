@@ -1,0 +1,382 @@
+import KeyValueStore
+import Wire
+
+/// Allocates the extents of the data region, counts their references, and grows or shrinks the block file.
+///
+/// Every extent that it returns is physically allocated. It does not write to the journal: each transaction must end
+/// with `putChangedReferences`, and the owner logs the keys of holes.
+///
+/// Format 6 stores all references in the unit map (`MapPage`). Format 5 has a key only for each shared extent, so
+/// startup must read all unit records. These keys distinguish sharing from two objects that were wrongly given the same
+/// extent.
+final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
+    private unowned let device: Device
+    private let keys: Keys
+    private let geometry: StoreGeometry
+    private let metadata: MetadataView<Keys>
+
+    private(set) var space: Space
+    private(set) var conversion: FormatConversion
+    private var filling = HoleFilling()
+    /// The unit map pages that the current transaction has changed, and the shared extents that are in no page yet.
+    private var changedPages: [UInt32] = []
+    private var changedSharedExtents: [UnitExtent] = []
+    private var punches: UInt64 = 0
+    private var failedPunches: UInt64 = 0
+
+    /// The allocator has no units until `loadExtents` is called.
+    init(device: Device, keys: Keys, geometry: StoreGeometry, metadata: MetadataView<Keys>, space: Space, conversion: FormatConversion) {
+        self.device = device
+        self.keys = keys
+        (self.geometry, self.metadata, self.space, self.conversion) = (geometry, metadata, space, conversion)
+    }
+
+    func addCounters(to counters: inout StoreCounters) {
+        counters.holes += punches
+        counters.holesRefused += failedPunches
+    }
+
+    // MARK: - Allocation
+
+    /// Takes up to `wanted` adjacent units, with one reference each; nil if no unit is free.
+    func allocate(_ wanted: Int) -> (first: UInt32, count: Int)? {
+        guard let (first, count) = space.allocate(wanted) else { return nil }
+        for unit in first..<first + UInt32(count) { noteAllocated(UnitExtent(unit: unit)) }
+        return (first, count)
+    }
+
+    /// Takes `count` blocks of a unit that small objects share; nil if no such unit has space.
+    func allocatePart(_ count: Int) -> UnitExtent? {
+        guard let found = space.allocatePart(count) else { return nil }
+        noteAllocated(found)
+        return found
+    }
+
+    /// Lets small objects share a unit that was just allocated, and takes `count` blocks of it.
+    func subdivide(_ unit: UInt32, for count: Int) -> UnitExtent { space.subdivide(unit, for: count) }
+
+    /// Queues the batch's freed extents and holes until the commit point covers the batch.
+    @inline(__always)
+    func committed(_ batch: Batch) { space.committed(batch) }
+
+    /// Makes freed extents available again, oldest first. Returns false if it stopped at one that is being written back.
+    @inline(__always)
+    func releaseFreed(coveredBy commitPoint: UInt64, _ writeback: Writeback<Device>) -> Bool {
+        while let extent = space.nextFreed(coveredBy: commitPoint) {
+            guard !writeback.isWriting(to: extent) else { return false }
+            space.releaseNextFreed()
+        }
+        return true
+    }
+
+    /// Whether a write to blocks `0 ..< needed` of the unit has to copy its other blocks to a new extent. With
+    /// `isCloned`, the unit will be shared by then.
+    func mustCopy(_ unit: UnitRecord, capacity needed: Int, isCloned: Bool = false) -> Bool {
+        guard unit.extent.isPart || !conversion.hasNewVersion else { return false }
+        return needed > unit.extent.count || isCloned || space.units.isShared(unit.extent)
+    }
+
+    /// Whether the block, by its number in the file, belongs to an object.
+    func isInUse(block: UInt64) -> Bool {
+        let first = geometry.firstBlock(of: 0), perUnit = UInt64(StoreLimits.blocksPerUnit)
+        guard block >= first, (block - first) / perUnit < UInt64(space.units.count) else { return false }
+        let unit = UInt32((block - first) / perUnit)
+        return space.units.isInUse(block: Int((block - first) % perUnit), of: unit)
+    }
+
+    /// Whether the object has an extent for this unit that is not shared and has space for blocks `0 ..< count`.
+    func hasOwnExtent(_ object: CachedObject, _ index: Int, for count: Int) -> Bool {
+        object.unit(index).map { count <= $0.extent.count && !space.units.isShared($0.extent) } ?? false
+    }
+
+    // MARK: - References
+
+    private func noteAllocated(_ extent: UnitExtent) { if conversion.isMapped(extent) { notePage(of: extent) } }
+
+    /// Adds a reference to an extent.
+    func share(_ extent: UnitExtent) throws(StoreError) {
+        try space.addReference(to: extent)
+        if conversion.isMapped(extent) { notePage(of: extent) } else { changedSharedExtents.append(extent) }
+    }
+
+    /// Drops a reference to an extent. Dropping the last one frees it.
+    func release(_ extent: UnitExtent, _ batch: Batch) throws(StoreError) {
+        let left = try space.dropReference(to: extent)
+        if left == 0 { batch.freed.append(extent) }
+        if conversion.isMapped(extent) { notePage(of: extent) } else if left > 0 { changedSharedExtents.append(extent) }
+    }
+
+    /// Drops the references that a unit record holds.
+    func release(_ unit: UnitRecord, _ batch: Batch) throws(StoreError) {
+        try unit.forEachExtent { extent throws(StoreError) in try release(extent, batch) }
+    }
+
+    private func notePage(of extent: UnitExtent) {
+        let page = MapPage.number(of: extent)
+        if changedPages.last != page { changedPages.append(page) }
+    }
+
+    /// Writes the references that the transaction has changed.
+    @inline(__always)
+    func putChangedReferences(_ writer: inout KeyBatchWriter) {
+        if !changedPages.isEmpty || !changedSharedExtents.isEmpty { putReferences(&writer) }
+    }
+
+    private func putReferences(_ writer: inout KeyBatchWriter) {
+        if changedPages.count > 1 { changedPages.sort() }
+        for (index, page) in changedPages.enumerated() where index == 0 || changedPages[index - 1] != page {
+            put(page: page, &writer)
+        }
+        changedPages.removeAll(keepingCapacity: true)
+        guard !changedSharedExtents.isEmpty else { return }
+        for extent in Set(changedSharedExtents).sorted(by: { ($0.unit, $0.first) < ($1.unit, $1.first) }) {
+            let count = space.units.references(extent)
+            if count > 1 {
+                writer.put(key: { $0.writeRaw(StoreKeys.references(extent)) }, value: { $0.writeU32(count) })
+            } else {
+                writer.remove(StoreKeys.references(extent))
+            }
+        }
+        changedSharedExtents.removeAll(keepingCapacity: true)
+    }
+
+    /// Writes a page of the map as it is now.
+    private func put(page: UInt32, _ writer: inout KeyBatchWriter) {
+        guard space.units.hasReferences(inPage: page) else { return writer.remove(StoreKeys.page(page)) }
+        writer.put(key: { StoreKeys.writePage(page, into: &$0) }, value: { space.units.encode(page: page, into: &$0) })
+    }
+
+    // MARK: - Format conversion
+
+    func allowConversion(_ isAllowed: Bool) { conversion.isAllowed = isAllowed }
+
+    /// Records that both superblocks have the new version.
+    func noteVersionWritten() { conversion.noteVersionWritten() }
+
+    var pageCount: UInt32 { UInt32((space.units.count + MapPage.units - 1) / MapPage.units) }
+
+    /// Writes the next pages of the unit map, and the progress of the conversion.
+    func storePages(atMost limit: Int, _ batch: Batch, _ writer: inout KeyBatchWriter) {
+        let total = pageCount, most = StoreLimits.batchTarget(journal: geometry.journalLength) / 2
+            var page = conversion.storedPages
+            for _ in 0..<limit where page < total && writer.count < most {
+                if space.units.hasReferences(inPage: page) { put(page: page, &writer) }
+                page += 1
+            }
+            writer.put(StoreKeys.conversion, conversion.noteStored(before: page, of: total, lsn: batch.lsn))
+            guard conversion.isComplete else { return }
+            let counts = Bytes([StoreKeys.referencesTag])
+            writer.removeRange(counts, StoreKeys.end(ofPrefix: counts))
+    }
+
+    // MARK: - Growth
+
+    /// Adds the units that a growth in progress has allocated so far.
+    func addPreallocatedUnits() { space.extend(toDeviceSize: device.size) }
+
+    /// Grows the device by one step, and waits for that. Returns false if it cannot grow.
+    func growNow() -> Bool {
+        guard let size = space.nextSize else { return false }
+        do throws(DeviceError) {
+            try device.growNow(to: size)
+        } catch {
+            space.allocationFailed()
+            return false
+        }
+        addGrownUnits()
+        return true
+    }
+
+    /// Adds free units up to the size of the device.
+    private func addGrownUnits() {
+        space.extend(toDeviceSize: device.size)
+        refreshGrowable()
+    }
+
+    /// Asks the device how much space is left. This is a system call, so it happens at growth, at checkpoints and once
+    /// a second, but never for an operation.
+    func refreshGrowable() {
+        // The metadata store's reserve has priority over data. It covers what journal replay writes to the metadata
+        // store: at most the journal's contents.
+        let wanted = UInt64(keys.holdReserve(Int(StoreLimits.replayReserveBytes(journal: geometry.journalLength))))
+        // The file system may already have allocated these holes, although they still count as holes here.
+        guard !filling.isActive else { return }
+        space.apportionFileSystem(
+            free: device.growable, wanted: wanted, elsewhere: device.metadataSpace, stores: device.shareFileSystem())
+    }
+
+    /// Grows the device before space runs out, so that no write waits for it.
+    func growAhead() {
+        guard space.isGrowthDue, !filling.isActive, !beginFillingHoles() else { return }
+        if let size = space.beginGrowth() { device.grow(to: size, tag: IOTag(.grow, 0)) }
+    }
+
+    func completeGrowth(_ result: Int64) {
+        space.endGrowth()
+        addGrownUnits()
+        if result < 0 { space.allocationFailed() }
+    }
+
+    // MARK: - Holes
+
+    /// Chooses free space to return to the file system. The caller must log a key for each hole.
+    func chooseHoles() -> [UInt32] { space.chooseHoles() }
+
+    /// Punches some of the holes that the commit point covers.
+    func punchHoles(coveredBy commitPoint: UInt64) {
+        while let hole = space.punchNext(coveredBy: commitPoint) {
+            device.punch(at: geometry.holeOffset(of: hole), count: StoreLimits.holeSize, tag: IOTag(.punch, UInt64(hole)))
+        }
+    }
+
+    func completePunch(of hole: UInt32, _ result: Int64) {
+        space.punched(hole)
+        if result < 0 { failedPunches += 1 } else { punches += 1 }
+        // When space is short, the metadata store's reserve has priority.
+        refreshGrowable()
+    }
+
+    /// Begins to turn some holes into units again. False when there are none, or no space for one.
+    private func beginFillingHoles() -> Bool {
+        let holes = space.holesToFill
+        for (hole, tag) in zip(holes, filling.begin(holes)) {
+            device.fill(at: geometry.holeOffset(of: hole), count: StoreLimits.holeSize, tag: tag)
+        }
+        return !holes.isEmpty
+    }
+
+    /// Handles a device completion. Returns the holes that are free units again; the caller must remove their keys.
+    func completeFill(_ tag: IOTag, _ result: Int64) -> [UInt32] {
+        if result < 0 { space.allocationFailed() }
+        switch filling.complete(tag, hasFailed: result < 0) {
+        case .wait: break
+        case .flush(let tag): device.flush(tag: tag)
+        case .reuse(let filled):
+            space.reuse(filled)
+            return filled
+        }
+        return []
+    }
+
+    /// Fills holes synchronously, and returns them. The caller must remove their keys.
+    func fillHolesNow() throws(StoreError) -> [UInt32] {
+        filling.abandon()
+        var filled: [UInt32] = []
+        for hole in space.holesToFill {
+            do throws(DeviceError) {
+                try device.fillNow(at: geometry.holeOffset(of: hole), count: StoreLimits.holeSize)
+            } catch {
+                space.allocationFailed()
+                break
+            }
+            filled.append(hole)
+        }
+        guard !filled.isEmpty else { return [] }
+        do throws(DeviceError) {
+            try device.flushNow()
+        } catch {
+            throw StoreError(.failed, "\(error)")
+        }
+        space.reuse(filled)
+        return filled
+    }
+
+    // MARK: - Startup
+
+    /// Finds the units in use. Call this before `loadHoles`.
+    func loadExtents() throws(StoreError) {
+        addGrownUnits()
+        // The file also contained its holes, and they may be beyond all units in use.
+        var highest = 0
+        try metadata.forEach(StoreKeys.holeTag, removedSingly: true) { key, _ throws(WireError) in
+            highest = max(highest, (Int(try StoreKeys.shortNumber(key)) + 1) * StoreLimits.unitsPerHole)
+        }
+        try restoreLength(units: highest)
+        try findUsedExtents()
+    }
+
+    /// Extends a truncated file, so that it holds `units` units again.
+    private func restoreLength(units: Int) throws(StoreError) {
+        guard units > space.units.count else { return }
+        try keys.recordTruncation(at: device.size)
+        do throws(DeviceError) {
+            try device.growNow(to: geometry.dataStart + UInt64(units * StoreLimits.unitSize))
+        } catch {
+            throw StoreError(.noSpace, "\(error)")
+        }
+        addGrownUnits()
+    }
+
+    /// Finds the extents that are in use.
+    private func findUsedExtents() throws(StoreError) {
+        // The file may have been truncated.
+        var beyondEnd: [(extent: UnitExtent, references: UInt32)] = []
+        // Shared extents that must have a key.
+        var shared = 0
+        func claim(_ extent: UnitExtent, _ references: UInt32) throws(WireError) {
+            guard Int(extent.unit) < space.units.count else { return beyondEnd.append((extent, references)) }
+            try space.claim(extent, references: references)
+            if !conversion.isMapped(extent), space.units.references(extent) == 2 { shared += 1 }
+        }
+        if conversion.isComplete {
+            try metadata.forEach(StoreKeys.pageTag, removedSingly: true) { key, value throws(WireError) in
+                try MapPage.forEachExtent(key: key, value: value, claim)
+            }
+        } else {
+            try metadata.forEach(StoreKeys.unitTag) { _, value throws(WireError) in
+                try UnitRecord(value).forEachExtent { extent throws(WireError) in try claim(extent, 1) }
+            }
+        }
+        try restoreLength(units: beyondEnd.reduce(0) { max($0, Int($1.extent.unit) + 1) })
+        for (extent, references) in beyondEnd {
+            do throws(WireError) {
+                guard Int(extent.unit) < space.units.count else {
+                    throw WireError("unit \(extent) is past the end of the device")
+                }
+                try claim(extent, references)
+            } catch {
+                throw StoreError(.failed, "metadata store: \(error)")
+            }
+        }
+        if !conversion.isComplete { try checkReferenceCountKeys(count: shared) }
+    }
+
+    /// Checks that exactly the extents with several references have a reference count key.
+    private func checkReferenceCountKeys(count shared: Int) throws(StoreError) {
+        let advice = "recreate this OSD from its peers"
+        var counted = 0
+        try metadata.forEach(StoreKeys.referencesTag) { key, value throws(WireError) in
+            var reader = ByteReader(value)
+            let extent = try StoreKeys.referencedExtent(key), count = try reader.readU32()
+            guard !conversion.isMapped(extent) else { return }
+            let found = space.units.references(extent)
+            guard count > 1, found == count else {
+                throw WireError("unit \(extent) has \(found) references, but \(count) were counted; \(advice)")
+            }
+            counted += 1
+        }
+        guard counted == shared else {
+            throw StoreError(
+                .failed, "metadata store: \(shared) units belong to several objects, \(counted) are shared; \(advice)")
+        }
+    }
+
+    /// Finds the holes at open: none may be in use.
+    func loadHoles() throws(StoreError) {
+        var found: [UInt32] = []
+        try metadata.forEach(StoreKeys.holeTag) { key, _ throws(WireError) in
+            let hole = try StoreKeys.shortNumber(key)
+            guard space.claim(hole: hole) else {
+                throw WireError("a unit is in use at \(hole) MiB, where the file has a hole")
+            }
+            found.append(hole)
+        }
+        guard !found.isEmpty else { return }
+        // The store may have ended before it punched the last holes. If space is short, they are punched now. Punching
+        // one twice changes nothing.
+        refreshGrowable()
+        guard space.isMetadataShort else { return }
+        for hole in found { try? device.punchNow(at: geometry.holeOffset(of: hole), count: StoreLimits.holeSize) }
+        refreshGrowable()
+    }
+}
