@@ -20,13 +20,16 @@ struct DamageReport {
     /// Lists the damaged blocks by object. Candidates are the blocks that replay had to skip, and those beyond the end
     /// of a truncated file. Each is verified at its current location. A crash may undo a growth, but that affects only
     /// data that the journal still has.
-    init(device: some BlockDevice, geometry: StoreGeometry, metadata: MetadataView<some KeyValueStore>, location: (UInt64) -> UInt64) throws(StoreError) {
+    init(
+        device: some BlockDevice, geometry: StoreGeometry, metadata: MetadataView<some KeyValueStore>,
+        location: (UInt64) -> UInt64
+    ) throws(StoreError) {
         var blocks: Set<UInt64> = [], end = UInt64.max
         try metadata.forEach(StoreKeys.lostTag) { key, _ throws(WireError) in
             blocks.insert(try StoreKeys.number(key))
             lossKeys.append(key)
         }
-        try metadata.forEach(StoreKeys.cutTag) { key, _ throws(WireError) in
+        try metadata.forEach(StoreKeys.truncationTag) { key, _ throws(WireError) in
             end = min(end, try StoreKeys.number(key))
             lossKeys.append(key)
         }

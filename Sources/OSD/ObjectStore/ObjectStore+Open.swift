@@ -15,7 +15,8 @@ extension ObjectStore {
             journal >= StoreLimits.smallestJournal && journal <= StoreLimits.largestJournal,
             "a journal of \(journal) bytes")
         precondition(
-            options.keptLength <= StoreLimits.maxKeptJournalBytes, "\(options.keptLength) bytes behind the journal")
+            options.deferredLength <= StoreLimits.maxDeferredJournalBytes,
+            "\(options.deferredLength) bytes behind the journal")
         if let capacity = options.capacity, capacity.rawValue < unitSize {
             throw StoreError(
                 .noSpace, "a store of \(capacity.rawValue) bytes is too small: give it at least \(unitSize)")
@@ -23,7 +24,7 @@ extension ObjectStore {
         let superblock = Superblock(
             version: options.hasNewestFormat ? Superblock.newestVersion : Superblock.previousVersion,
             identity: identity,
-            journalLength: journal, keptLength: options.keptLength,
+            journalLength: journal, deferredLength: options.deferredLength,
             prepared: journal * options.preparedJournalLengths,
             capacity: (options.capacity?.rawValue ?? 0) / unitSize * unitSize, salt: options.salt)
         do throws(DeviceError) {
@@ -104,7 +105,7 @@ extension KeyValueStore {
     /// shows this.
     func recordTruncation(at size: UInt64) throws(StoreError) {
         var writer = KeyBatchWriter(capacity: 32)
-        writer.put(StoreKeys.cut(size / UInt64(StoreLimits.blockSize)), .empty)
+        writer.put(StoreKeys.truncation(size / UInt64(StoreLimits.blockSize)), .empty)
         let batch = writer.finish()
         do throws(KeyValueError) {
             try write([batch], .atFlush)

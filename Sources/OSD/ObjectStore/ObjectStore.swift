@@ -14,10 +14,10 @@ import Wire
 /// The write path: `load` brings what it needs into memory. `submit` applies the transaction to the objects in memory,
 /// and collects the changed keys and the blocks in a `Batch`. `endOfTurn` writes the batch durably as one journal
 /// record (group commit). A batch is committed, and the owner is notified, when its record, its data and all earlier
-/// batches are complete. The blocks stay in the journal (`Writeback`) until the ring is about to overwrite them; then they
-/// are written back to their final location. The keys (`MetadataView`) wait for a checkpoint. It gives them to the metadata
-/// store without using that store's log, flushes device and metadata store, and then moves the start of replay in the
-/// superblock.
+/// batches are complete. The blocks stay in the journal (`Writeback`) until the ring is about to overwrite them; then
+/// they are written back to their final location. The keys (`MetadataView`) wait for a checkpoint. It gives them to the
+/// metadata store without using that store's log, flushes device and metadata store, and then moves the start of replay
+/// in the superblock.
 ///
 /// Invariants:
 /// - `recent` contains all data that is submitted but not committed, and `writeback` exactly what is committed but
@@ -101,11 +101,17 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         let cache = BlockCache(bytes: options.dataCacheBytes)
         metadata = MetadataView(keys: keys)
         recent = RecentBlocks(geometry: geometry, buffers: buffers, committedLimit: options.blocksInMemory)
-        writeback = Writeback(device: device, geometry: geometry, buffers: buffers, kept: replay.kept)
-        allocator = ExtentAllocator(device: device, keys: keys, geometry: geometry, metadata: metadata, space: Space(superblock, growth: options.growth), conversion: replay.conversion)
-        workingSet = WorkingSet(device: device, keys: keys, geometry: geometry, buffers: buffers, cache: cache, recent: recent, writeback: writeback, metadata: metadata, allocator: allocator, options: options)
-        reader = DataReader(device: device, geometry: geometry, buffers: buffers, cache: cache, recent: recent, writeback: writeback)
-        coalescing = CoalescingPlanner(geometry: geometry, metadata: metadata, allocator: allocator, workingSet: workingSet)
+        writeback = Writeback(device: device, geometry: geometry, buffers: buffers, deferred: replay.deferred)
+        allocator = ExtentAllocator(
+            device: device, keys: keys, geometry: geometry, metadata: metadata,
+            space: Space(superblock, growth: options.growth), conversion: replay.conversion)
+        workingSet = WorkingSet(
+            device: device, keys: keys, geometry: geometry, buffers: buffers, cache: cache, recent: recent,
+            writeback: writeback, metadata: metadata, allocator: allocator, options: options)
+        reader = DataReader(
+            device: device, geometry: geometry, buffers: buffers, cache: cache, recent: recent, writeback: writeback)
+        coalescing = CoalescingPlanner(
+            geometry: geometry, metadata: metadata, allocator: allocator, workingSet: workingSet)
         resharing = ResharingPlanner(geometry: geometry, buffers: buffers, workingSet: workingSet)
     }
 
@@ -139,7 +145,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         return all
     }
 
-    // MARK: - The owner's turn
+    // MARK: - Event loop interface
 
     /// Applies `transaction` and gathers it for the next journal write. Its completion carries `token`. What it changed
     /// is visible to every read from now on.
@@ -156,7 +162,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             let batch = journal.openBatch(nextObject: nextObject)
             let isLogged = transaction.logEntry != nil
             for operation in transaction.operations { try apply(operation, isLogged: isLogged, to: batch, &keyWriter) }
-            if let (group, entry) = transaction.logEntry { set(entry, of: group, &keyWriter) }
+            if let (pg, entry) = transaction.logEntry { set(entry, of: pg, &keyWriter) }
             return batch
         }
     }
@@ -229,7 +235,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     public func requestCheckpoint() { requestedCheckpointLSN = journal.lastLSN }
 
     /// Requests that the commit point on the device cover everything submitted so far. If a damaged record is not
-    /// covered, it looks like one that a crash has cut off: replay would silently roll back to the state before it.
+    /// covered, it looks like a torn write: replay would silently roll back to the state before it.
     /// Later records extend the commit point, so this request is for the last ones. `isMarked` tells when it is done.
     public func requestCommitPoint() { journal.requestCommitPoint() }
 
@@ -238,15 +244,14 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// The number of blocks whose content is in the journal, away from their neighbours, which slows long reads. If
     /// there are many, they are written back in quiet seconds (`secondPassed`).
-    public var blocksInJournal: Int { writeback.kept.count }
+    public var blocksInJournal: Int { writeback.deferred.count }
 
     /// True while a checkpoint is requested or in progress.
     public var isCheckpointing: Bool { isCheckpointWanted || checkpoint != .idle }
 
-    /// To be called about once a second. Checks whether others have freed or taken space on the file system: a full
-    /// store gets no requests that would make it check. In a second with few writes it also does waiting work: the
-    /// commit point covers the last records, keys and blocks are written to their final locations, and more of the
-    /// journal is prepared.
+    /// To be called about once a second. Refreshes the file system's free space, because a full store gets no writes
+    /// that would do so. In a second with few writes, it also advances the commit point, and starts checkpoints,
+    /// writeback and journal preparation.
     public func secondPassed() {
         let isQuiet = journal.secondPassed(directBytes: ownCounters.directBytes, superblock)
         secondsSinceRead += 1
@@ -259,7 +264,9 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         allocator.refreshGrowable()
         guard allocator.space.isMetadataShort, checkpoint == .idle, stopReason == nil else { return }
         // Holes wait for the commit point, and there may be no later record to advance it.
-        if allocator.space.nextHoleLSN.map({ $0 > journal.durableCommitPoint }) ?? chooseHoles() { requestCommitPoint() }
+        if allocator.space.nextHoleLSN.map({ $0 > journal.durableCommitPoint }) ?? chooseHoles() {
+            requestCommitPoint()
+        }
     }
 
     // MARK: - Internals
@@ -274,18 +281,17 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     func closeBatch() {
-        guard let batch = journal.gathering else { return }
+        guard let batch = journal.currentBatch else { return }
         logEpoch()
         journal.closeBatch()
         metadata.closed(batch)
-        // However much waits to be written, the records of one generation must fit into the journal, so that it can be
-        // checkpointed.
+        // Limit the generation's size: all of its records must fit into the journal before it can be checkpointed.
         if metadata.changes.activeRecordBytes >= superblock.journalLength / 2 { closeGeneration() }
     }
 
     @inline(__always)
     func closeBatchIfFull() {
-        guard let batch = journal.gathering else { return }
+        guard let batch = journal.currentBatch else { return }
         if batch.recordBytes >= StoreLimits.batchTarget(journal: superblock.journalLength) { closeBatch() }
     }
 
@@ -320,8 +326,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             guard seal(batch) else { break }
         }
         guard stopReason == nil else { return }
-        // The order matters: if none of the blocks that were read is still needed, no completion would trigger another
-        // call.
+        // Continue the writeback first: its round may end without any write, and then no completion would start the
+        // checkpoint or the next round.
         writeback.continueRound(head: journal.head.offset, secondsSinceRead: secondsSinceRead)
         advanceCheckpoint()
         writeback.startRound(before: writebackLimit, head: journal.head.offset)
@@ -341,7 +347,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             switch tag.kind {
             // An unprepared part of the journal is only slower. If it cannot be written, the write of a record there
             // will fail.
-            case .read, .load, .grow, .recall, .prepare, .punch, .fill: true
+            case .read, .load, .grow, .writebackRead, .prepare, .punch, .fill: true
             default: false
             }
         if completion.result < 0, !mayFail {
@@ -350,8 +356,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             return
         }
         switch tag.kind {
-        case .journal, .beside: completeBatchWrite(tag.number)
-        case .home: writeback.completeWrite()
+        case .journal, .direct: completeBatchWrite(tag.number)
+        case .writeback: writeback.completeWrite()
         case .read: completeRead(tag.number, result: completion.result)
         case .load: completeBlockRead(tag.number)
         case .flush: completeFlush()
@@ -360,7 +366,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         case .punch: allocator.completePunch(of: UInt32(tag.number), completion.result)
         case .fill, .fillFlush: removeKeys(ofHoles: allocator.completeFill(tag, completion.result))
         case .prepare: journal.endPreparing()
-        case .recall:
+        case .writebackRead:
             do throws(StoreError) {
                 try writeback.completeRead(Int(tag.number), completion.result)
             } catch {
@@ -375,7 +381,9 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         guard stopReason == nil else { return }
         stopReason = reason
         completions.append(.failed(reason))
-        let loading = workingSet.loads.waiting.compactMap { if case .read(let read) = $0.purpose { read.token } else { nil } }
+        let loading = workingSet.loads.waiting.compactMap {
+            if case .read(let read) = $0.purpose { read.token } else { nil }
+        }
         for token in (reader.abandonAll() + Set(loading)).sorted() {
             completions.append(.read(token, .failure(reason)))
         }

@@ -49,7 +49,7 @@ public struct StoreCounters: Hashable, Sendable {
     /// Pieces of 1 MiB that were returned to the file system.
     public var holes: UInt64 = 0
     /// Pieces of 1 MiB that the file system failed to punch.
-    public var holesRefused: UInt64 = 0
+    public var failedPunches: UInt64 = 0
 
     public init() {}
 }

@@ -49,8 +49,9 @@ public final class StoreDirectory: Sendable {
         while fgets(&line, Int32(line.count), file) != nil {
             // 1: FLOCK ADVISORY WRITE 1234 fd:01:5678 0 EOF
             let text = String(decoding: line.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
-            let words = text.split(whereSeparator: \.isWhitespace)
-            if words.count > 5, words[1] == "FLOCK", words[5].hasSuffix(":\(info.st_ino)"), let process = Int(words[4]),
+            let fields = text.split(whereSeparator: \.isWhitespace)
+            if fields.count > 5, fields[1] == "FLOCK", fields[5].hasSuffix(":\(info.st_ino)"),
+                let process = Int(fields[4]),
                 process > 0
             {
                 return process
@@ -171,7 +172,7 @@ public final class StoreDirectory: Sendable {
         try syncDirectory()
         unlink(markerPath)
         try syncDirectory()
-        forgetReservedID()
+        clearReservedID()
     }
 
     /// Gives the store a directory of its own in `parent`, which several stores may share.
@@ -198,8 +199,8 @@ public final class StoreDirectory: Sendable {
         var options = options
         options.salt = UInt64.random(in: 1 ... .max)
         options.journalSize = StoreLimits.journal(of: options.journalSize, within: available)
-        options.keptSize = StoreLimits.kept(
-            of: options.keptLength, within: min(available, 4 * (options.capacity?.rawValue ?? available)))
+        options.keptSize = StoreLimits.deferredLength(
+            of: options.deferredLength, within: min(available, 4 * (options.capacity?.rawValue ?? available)))
         return options
     }
 
@@ -223,7 +224,7 @@ public final class StoreDirectory: Sendable {
     }
 
     /// Clears the reserved ID once the store exists. If the store is removed, the next one here must get a new ID.
-    private func forgetReservedID() {
+    private func clearReservedID() {
         if ftruncate(lock, 0) == 0 { fsync(lock) }
     }
 
@@ -255,7 +256,7 @@ public final class StoreDirectory: Sendable {
         }
         device.checkFile(journal: superblock.ringLength)
         // The process that created the store may have been killed before it did this.
-        forgetReservedID()
+        clearReservedID()
         return try DiskStore.open(device, try openKeys(options, for: device), options: options)
     }
 

@@ -1,15 +1,15 @@
 /// The positions of the journal and of the data units in the block file. They are fixed when the store is formatted.
 struct StoreGeometry {
     let journalLength: UInt64
-    let keptLength: UInt64
+    let deferredLength: UInt64
     let dataStart: UInt64
 
     init(_ superblock: Superblock) {
-        (journalLength, keptLength) = (superblock.journalLength, superblock.keptLength)
+        (journalLength, deferredLength) = (superblock.journalLength, superblock.deferredLength)
         dataStart = superblock.dataStart
     }
 
-    var ringLength: UInt64 { journalLength + keptLength }
+    var ringLength: UInt64 { journalLength + deferredLength }
 
     /// Where a unit begins in the file.
     @inline(__always)
@@ -40,8 +40,8 @@ struct StoreGeometry {
 
     /// Journal indices before the result must be written back before replay may begin at `offset`.
     @inline(__always)
-    func firstKeptIndex(at offset: UInt64) -> UInt64 {
-        (offset - min(offset, keptLength)) / UInt64(StoreLimits.blockSize)
+    func firstDeferredIndex(at offset: UInt64) -> UInt64 {
+        (offset - min(offset, deferredLength)) / UInt64(StoreLimits.blockSize)
     }
 
     /// The file block number for a journal index. Journal indices keep growing around the ring.

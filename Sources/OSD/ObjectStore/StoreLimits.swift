@@ -28,18 +28,18 @@ public enum StoreLimits {
     /// The sizes that an administrator may choose for the whole ring of the journal. The largest is the default.
     public static let ringSizes = minReducedJournal...(8 * defaultJournal)
 
-    /// The journal size, given `wanted` and `available` bytes. Together with the metadata reserve and the kept part,
-    /// the journal takes a third of the available space.
+    /// The journal size, given `wanted` and `available` bytes. Together with the metadata reserve and the deferred
+    /// part, the journal takes a third of the available space.
     static func journal(of wanted: UInt64, within available: UInt64) -> UInt64 {
         min(wanted, max(minReducedJournal, available / 8))
     }
 
-    /// The largest size of the kept part: the part of the journal before the start of replay, where overwritten blocks
-    /// stay.
-    static let maxKeptJournalBytes: UInt64 = 4 << 30
+    /// The largest size of the deferred part: the part of the journal before the start of replay, where overwritten
+    /// blocks stay.
+    static let maxDeferredJournalBytes: UInt64 = 4 << 30
 
-    /// The size of the kept part: `wanted` bytes, but at most a sixteenth of `available`.
-    static func kept(of wanted: UInt64, within available: UInt64) -> UInt64 { min(wanted, available / 16) }
+    /// The size of the deferred part: `wanted` bytes, but at most a sixteenth of `available`.
+    static func deferredLength(of wanted: UInt64, within available: UInt64) -> UInt64 { min(wanted, available / 16) }
 
     /// Bytes of one buffer that gathers blocks for the journal.
     static let chunkSize = 128 << 10
@@ -65,7 +65,7 @@ public enum StoreLimits {
     static let writebackWritesInFlight = 64
     static let blocksPerWritebackWrite = 16
 
-    /// Blocks per journal segment (see `KeptBlocks`), and blocks per round of writeback.
+    /// Blocks per journal segment (see `DeferredBlocks`), and blocks per round of writeback.
     static let blocksPerSegment = 64
     static let blocksPerWriteback = 256
     /// A second in which fewer bytes than this are written is quiet. Such a second allows this many rounds of

@@ -26,7 +26,8 @@ public struct StoreOptions: Sendable {
     public var preparedJournalLengths: UInt64 = 3
     /// Bytes of data the store may hold; nil for what the file system has. Fixed at format.
     public var capacity: ByteCount?
-    /// How many stores share the file system, including this one. Each journal has its part of the space; used at format.
+    /// How many stores share the file system, including this one. Each journal has its part of the space; used at
+    /// format.
     public var neighbours: UInt64 = 1
     /// Whether a new store gets format 6, which programs before release 0.4 refuse; used at format.
     public var hasNewestFormat = false
@@ -55,17 +56,17 @@ public struct StoreOptions: Sendable {
     public var unsafeNoFlush = false
     /// The lengths of the journal's two parts, in whole units.
     var journalLength: UInt64 { journalSize / UInt64(StoreLimits.unitSize) * UInt64(StoreLimits.unitSize) }
-    var keptLength: UInt64 {
+    var deferredLength: UInt64 {
         (keptSize ?? 7 * journalSize) / UInt64(StoreLimits.unitSize) * UInt64(StoreLimits.unitSize)
     }
     /// Where the data begins on the device.
-    package var dataStart: UInt64 { StoreLimits.journalStart + journalLength + keptLength }
+    package var dataStart: UInt64 { StoreLimits.journalStart + journalLength + deferredLength }
     /// Does not try io_uring, as if the system forbade it.
     public var withoutRing = false
 
     public init() {}
 
-    /// Divides a ring of this size, one of `StoreLimits.ringSizes`, into the journal's two parts. The replayed part
+    /// Splits a ring of this size, one of `StoreLimits.ringSizes`, into the journal's two parts. The replayed part
     /// always holds the largest transaction of an OSD, so OSDs with different rings can serve one PG.
     public mutating func setRingSize(_ size: ByteCount) {
         precondition(StoreLimits.ringSizes.contains(size.rawValue), "a ring of \(size) bytes")

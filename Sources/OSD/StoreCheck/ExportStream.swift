@@ -15,13 +15,14 @@ import Wire
 /// A frame is a kind (1 byte), the length of its payload (4), the payload, and a CRC32C (4) of all that. Each checksum
 /// continues the one before, so frames that are missing, repeated or in another order do not verify. A PG is its
 /// `group` frame, then for each object an `object` frame with `omap` and `data` frames, then one `keys` frame. The last
-/// frame of all is `end`; without it, the stream was cut off. Parts of an object that no `data` frame covers are holes.
+/// frame of all is `end`; without it, the stream is truncated. Parts of an object that no `data` frame covers are
+/// holes.
 ///
 /// From version 3 on, a `base` frame may precede an `object` frame. The object then begins as a clone of that earlier
 /// version, and has `data`, `zeros` and `hole` frames only where it differs.
 ///
-/// Shards of erasure-coded pools come before the first PG, each as an `object` frame with `data` frames. They are outside
-/// the PGs, because an OSD may have shards of a PG without a copy of it.
+/// Shards of erasure-coded pools come before the first PG, each as an `object` frame with `data` frames. They are
+/// outside the PGs, because an OSD may have shards of a PG without a copy of it.
 ///
 /// Little-endian. The checksums detect accidents; nothing authenticates a stream.
 package enum ExportStream {

@@ -49,7 +49,7 @@ package struct StoreContents: Hashable, Sendable, Codable {
     package var groups = 0
     /// Shards of erasure-coded pools. They need no PG in the store.
     package var shards = 0
-    /// Objects that belong to no PG of the store, for example after an import that was cut off.
+    /// Objects that belong to no PG of the store, for example after an interrupted import.
     package var unclaimedObjects = 0
     /// Units of 64 KiB in use, and all units.
     package var units = 0
@@ -90,7 +90,8 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     /// The value in `holders` for a unit that small objects share.
     private static var sharedUnitMark: UInt64 { .max }
     private var ownership = PGOwnership([])
-    /// The objects that each PG covers, if it says so. `ownership` is wrong for shards, whose PG may have no copy here.
+    /// The stored object range of each PG that has one. Shards need this instead of `ownership`, because their PG may
+    /// have no replica in this store.
     private var ranges: [PGID: ObjectRange] = [:]
     /// Reference counts of shared units, as the store has counted them and as seen here.
     private var counted: [UnitExtent: UInt32] = [:]
@@ -102,7 +103,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     /// Ranges of units that are holes in the file.
     private var holes: Set<UInt32> = []
     /// Blocks that are in the journal.
-    private var kept = KeptBlocks()
+    private var deferred = DeferredBlocks()
     private let buffer = BlockBuffer(count: StoreLimits.unitSize)
 
     /// Finds the superblock; throws when there is none.
@@ -120,11 +121,11 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         var replay = Replay(device: device, keys: keys, superblock: superblock)
         superblock = try replay.run()
         contents.replayedRecords = replay.counters.replayedRecords
-        (kept, conversion) = (replay.kept, replay.conversion)
+        (deferred, conversion) = (replay.deferred, replay.conversion)
         contents.allUnits = Int((device.size - superblock.dataStart) / UInt64(StoreLimits.unitSize))
         holders = [UInt64](repeating: 0, count: contents.allUnits)
         try checkKeyTags()
-        try checkGroups()
+        try checkPGs()
         try checkObjects()
         try checkOmaps()
         try readReferences()
@@ -260,10 +261,10 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         }
     }
 
-    private mutating func checkGroups() throws(StoreError) {
+    private mutating func checkPGs() throws(StoreError) {
         var groups: [PGID] = []
-        try forEach(StoreKeys.groupTag) { check, key, value throws(WireError) in
-            let group = try StoreKeys.groupID(key)
+        try forEach(StoreKeys.pgTag) { check, key, value throws(WireError) in
+            let group = try StoreKeys.pgID(key)
             if key == StoreKeys.group(group, ObjectRange.groupKey) {
                 check.ranges[group] = try? ObjectRange(of: group, decoding: value)
             }
@@ -430,12 +431,12 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         }
         for block in 0..<StoreLimits.blocksPerUnit where unit.has(block) {
             let bytes = buffer.block(block)
-            let home = offset(of: unit.extent(of: block)) / UInt64(blockSize) + UInt64(block)
-            let inJournal = kept.journalIndex(of: home).map(superblock.block(ofJournal:))
+            let finalBlock = offset(of: unit.extent(of: block)) / UInt64(blockSize) + UInt64(block)
+            let inJournal = deferred.journalIndex(of: finalBlock).map(superblock.block(ofJournal:))
             if !isRead || inJournal != nil || unit.extent(of: block) != unit.extent {
                 // One bad block must not make the others unreadable.
                 do throws(DeviceError) {
-                    try device.readNow(into: bytes, at: (inJournal ?? home) * UInt64(StoreLimits.blockSize))
+                    try device.readNow(into: bytes, at: (inJournal ?? finalBlock) * UInt64(StoreLimits.blockSize))
                 } catch {
                     found(.data, owners[number]?.id, "block \(index * StoreLimits.blocksPerUnit + block): \(error)")
                     continue

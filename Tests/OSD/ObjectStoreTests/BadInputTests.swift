@@ -23,7 +23,7 @@ import Wire
 
     /// Creates a store and applies `change` to it. Opening it must then fail with `code` and write nothing.
     private func expectRejected(
-        _ code: StoreError.Code, message words: String, cluster: UniqueID? = nil, osd: OSDID? = nil,
+        _ code: StoreError.Code, message expectedText: String, cluster: UniqueID? = nil, osd: OSDID? = nil,
         _ change: (String) throws -> Void = { _ in }
     ) throws {
         let path = NSTemporaryDirectory() + "/nacre-bad-" + UUID().uuidString
@@ -49,7 +49,8 @@ import Wire
                 Issue.record("\(name) accepts it")
             } catch let error as StoreError {
                 #expect(error.code == code, "\(name): \(error)")
-                #expect(error.description.contains(words) && !error.description.contains("\n"), "\(name): \(error)")
+                #expect(
+                    error.description.contains(expectedText) && !error.description.contains("\n"), "\(name): \(error)")
                 #expect(error.status != 0)
             }
             #expect(try DirectoryImage(path) == before, "\(name) has written something")

@@ -27,14 +27,14 @@ import Wire
 
     /// Checks a store with a random workload and an object of marked blocks, after `damage` has changed its directory.
     private func findings(
-        readingData: Bool = true, kept: UInt64? = nil, after damage: (String) throws -> Void = { _ in }
+        readingData: Bool = true, deferred: UInt64? = nil, after damage: (String) throws -> Void = { _ in }
     ) throws -> (contents: StoreContents, findings: [StoreFinding], objects: Int) {
         let path = NSTemporaryDirectory() + "/nacre-check-" + UUID().uuidString
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: path) }
         var model = Model()
         var options = options
-        options.keptSize = kept
+        options.keptSize = deferred
         try StoreDirectory(path).format(identity, options: options)
         do {
             let directory = try StoreDirectory(path)
@@ -79,15 +79,15 @@ import Wire
 
     /// The block is at its final location, or still in the journal.
     @Test(arguments: [0, 12 << 20] as [UInt64])
-    func corruptBlockIsFound(kept: UInt64) throws {
-        let result = try findings(kept: kept) { path in
+    func corruptBlockIsFound(deferred: UInt64) throws {
+        let result = try findings(deferred: deferred) { path in
             let file = try FileHandle(forUpdating: URL(fileURLWithPath: path + "/block"))
             defer { try? file.close() }
             let bytes = try Data(contentsOf: URL(fileURLWithPath: path + "/block"), options: .alwaysMapped)
             let at = try #require(
                 bytes.range(
                     of: Data(marked + marked),
-                    in: kept == 0 ? (64 << 10) + (4 << 20)..<bytes.count : 64 << 10..<bytes.count))
+                    in: deferred == 0 ? (64 << 10) + (4 << 20)..<bytes.count : 64 << 10..<bytes.count))
             try file.seek(toOffset: UInt64(at.lowerBound) + 4096 + 77)
             try file.write(contentsOf: Data([0]))
         }

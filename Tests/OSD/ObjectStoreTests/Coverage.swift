@@ -63,12 +63,12 @@ struct Coverage {
             ("journal wraps", Int(counters.wraps)), ("journal full", Int(counters.journalFull)),
             ("checkpoints", Int(counters.checkpoints)), ("quiet checkpoints", Int(counters.idleCheckpoints)),
             ("replayed records", Int(counters.replayedRecords)),
-            ("home writes", Int(counters.writebackWrites)), ("preparations", Int(counters.preparations)),
+            ("writeback writes", Int(counters.writebackWrites)), ("preparations", Int(counters.preparations)),
             ("merge reads", Int(counters.mergeReads)),
             ("shared units", Int(counters.sharedUnits)), ("copied units", Int(counters.copiedUnits)),
             ("layers", Int(counters.layers)), ("coalesced units", Int(counters.coalescedUnits)),
             ("loads", loads), ("crashes in a conversion", crashesInConversion),
-            ("small places", Int(counters.smallExtents)),
+            ("small extents", Int(counters.smallExtents)),
             ("holes", Int(counters.holes)), ("large writes", Int(counters.directBytes) / StoreLimits.unitSize),
         ]
         for step in CheckpointStep.allCases { all.append(("crashes at \(step)", crashesAtStep[step, default: 0])) }

@@ -140,7 +140,7 @@ import Testing
         }
         var calls = 0, isStarted = false
         while !isStarted {
-            var harness = try Harness(seed: baseSeed, journal: 1 << 20, kept: 0)
+            var harness = try Harness(seed: baseSeed, journal: 1 << 20, deferred: 0)
             let before = harness.device.bytes(at: StoreLimits.journalStart, count: 4096)
             try harness.submit(Transaction([.touch(harness.workload.objects[0])]))
             harness.store.endOfTurn()
@@ -170,9 +170,10 @@ import Testing
         DispatchQueue.concurrentPerform(iterations: min(seeds, 80)) { n in
             let seed = baseSeed &+ UInt64(n)
             do {
-                let kept: UInt64 = [0, 0, 256 << 10, 1 << 20][n % 4]
+                let deferred: UInt64 = [0, 0, 256 << 10, 1 << 20][n % 4]
                 var harness = try Harness(
-                    seed: seed, journal: 1 << 20, kept: kept, capacity: (2 << 20) + (64 << 10) + kept, objects: 3)
+                    seed: seed, journal: 1 << 20, deferred: deferred, capacity: (2 << 20) + (64 << 10) + deferred,
+                    objects: 3)
                 harness.workload.wholeUnits = true
                 for _ in 0..<40 {
                     for _ in 0..<harness.chooser.number(1..<80) { try harness.event() }
@@ -189,13 +190,14 @@ import Testing
 
     /// The journal wraps every few dozen writes, and blocks stay in it as long as possible.
     @Test(arguments: [64 << 10, 1 << 20, 4 << 20] as [UInt64])
-    func blocksInTheJournalSurviveManyLaps(kept: UInt64) {
+    func blocksInTheJournalSurviveManyLaps(deferred: UInt64) {
         let outcome = Mutex<(failures: [String], writebackWrites: UInt64)>(([], 0))
         let count = min(seeds, 60)
         DispatchQueue.concurrentPerform(iterations: count) { n in
             let seed = baseSeed &+ UInt64(n)
             do {
-                var harness = try Harness(seed: seed, journal: 1 << 20, kept: kept, capacity: 16 << 20, objects: 3)
+                var harness = try Harness(
+                    seed: seed, journal: 1 << 20, deferred: deferred, capacity: 16 << 20, objects: 3)
                 harness.options.blocksInMemory = 0
                 for _ in 0..<20 {
                     try harness.crash()

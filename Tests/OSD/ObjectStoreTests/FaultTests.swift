@@ -24,7 +24,7 @@ import Wire
     /// which to search for them.
     private func harness(_ n: Int) throws -> (harness: Harness, dataFrom: UInt64) {
         let staysInJournal = n % 4 >= 2
-        var harness = try Harness(seed: baseSeed &+ UInt64(n), kept: staysInJournal ? 1 << 20 : 0)
+        var harness = try Harness(seed: baseSeed &+ UInt64(n), deferred: staysInJournal ? 1 << 20 : 0)
         harness.options.blocksInMemory = 0
         harness.store = try SimulatedStore.open(harness.device, harness.keys, options: harness.options)
         return (harness, staysInJournal ? journalStart : harness.options.dataStart)
@@ -177,11 +177,11 @@ import Wire
     /// detected. Otherwise it would look like a torn tail, and the store would silently lose the record.
     @Test(arguments: 0..<12)
     func quietSecondAdvancesCommitPointOverLastRecord(n: Int) throws {
-        enum Target: CaseIterable { case header, journal, beside }
+        enum Target: CaseIterable { case header, journal, direct }
         let location = Target.allCases[n % 3]
         var harness = try loggedWork(seed: baseSeed &+ UInt64(n))
         let id = harness.workload.objects[0]
-        let data = harness.workload.bytes(location == .beside ? StoreLimits.unitSize : 4096)
+        let data = harness.workload.bytes(location == .direct ? StoreLimits.unitSize : 4096)
         try harness.submit(Transaction([.write(id, offset: 0, data: data)]))
         try harness.settle()
         #expect(!harness.store.isMarked)

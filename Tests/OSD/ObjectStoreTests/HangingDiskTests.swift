@@ -9,7 +9,7 @@ import Wire
 @Suite struct HangingDiskTests {
     /// The writes that a disk may hold back. Without the commit point or writeback, the journal would eventually fill
     /// up, and all writes would block.
-    enum Part: String, CaseIterable { case journal, superblock, home }
+    enum Part: String, CaseIterable { case journal, superblock, writeback }
 
     /// Submits a write of one block.
     private func write(_ harness: inout Harness) throws {
@@ -30,18 +30,18 @@ import Wire
 
     @Test(arguments: Part.allCases)
     func hangingWriteIsReported(part: Part) throws {
-        var harness = try Harness(seed: baseSeed, kept: 0)
+        var harness = try Harness(seed: baseSeed, deferred: 0)
         let dataStart = harness.options.dataStart
         harness.device.heldBack =
             switch part {
             case .journal: StoreLimits.journalStart..<dataStart
             case .superblock: 0..<StoreLimits.journalStart
-            case .home: dataStart..<UInt64.max
+            case .writeback: dataStart..<UInt64.max
             }
         try write(&harness)
         harness.store.requestCheckpoint()
         let (seconds, operation) = try #require(secondsUntilReported(&harness))
-        let name = part == .home ? "write-back" : "\(part)"
+        let name = part == .writeback ? "write-back" : "\(part)"
         #expect(seconds == StoreLimits.operationTimeoutSeconds && operation.contains("a \(name) operation"))
         // The store recovers by itself.
         harness.device.heldBack = 0..<0
@@ -63,7 +63,7 @@ import Wire
 
     /// A store with an object of 16 blocks, whose sixth block is unreadable.
     private func harnessWithBadSector() throws -> (Harness, Bytes) {
-        var harness = try Harness(seed: baseSeed, kept: 0)
+        var harness = try Harness(seed: baseSeed, deferred: 0)
         let data = harness.workload.bytes(StoreLimits.unitSize)
         try harness.submit(Transaction([.write(harness.workload.objects[0], offset: 0, data: data)]))
         try harness.settle()
@@ -149,7 +149,7 @@ import Wire
 
     /// Each write takes the longest time allowed, and the last flush takes longer still.
     @Test func slowDiskIsNotReportedAsHanging() throws {
-        var harness = try Harness(seed: baseSeed, kept: 0)
+        var harness = try Harness(seed: baseSeed, deferred: 0)
         for _ in 0..<5 {
             try write(&harness)
             harness.store.endOfTurn()

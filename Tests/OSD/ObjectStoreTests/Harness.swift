@@ -53,7 +53,7 @@ struct Harness {
 
     /// Without `isNewest`, the seed chooses the format.
     init(
-        seed: UInt64, journal: UInt64? = nil, kept: UInt64? = nil, capacity: UInt64 = 32 << 20, objects: Int? = nil,
+        seed: UInt64, journal: UInt64? = nil, deferred: UInt64? = nil, capacity: UInt64 = 32 << 20, objects: Int? = nil,
         isNewest: Bool? = nil
     ) throws {
         chooser = SeededGenerator(seed: seed ^ 0xdead_beef)
@@ -69,8 +69,8 @@ struct Harness {
         options.blocksInMemory = [0, 8, 64, 1000].randomElement(using: &chooser) ?? 8
         options.batchesInFlight = Int.random(in: 1...3, using: &chooser)
         options.preparedJournalLengths = 1
-        options.keptSize = kept ?? [0, 0, 256 << 10, 1 << 20].randomElement(using: &chooser) ?? 0
-        // Tests that damage the disk want to see the disk.
+        options.keptSize = deferred ?? [0, 0, 256 << 10, 1 << 20].randomElement(using: &chooser) ?? 0
+        // Tests that damage the disk must not read from the cache.
         options.dataCacheBytes = 0
         options.cachedObjects = [2, 100].randomElement(using: &chooser) ?? 2
         options.replaySortBytes = [1 << 10, 16 << 20].randomElement(using: &chooser) ?? 1 << 10

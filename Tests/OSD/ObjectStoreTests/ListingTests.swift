@@ -85,7 +85,7 @@ import Wire
         let before = try objects(parent, 1)
         #expect(before == ids.filter { $0.hash & 1 == 1 }.sorted())
         let written = harness.store.counters.journalBytes
-        let (kept, moved) = (log[..<10], log[10...])
+        let (retained, moved) = (log[..<10], log[10...])
         try harness.submit(
             Transaction([
                 .setGroupKeys(child, entries: Array(moved)),
@@ -95,7 +95,7 @@ import Wire
         #expect(harness.store.counters.journalBytes - written <= 8192)
         try harness.crash()
         #expect(try objects(parent, 2) + objects(child, 2) == before)
-        #expect(try harness.store.groupKeys(parent, limit: 100) == Array(kept))
+        #expect(try harness.store.groupKeys(parent, limit: 100) == Array(retained))
         #expect(try harness.store.groupKeys(child, limit: 100) == Array(moved))
         try harness.submit(Transaction([.setGroupKeys(parent, entries: Array(moved)), .removeGroup(child)]))
         try harness.settle()

@@ -81,10 +81,10 @@ extension [UInt8] {
     /// Truncates the array, or pads it with zeros.
     mutating func resize(to size: Int) {
         self = [UInt8](unsafeUninitializedCapacity: size) { target, count in
-            let kept = Swift.min(size, self.count)
+            let retained = Swift.min(size, self.count)
             let bytes = UnsafeMutableRawBufferPointer(target)
-            withUnsafeBytes { bytes.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[..<kept])) }
-            memset(target.baseAddress! + kept, 0, size - kept)
+            withUnsafeBytes { bytes.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[..<retained])) }
+            memset(target.baseAddress! + retained, 0, size - retained)
             count = size
         }
     }
@@ -190,7 +190,7 @@ struct Workload {
         }
     }
 
-    /// The last two look the same.
+    /// The last two names look identical.
     private static let attributes: [Name] = ["a0", "a1", "caf\u{e9}", "cafe\u{301}"]
 
     private mutating func operationOnVersions() -> Transaction.Operation {

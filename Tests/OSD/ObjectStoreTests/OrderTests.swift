@@ -62,13 +62,13 @@ import Wire
         try harness.submit(Transaction([.write(id, offset: 0, data: data)]))
         try harness.settle()
         try harness.device.flushNow()
-        let home = try diskOffset(data[0..<4096], in: harness)
+        let dataOffset = try diskOffset(data[0..<4096], in: harness)
         powerOff(&harness)
         // The data is lost in the power cut, and reappears after the next start.
-        harness.device.flipBit(at: home, bit: 0)
+        harness.device.flipBit(at: dataOffset, bit: 0)
         harness.store = try open(harness)
         #expect(try harness.store.stat(id) == 0)
-        harness.device.flipBit(at: home, bit: 0)
+        harness.device.flipBit(at: dataOffset, bit: 0)
         powerOff(&harness)
         harness.store = try open(harness)
         #expect(try harness.store.stat(id) == 0 && harness.store.attribute(id, "a") == Bytes("before"))
@@ -154,7 +154,7 @@ import Wire
     /// Writeback stops at the commit point. Beyond it is a directly written block, which a restart must find unchanged.
     @Test(arguments: 0..<4)
     func blocksAboveCommitPointStayInJournal(n: Int) throws {
-        var harness = try Harness(seed: baseSeed &+ UInt64(n), journal: 2 << 20, kept: 0, objects: 2)
+        var harness = try Harness(seed: baseSeed &+ UInt64(n), journal: 2 << 20, deferred: 0, objects: 2)
         harness.store = try open(harness)
         let ids = (0..<70).map { n in
             ObjectID(pool: PoolID(1), hash: UInt32(n) &* 0x9e37_79b9, name: ObjectName("o\(n)"), snap: .head)

@@ -4,7 +4,7 @@ import Storage
 import Testing
 import Wire
 
-/// What versions of an object share, what a write to them takes, and how whole copies become shared again.
+/// Block sharing between object versions: deltas, the space that writes need, and resharing of copies.
 @Suite struct SharingTests {
     private let head = ObjectID(pool: PoolID(1), hash: 5, name: ObjectName("disk"))
     private let unit = UInt64(StoreLimits.unitSize)
@@ -24,7 +24,7 @@ import Wire
         repeat { try harness.settle() } while harness.store.isResharing
     }
 
-    @Test func deltaNamesTheBlocksThatTheClosestVersionDoesNotShare() throws {
+    @Test func deltaListsBlocksNotSharedWithClosestVersion() throws {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20, isNewest: true)
         let data = harness.workload.bytes(2 * Int(unit))
         try run([.write(head, offset: 0, data: data), .clone(head, to: clone(1))], &harness)
@@ -59,7 +59,7 @@ import Wire
         #expect(harness.store.usage.used == (21 + 2 + 1) * unit)
     }
 
-    @Test func equalChecksumsAreNoReasonToShare() throws {
+    @Test func differentUnitsWithEqualChecksumsAreNotShared() throws {
         var harness = try Harness(seed: baseSeed, journal: 1 << 20, isNewest: true)
         let data = harness.workload.bytes(Int(unit))
         // Adding the polynomial to a block keeps its CRC.

@@ -151,7 +151,7 @@ import Wire
     }
 
     @Test(arguments: [(UInt32(0), UInt64(2), UInt64(1)), (2, 1, 0)])
-    func exportOfAPGHasItsShardsEvenWithoutACopy(seed: UInt32, shards: UInt64, copies: UInt64) throws {
+    func exportIncludesShardsOfPGWithoutReplica(seed: UInt32, shards: UInt64, copies: UInt64) throws {
         try withStores(2) { paths in
             try fillShards(paths[0])
             let (stream, summary) = try export(paths[0], only: PGID(pool: PoolID(3), seed: seed))
@@ -162,7 +162,7 @@ import Wire
     }
 
     /// Earlier releases must be able to import what a cluster of their level exports.
-    @Test(arguments: [FormatLevel(rawValue: 10), .newest]) func importTakesTheSpaceOfTheExportedStore(
+    @Test(arguments: [FormatLevel(rawValue: 10), .newest]) func importUsesSameSpaceAsExportedStore(
         level: FormatLevel
     ) throws {
         try withStores(2) { paths in
@@ -340,9 +340,9 @@ import Wire
             try fill(paths[0])
             let stream = try export(paths[0]).bytes
             var random = Seeded(#function)
-            let cuts = [0, 5, 11, 51, 52, 60, stream.count - 1] + (0..<6).map { stream.count / 7 * $0 + 3 }
-            for cut in cuts {
-                try refused(.foreign, paths[1]) { _ = try importing(Array(stream[..<cut]), into: paths[1]) }
+            let lengths = [0, 5, 11, 51, 52, 60, stream.count - 1] + (0..<6).map { stream.count / 7 * $0 + 3 }
+            for length in lengths {
+                try refused(.foreign, paths[1]) { _ = try importing(Array(stream[..<length]), into: paths[1]) }
             }
             for _ in 0..<12 {
                 var damaged = stream

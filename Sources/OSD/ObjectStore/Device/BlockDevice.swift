@@ -126,7 +126,7 @@ public protocol BlockDevice: AnyObject {
     /// Writes all of these, in any order.
     func writeNow(_ writes: [PositionedWrite]) throws(DeviceError)
     func flushNow() throws(DeviceError)
-    /// Blocking form of `grow`. If a `grow` is in progress, it only waits for that.
+    /// The blocking version of `grow`. If a `grow` is in progress, it only waits for that.
     func growNow(to size: UInt64) throws(DeviceError)
     func punchNow(at offset: UInt64, count: Int) throws(DeviceError)
     func fillNow(at offset: UInt64, count: Int) throws(DeviceError)

@@ -5,7 +5,7 @@
 final class BufferPool {
     /// Free buffers by size class: powers of two from one block to `largest`.
     private var free: [[UnsafeMutableRawPointer]]
-    private var keptBytes = 0
+    private var pooledBytes = 0
 
     init() { free = Array(repeating: [], count: StoreLimits.maxPooledBufferBytes.trailingZeroBitCount + 1) }
 
@@ -21,15 +21,15 @@ final class BufferPool {
 
     func take(_ size: Int) -> UnsafeMutableRawPointer {
         if let base = free[size.trailingZeroBitCount].popLast() {
-            keptBytes -= size
+            pooledBytes -= size
             return base
         }
         return .allocate(byteCount: size, alignment: StoreLimits.blockSize)
     }
 
     func recycle(_ base: UnsafeMutableRawPointer, size: Int) {
-        guard keptBytes + size <= StoreLimits.maxBufferPoolBytes else { return base.deallocate() }
-        keptBytes += size
+        guard pooledBytes + size <= StoreLimits.maxBufferPoolBytes else { return base.deallocate() }
+        pooledBytes += size
         free[size.trailingZeroBitCount].append(base)
     }
 }

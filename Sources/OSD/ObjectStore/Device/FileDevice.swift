@@ -29,7 +29,7 @@ public final class FileDevice: BlockDevice {
     /// One-line warnings about the file, for the administrator.
     private(set) var warnings: [String] = []
     /// Bytes that are kept free, because some allocated data needs new space when it is overwritten.
-    private var bytesKeptFree: UInt64 = 0
+    private var reservedBytes: UInt64 = 0
     private lazy var claims = SpaceClaims(directory: path.lastIndex(of: "/").map { String(path[...$0]) } ?? ".")
     private let unsafeNoFlush: Bool
     /// Vectors of the writes queued since the last submission. The kernel has copied them when the submission returns.
@@ -155,7 +155,7 @@ public final class FileDevice: BlockDevice {
     /// Reserving all shared bytes would make OSDs full that have enough space.
     func checkFile(journal: UInt64) {
         let found = space.inspect()
-        (warnings, bytesKeptFree) = (found.warnings, min(found.shared, journal))
+        (warnings, reservedBytes) = (found.warnings, min(found.shared, journal))
     }
 
     /// The file system's free bytes. During a growth, returns the value from before it. Makes a system call, so do not
@@ -164,7 +164,7 @@ public final class FileDevice: BlockDevice {
 
     private var left: UInt64 {
         let left = Self.freeBytes(onFileSystemOf: descriptor)
-        return left - min(left, bytesKeptFree)
+        return left - min(left, reservedBytes)
     }
 
     /// Free bytes on the file system of the journal and the metadata store; nil if that also holds the block file.

@@ -22,7 +22,7 @@ struct Journal {
     private var wantedCommitPoint: UInt64 = 0
 
     /// The batch that collects transactions.
-    private(set) var gathering: Batch?
+    private(set) var currentBatch: Batch?
     /// Closed batches that are not written yet.
     private var waiting = Queue<Batch>()
     /// Batches that are written but not committed, in order of LSN.
@@ -54,7 +54,7 @@ struct Journal {
 
     /// True when every batch is committed.
     @inline(__always)
-    var isIdle: Bool { gathering == nil && waiting.isEmpty && inFlight.isEmpty }
+    var isIdle: Bool { currentBatch == nil && waiting.isEmpty && inFlight.isEmpty }
 
     /// True while a record is in flight.
     @inline(__always)
@@ -70,33 +70,33 @@ struct Journal {
 
     /// The batch that collects transactions. Begins one if there is none.
     @inline(__always)
-    mutating func openBatch(nextObject: UInt64) -> Batch { gathering ?? beginBatch(nextObject: nextObject) }
+    mutating func openBatch(nextObject: UInt64) -> Batch { currentBatch ?? beginBatch(nextObject: nextObject) }
 
     private mutating func beginBatch(nextObject: UInt64) -> Batch {
         let batch = Batch(lsn: nextLSN)
         batch.nextObject = nextObject
         nextLSN += 1
-        gathering = batch
+        currentBatch = batch
         return batch
     }
 
     /// Closes the open batch, which then waits to be written.
     mutating func closeBatch() {
-        guard let batch = gathering else { return }
+        guard let batch = currentBatch else { return }
         waiting.append(batch)
-        gathering = nil
+        currentBatch = nil
     }
 
     /// Whether the gathering batch is to be closed at the end of a turn. While the device is busy, it gathers more.
     @inline(__always)
     var isBatchDue: Bool {
-        guard let gathering else { return false }
-        return mayBegin(gathering)
+        guard let currentBatch else { return false }
+        return mayBegin(currentBatch)
     }
 
     /// Whether the batch is still gathering, and would be written at once if it were closed.
     @inline(__always)
-    func mayBeginEarly(_ batch: Batch) -> Bool { gathering === batch && waiting.isEmpty && mayBegin(batch) }
+    func mayBeginEarly(_ batch: Batch) -> Bool { currentBatch === batch && waiting.isEmpty && mayBegin(batch) }
 
     /// Whether one more batch may be in flight. Small transactions collect in the meantime, so they form fewer batches.
     /// Twice as many large batches may be in flight, to keep the device busy.
@@ -148,8 +148,8 @@ struct Journal {
         let batch: Batch
         if let found = inFlight.first(where: { $0.lsn == lsn }) {
             batch = found
-        } else if let gathering, gathering.lsn == lsn {
-            batch = gathering
+        } else if let currentBatch, currentBatch.lsn == lsn {
+            batch = currentBatch
         } else if let found = waiting.first(where: { $0.lsn == lsn }) {
             batch = found
         } else {
@@ -195,7 +195,7 @@ struct Journal {
     }
 
     /// The superblock is on disk, and so is its commit point.
-    mutating func noteDurable(_ superblock: Superblock) {
+    mutating func markDurable(_ superblock: Superblock) {
         durableCommitPoint = max(durableCommitPoint, superblock.commitPoint)
     }
 
@@ -238,7 +238,7 @@ struct Journal {
 }
 
 extension Batch {
-    /// Encodes the header, keys and tables of the record that begins at `position`, and notes where it ends.
+    /// Encodes the header, keys and tables of the record that begins at `position`, and records where it ends.
     fileprivate func encode(into meta: BlockBuffer, at position: JournalPosition, _ superblock: Superblock) {
         let body = bodyBytes
         var at = meta.base + RecordHeader.size

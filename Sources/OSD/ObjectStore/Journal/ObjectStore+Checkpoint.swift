@@ -18,7 +18,7 @@ public enum CheckpointStep: CaseIterable, Sendable {
 enum CheckpointPhase: Equatable {
     case idle
     /// The commit point is being written, either to allow writeback or because it was requested.
-    case writingMark(JournalPosition?, Superblock)
+    case writingCommitPoint(JournalPosition?, Superblock)
     /// Blocks are being written back, because records after the position will overwrite them in the journal.
     case writingBack(JournalPosition)
     /// The device is being flushed.
@@ -45,7 +45,7 @@ extension ObjectStore {
     public var checkpointStep: CheckpointStep {
         switch checkpoint {
         case .idle: .idle
-        case .writingMark: .mark
+        case .writingCommitPoint: .mark
         case .writingBack: .writeback
         case .flushingDevice, .flushingKeys: .flush
         case .writingSuperblock: .superblock
@@ -56,20 +56,21 @@ extension ObjectStore {
         switch checkpoint {
         case .idle:
             guard
-                isCheckpointWanted || journal.freeBytes(superblock) < superblock.journalLength / 2 || metadata.changes.hasEnded
+                isCheckpointWanted || journal.freeBytes(superblock) < superblock.journalLength / 2
+                    || metadata.changes.hasEnded
                     || metadata.changes.activeBytes > StoreLimits.checkpointKeyBytes
             else { return writeSuperblockIfDue() }
             if !metadata.changes.hasEnded { closeGeneration() }
             // A checkpoint begins when the last record of the oldest generation is committed.
             guard let target = metadata.changes.firstEnd else { return }
             if journal.durableCommitPoint < target.lsn - 1 {
-                checkpoint = .writingMark(target, writeSuperblock(position: superblock.position))
+                checkpoint = .writingCommitPoint(target, writeSuperblock(position: superblock.position))
             } else {
                 checkpoint = .writingBack(target)
                 advanceCheckpoint()
             }
         case .writingBack(let target):
-            guard writeback.kept.isEmpty(before: geometry.firstKeptIndex(at: target.offset)) else { return }
+            guard writeback.deferred.isEmpty(before: geometry.firstDeferredIndex(at: target.offset)) else { return }
             device.flush(tag: IOTag(.flush, 0))
             var own = KeyBatchWriter(capacity: 64)
             own.put(StoreKeys.binding, Binding(store: superblock.identity.store, lsn: target.lsn).encoded())
@@ -85,7 +86,7 @@ extension ObjectStore {
                 metadata.endFlush()
                 checkpoint = .writingSuperblock(writeSuperblock(position: target))
             }
-        case .flushingDevice, .writingSuperblock, .writingMark:
+        case .flushingDevice, .writingSuperblock, .writingCommitPoint:
             break
         }
     }
@@ -94,7 +95,8 @@ extension ObjectStore {
     /// search the pending changes until more writes trigger a checkpoint.
     func checkpointWhenIdle() {
         guard checkpoint == .idle, !isCheckpointWanted,
-            metadata.changes.activeBytes >= StoreLimits.idleKeyThreshold(journal: superblock.journalLength) || writeback.needsCheckpoint(replayStart: superblock.position.offset)
+            metadata.changes.activeBytes >= StoreLimits.idleKeyThreshold(journal: superblock.journalLength)
+                || writeback.needsCheckpoint(replayStart: superblock.position.offset)
         else { return }
         requestCheckpoint()
         ownCounters.idleCheckpoints += 1
@@ -104,7 +106,7 @@ extension ObjectStore {
     /// record has carried.
     private func writeSuperblockIfDue() {
         guard journal.isCommitPointDue || allocator.conversion.isVersionWriteDue else { return }
-        checkpoint = .writingMark(nil, writeSuperblock(position: superblock.position))
+        checkpoint = .writingCommitPoint(nil, writeSuperblock(position: superblock.position))
     }
 
     /// Closes the active generation of key changes, unless it is empty.
@@ -136,15 +138,15 @@ extension ObjectStore {
     func completeSuperblock() {
         superblockBuffer = nil
         // The other superblock copy was written earlier, and the version never decreases.
-        if superblock.version == Superblock.newestVersion { allocator.noteVersionWritten() }
+        if superblock.version == Superblock.newestVersion { allocator.markVersionWritten() }
         switch checkpoint {
-        case .writingMark(let target, let next):
+        case .writingCommitPoint(let target, let next):
             superblock = next
-            journal.noteDurable(next)
+            journal.markDurable(next)
             checkpoint = target.map { .writingBack($0) } ?? .idle
         case .writingSuperblock(let next):
             superblock = next
-            journal.noteDurable(next)
+            journal.markDurable(next)
             checkpoint = .idle
             ownCounters.checkpoints += 1
             allocator.refreshGrowable()

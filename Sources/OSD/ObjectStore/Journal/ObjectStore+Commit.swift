@@ -34,7 +34,7 @@ extension ObjectStore {
     private func writeToRing(_ batch: Batch, parts: [UnsafeRawBufferPointer]) {
         let length = superblock.ringLength
         let overwritten = (batch.end.offset - min(batch.end.offset, length)) / UInt64(StoreLimits.blockSize)
-        precondition(writeback.kept.isEmpty(before: overwritten), "record \(batch.lsn) goes over blocks that are not home")
+        precondition(writeback.deferred.isEmpty(before: overwritten), "record \(batch.lsn) overwrites deferred blocks")
         let offset = (batch.end.offset - UInt64(batch.recordBytes)) % length
         let tag = IOTag(.journal, batch.lsn)
         let bytesToEnd = Int(length - offset)
@@ -76,15 +76,15 @@ extension ObjectStore {
         metadata.committed(batch)
         recent.committed(batch)
         writeback.committed(batch)
-        for extent in batch.freed { forget(extent) }
+        for extent in batch.freed { invalidate(extent) }
         allocator.committed(batch)
     }
 
     /// Drops the content of a freed extent.
-    private func forget(_ extent: UnitExtent) {
+    private func invalidate(_ extent: UnitExtent) {
         let blocks = geometry.blocks(of: extent)
         writeback.discard(blocks)
         recent.discard(blocks)
-        for block in blocks { forgetRead(at: block) }
+        for block in blocks { invalidateBlock(at: block) }
     }
 }

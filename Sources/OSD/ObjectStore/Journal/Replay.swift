@@ -31,7 +31,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
     /// Numbers in the file of blocks whose newest content is lost, unless it had reached its final location.
     private var lostBlocks: Set<UInt64> = []
     /// The blocks that are still in the journal after replay.
-    package private(set) var kept = KeptBlocks()
+    package private(set) var deferred = DeferredBlocks()
     /// The state of the format conversion after replay.
     package private(set) var conversion = FormatConversion()
 
@@ -78,25 +78,28 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         }
         let holes = try applyKeys(of: records)
         let blockSize = UInt64(StoreLimits.blockSize)
-        let oldest = (superblock.position.offset - min(superblock.position.offset, superblock.keptLength)) / blockSize
-        kept = try .stored(
-            in: keys, within: oldest..<end.offset / blockSize, homesFrom: superblock.dataStart / blockSize)
+        let oldest =
+            (superblock.position.offset - min(superblock.position.offset, superblock.deferredLength)) / blockSize
+        deferred = try .stored(
+            in: keys, within: oldest..<end.offset / blockSize, firstDataBlock: superblock.dataStart / blockSize)
         findBlocks(of: records)
         // The extents of these blocks were freed. Writing there would take space that may not be available.
-        for (finalBlock, _) in kept.all where holes.contains(unit(of: finalBlock) / UInt32(StoreLimits.unitsPerHole)) {
-            kept.remove(finalBlock)
+        for (finalBlock, _) in deferred.all
+        where holes.contains(unit(of: finalBlock) / UInt32(StoreLimits.unitsPerHole)) {
+            deferred.remove(finalBlock)
         }
         lostBlocks = lostBlocks.filter { !holes.contains(unit(of: $0) / UInt32(StoreLimits.unitsPerHole)) }
         // New records continue at the end, and overwrite blocks from the previous lap.
-        let leaving = kept.blocks(in: oldest..<(end.offset - min(end.offset, superblock.keptLength)) / blockSize)
+        let leaving = deferred.blocks(
+            in: oldest..<(end.offset - min(end.offset, superblock.deferredLength)) / blockSize)
         try writeBack(leaving)
         try attempt { () throws(DeviceError) in try device.flushNow() }
-        for (finalBlock, _) in leaving { kept.remove(finalBlock) }
+        for (finalBlock, _) in leaving { deferred.remove(finalBlock) }
         let isNew = superblock.incarnation == 1 && superblock.version == Superblock.newestVersion
         try write { writer in
             // A new store's unit map is empty, so it needs no conversion.
-            if isNew { writer.put(StoreKeys.conversion, conversion.noteStored(before: 0, of: 0, lsn: 0)) }
-            kept.writeChanges(into: &writer)
+            if isNew { writer.put(StoreKeys.conversion, conversion.recordProgress(before: 0, of: 0, lsn: 0)) }
+            deferred.writeChanges(into: &writer)
             // Record the losses, because these journal records are never replayed again.
             for block in lostBlocks.sorted() { writer.put(StoreKeys.lost(block), .empty) }
             writer.put(StoreKeys.binding, Binding(store: superblock.identity.store, lsn: end.lsn).encoded())
@@ -122,22 +125,22 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         }
     }
 
-    /// Notes where the newest content of each journalled block is.
+    /// Records where the newest content of each journalled block is.
     private mutating func findBlocks(of records: [Record]) {
         for record in records {
             // A directly written unit was new, so blocks that the same record journals for it are newer.
             for entry in record.direct {
-                kept.remove(entry.block)
+                deferred.remove(entry.block)
                 lostBlocks.remove(entry.block)
             }
             let first = (record.header.offset + UInt64(record.header.metaBytes)) / UInt64(StoreLimits.blockSize)
             for (n, entry) in record.journalled.enumerated() {
                 if record.damaged.contains(n) {
                     // The block may have been written back since.
-                    kept.remove(entry.block)
+                    deferred.remove(entry.block)
                     lostBlocks.insert(entry.block)
                 } else {
-                    kept.put(entry.block, at: first + UInt64(n))
+                    deferred.put(entry.block, at: first + UInt64(n))
                     lostBlocks.remove(entry.block)
                 }
             }

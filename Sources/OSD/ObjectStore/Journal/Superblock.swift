@@ -16,7 +16,7 @@ struct JournalPosition: Hashable {
 /// | offset | bytes | what |
 /// |---|---|---|
 /// | 0 | 8 | `NACREOSD` |
-/// | 8 | 4 | format version: 6 or 5; 4, and 2 without kept length, are read |
+/// | 8 | 4 | format version: 6 or 5; 4, and 2 without deferred length, are read |
 /// | 12 | 4 | OSD number |
 /// | 16 | 16 | cluster |
 /// | 32 | 16 | store |
@@ -30,7 +30,7 @@ struct JournalPosition: Hashable {
 /// | 100 | 8 | commit point: highest LSN known complete when this was written |
 /// | 108 | 8 | next object number |
 /// | 116 | 8 | salt, or 0 in stores that were made without one |
-/// | 124 | 8 | kept length: of the part before the start of replay, where blocks stay |
+/// | 124 | 8 | deferred length: the part before the start of replay, which holds deferred blocks |
 /// | 132 | 8 | how much of the space of both has been prepared |
 /// | 4092 | 4 | CRC32C of the bytes before |
 package struct Superblock: Equatable {
@@ -53,7 +53,7 @@ package struct Superblock: Equatable {
     package var nextObject: UInt64
     /// A random value that never leaves the store. See `journalID`.
     var salt: UInt64
-    var keptLength: UInt64
+    var deferredLength: UInt64
     var prepared: UInt64
 
     /// The store id in journal records. The store's real id is in the map that every client has. With that alone, a
@@ -61,7 +61,7 @@ package struct Superblock: Equatable {
     var journalID: UInt64 { identity.store.low ^ salt }
 
     /// Bytes of the ring that the journal is written into.
-    var ringLength: UInt64 { journalLength + keptLength }
+    var ringLength: UInt64 { journalLength + deferredLength }
 
     /// Where the first data unit begins.
     package var dataStart: UInt64 { StoreLimits.journalStart + ringLength }
@@ -86,7 +86,7 @@ package struct Superblock: Equatable {
             writer.writeU64(commitPoint)
             writer.writeU64(nextObject)
             writer.writeU64(salt)
-            writer.writeU64(keptLength)
+            writer.writeU64(deferredLength)
             writer.writeU64(prepared)
         }
         _ = buffer.initializeMemory(as: UInt8.self, repeating: 0)
@@ -127,7 +127,7 @@ package struct Superblock: Equatable {
             commitPoint = try reader.readU64()
             nextObject = try reader.readU64()
             salt = try reader.readU64()
-            keptLength = version > 2 ? try reader.readU64() : 0
+            deferredLength = version > 2 ? try reader.readU64() : 0
             prepared = version > 2 ? try reader.readU64() : journalLength
         } catch let error as StoreError {
             throw error
@@ -135,13 +135,13 @@ package struct Superblock: Equatable {
             return nil
         }
         guard journalLength >= StoreLimits.smallestJournal, journalLength <= StoreLimits.largestJournal,
-            journalLength % UInt64(StoreLimits.unitSize) == 0, keptLength <= StoreLimits.maxKeptJournalBytes,
-            keptLength % UInt64(StoreLimits.unitSize) == 0
+            journalLength % UInt64(StoreLimits.unitSize) == 0, deferredLength <= StoreLimits.maxDeferredJournalBytes,
+            deferredLength % UInt64(StoreLimits.unitSize) == 0
         else { return nil }
     }
 
     init(
-        version: UInt32, identity: StoreIdentity, journalLength: UInt64, keptLength: UInt64, prepared: UInt64,
+        version: UInt32, identity: StoreIdentity, journalLength: UInt64, deferredLength: UInt64, prepared: UInt64,
         capacity: UInt64, salt: UInt64
     ) {
         self.version = version
@@ -149,8 +149,8 @@ package struct Superblock: Equatable {
         generation = 1
         incarnation = 1
         self.journalLength = journalLength
-        self.keptLength = keptLength
-        self.prepared = min(prepared, journalLength + keptLength)
+        self.deferredLength = deferredLength
+        self.prepared = min(prepared, journalLength + deferredLength)
         self.capacity = capacity
         self.salt = salt
         position = JournalPosition(lsn: 1, offset: 0, previous: 0)

@@ -7,8 +7,8 @@ import KeyValueStore
 /// be written back. Blocks are written back when the journal is about to begin another lap over them. This also happens
 /// in seconds with few writes, since long reads are slower while blocks are scattered.
 ///
-/// The journal is longer than the part that is replayed at startup. No record overwrites the `keptLength` bytes before
-/// the start of replay, so the metadata store may say that blocks are there.
+/// The journal is longer than the part that is replayed at startup. No record overwrites the `deferredLength` bytes
+/// before the start of replay, so the metadata store may say that blocks are there.
 ///
 /// One round of writeback runs at a time, so at most one write to each final location is in flight.
 final class Writeback<Device: BlockDevice> {
@@ -16,16 +16,16 @@ final class Writeback<Device: BlockDevice> {
     private let geometry: StoreGeometry
     private let buffers: BufferPool
     /// The journal locations of committed blocks that have not been written back yet.
-    private(set) var kept: KeptBlocks
+    private(set) var deferred: DeferredBlocks
     private var current: WritebackRound?
-    /// How many more rounds may start in this quiet second.
+    /// How many more writeback rounds may start in this quiet second.
     private var idleWritebacks = 0
     private var writebackWrites: UInt64 = 0
     private var writebackBytes: UInt64 = 0
 
-    init(device: Device, geometry: StoreGeometry, buffers: BufferPool, kept: KeptBlocks) {
+    init(device: Device, geometry: StoreGeometry, buffers: BufferPool, deferred: DeferredBlocks) {
         self.device = device
-        (self.geometry, self.buffers, self.kept) = (geometry, buffers, kept)
+        (self.geometry, self.buffers, self.deferred) = (geometry, buffers, deferred)
     }
 
     func addCounters(to counters: inout StoreCounters) {
@@ -40,25 +40,25 @@ final class Writeback<Device: BlockDevice> {
     func committed(_ batch: Batch) {
         // The blocks are at the end of the record.
         let first = batch.end.offset / UInt64(StoreLimits.blockSize) - UInt64(batch.blocks.count)
-        for index in batch.blocks.indices { kept.put(batch.blocks[index].entry.block, at: first + UInt64(index)) }
+        for index in batch.blocks.indices { deferred.put(batch.blocks[index].entry.block, at: first + UInt64(index)) }
     }
 
     /// Drops the blocks of a freed extent.
     func discard(_ blocks: Range<UInt64>) {
-        if kept.mayHave(anyOf: blocks) { for block in blocks { kept.remove(block) } }
+        if deferred.mayHave(anyOf: blocks) { for block in blocks { deferred.remove(block) } }
     }
 
     /// Drops the blocks whose final locations match. It visits every block, so it is only for startup.
     func discard(where isFreed: (UInt64) -> Bool) {
-        for (finalBlock, _) in kept.all where isFreed(finalBlock) { kept.remove(finalBlock) }
+        for (finalBlock, _) in deferred.all where isFreed(finalBlock) { deferred.remove(finalBlock) }
     }
 
     /// Writes the block lists that have changed since the last checkpoint.
-    func writeBlockLists(into writer: inout KeyBatchWriter) { kept.writeChanges(into: &writer) }
+    func writeBlockLists(into writer: inout KeyBatchWriter) { deferred.writeChanges(into: &writer) }
 
     /// The block number on the device that has the block's newest content: in the journal, or its final location.
     func location(of finalBlock: UInt64) -> UInt64 {
-        guard let journalIndex = kept.journalIndex(of: finalBlock) else { return finalBlock }
+        guard let journalIndex = deferred.journalIndex(of: finalBlock) else { return finalBlock }
         return geometry.block(ofJournal: journalIndex)
     }
 
@@ -68,7 +68,7 @@ final class Writeback<Device: BlockDevice> {
     var deviceWork: DeviceWork? {
         guard let round = current else { return nil }
         let left = round.reads + round.writes + round.blocks.count - round.next
-        return DeviceWork(kind: .home, number: round.first, left: left)
+        return DeviceWork(kind: .writeback, number: round.first, left: left)
     }
 
     /// Starts a round with the oldest blocks, if one is due. `head` is the journal offset of the next record.
@@ -76,12 +76,12 @@ final class Writeback<Device: BlockDevice> {
     /// A durable commit point must cover all records before the offset `covered`. Later blocks are not written back,
     /// because replay must find the direct writes of uncovered records unchanged.
     func startRound(before covered: UInt64, head: UInt64) {
-        guard current == nil, let oldest = kept.oldest else { return }
-        let due = geometry.firstKeptIndex(at: head)
+        guard current == nil, let oldest = deferred.oldest else { return }
+        let due = geometry.firstDeferredIndex(at: head)
         let end = min(oldest + UInt64(StoreLimits.blocksPerWriteback), covered / UInt64(StoreLimits.blockSize))
         guard oldest < due || idleWritebacks > 0, oldest < end else { return }
         if oldest >= due { idleWritebacks -= 1 }
-        let blocks = kept.blocks(in: oldest..<end)
+        let blocks = deferred.blocks(in: oldest..<end)
         let count = Int(blocks[blocks.count - 1].journalIndex - oldest) + 1
         let buffer = BlockBuffer(count: count * StoreLimits.blockSize, from: buffers)
         current = WritebackRound(buffer: buffer, first: oldest, blocks: blocks.sorted { $0.finalBlock < $1.finalBlock })
@@ -100,7 +100,7 @@ final class Writeback<Device: BlockDevice> {
                 start: buffer.base + part.lowerBound * blockSize, count: part.count * blockSize)
             let start = geometry.block(ofJournal: journalIndex + UInt64(part.lowerBound))
             device.read(
-                into: target, at: start * UInt64(blockSize), tag: IOTag(.recall, UInt64(part.lowerBound)))
+                into: target, at: start * UInt64(blockSize), tag: IOTag(.writebackRead, UInt64(part.lowerBound)))
         }
     }
 
@@ -118,7 +118,7 @@ final class Writeback<Device: BlockDevice> {
             }
             // The stale content at the final location fails its checksum, so the next read or scrub repairs it from
             // another copy.
-            if kept.journalIndex(of: block.finalBlock) == block.journalIndex { kept.remove(block.finalBlock) }
+            if deferred.journalIndex(of: block.finalBlock) == block.journalIndex { deferred.remove(block.finalBlock) }
         }
     }
 
@@ -128,17 +128,17 @@ final class Writeback<Device: BlockDevice> {
         var next = round.next, writes = round.writes
         // On a hard disk, a read waits for each write before it. So after a recent read, several writes are in flight
         // only if the journal needs the space.
-        let mayRunInParallel = secondsSinceRead > 1 || round.first < geometry.firstKeptIndex(at: head)
+        let mayRunInParallel = secondsSinceRead > 1 || round.first < geometry.firstDeferredIndex(at: head)
         while writes < (mayRunInParallel ? StoreLimits.writebackWritesInFlight : 1), next < round.blocks.count {
             let first = round.blocks[next]
             next += 1
             // The block was written again in the meantime, or its unit was freed.
-            guard kept.journalIndex(of: first.finalBlock) == first.journalIndex else { continue }
+            guard deferred.journalIndex(of: first.finalBlock) == first.journalIndex else { continue }
             var parts = [UnsafeRawBufferPointer(round.content(of: first.journalIndex))]
             var count = 1
             while count < StoreLimits.blocksPerWritebackWrite, next < round.blocks.count,
                 round.blocks[next].finalBlock == first.finalBlock + UInt64(count),
-                kept.journalIndex(of: round.blocks[next].finalBlock) == round.blocks[next].journalIndex
+                deferred.journalIndex(of: round.blocks[next].finalBlock) == round.blocks[next].journalIndex
             {
                 parts.append(joining: UnsafeRawBufferPointer(round.content(of: round.blocks[next].journalIndex)))
                 next += 1
@@ -148,7 +148,7 @@ final class Writeback<Device: BlockDevice> {
             writebackBytes += UInt64(count * StoreLimits.blockSize)
             writes += 1
             device.write(
-                parts, at: first.finalBlock * UInt64(StoreLimits.blockSize), durable: false, tag: IOTag(.home, 0))
+                parts, at: first.finalBlock * UInt64(StoreLimits.blockSize), durable: false, tag: IOTag(.writeback, 0))
         }
         current?.next = next
         current?.writes = writes
@@ -165,8 +165,8 @@ final class Writeback<Device: BlockDevice> {
 
     private func endRound() {
         guard let round = current else { return }
-        for block in round.blocks where kept.journalIndex(of: block.finalBlock) == block.journalIndex {
-            kept.remove(block.finalBlock)
+        for block in round.blocks where deferred.journalIndex(of: block.finalBlock) == block.journalIndex {
+            deferred.remove(block.finalBlock)
         }
         current = nil
     }
@@ -189,7 +189,7 @@ final class Writeback<Device: BlockDevice> {
 
     /// Whether writeback is waiting for a checkpoint, because a restart would still replay the blocks' records.
     func needsCheckpoint(replayStart: UInt64) -> Bool {
-        guard kept.count >= StoreLimits.blocksPerWriteback, let oldest = kept.oldest else { return false }
+        guard deferred.count >= StoreLimits.blocksPerWriteback, let oldest = deferred.oldest else { return false }
         return oldest >= replayStart / UInt64(StoreLimits.blockSize)
     }
 }

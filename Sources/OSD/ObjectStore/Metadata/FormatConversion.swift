@@ -37,10 +37,10 @@ package struct FormatConversion {
     /// True while the superblocks still need the new version written.
     var isVersionWriteDue: Bool { isAllowed && !hasNewVersion }
 
-    mutating func noteVersionWritten() { hasNewVersion = true }
+    mutating func markVersionWritten() { hasNewVersion = true }
 
     /// The record with this LSN stores the pages before `end`, of `total`. Returns the new value of the key `V`.
-    mutating func noteStored(before end: UInt32, of total: UInt32, lsn: UInt64) -> Bytes {
+    mutating func recordProgress(before end: UInt32, of total: UInt32, lsn: UInt64) -> Bytes {
         (storedPages, lastLSN) = (end < total ? end : Self.complete, lsn)
         return .encoding(capacity: 4) { [storedPages] in $0.writeU32(storedPages) }
     }

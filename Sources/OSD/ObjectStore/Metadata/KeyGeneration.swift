@@ -9,8 +9,8 @@ import Wire
 /// committed.
 ///
 /// Changes are kept as they were logged, which costs a write almost nothing. Only a reader that looks up a key pays for
-/// sorting the keys of its kind. The records of objects and units are looked up much more often, and only singly, so they
-/// are found by their hashes instead.
+/// sorting the keys of its kind. The records of objects and units are looked up much more often, and only singly, so
+/// they are found by their hashes instead.
 struct KeyGeneration {
     /// All changes.
     private(set) var logged = LoggedKeys()
@@ -46,8 +46,8 @@ struct KeyGeneration {
         return ordered.newest
     }
 
-    /// The newest change of an object's or a unit's record. It ignores removals of ranges, which concern only the units of
-    /// objects that no longer exist.
+    /// The newest change of an object's or a unit's record. It ignores removals of ranges, which concern only the units
+    /// of objects that no longer exist.
     mutating func change(ofRecord key: Bytes) -> KeyChange? {
         for batch in logged.batches[hashedBatches...] {
             batch.forEach { key, value in
@@ -60,7 +60,7 @@ struct KeyGeneration {
         return KeyChange(key: key, value: change.value.map { Bytes(copying: $0) })
     }
 
-    /// Notes that keys of the object are among the changes.
+    /// Records that keys of the object are among the changes.
     mutating func markChanged(_ object: ObjectID) {
         let bit = Int(object.reversedHash) & (Self.objectBits - 1)
         changedObjects[bit >> 6] |= 1 << UInt64(bit & 63)

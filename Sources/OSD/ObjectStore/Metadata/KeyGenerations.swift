@@ -33,7 +33,7 @@ struct KeyGenerations {
     /// A batch of changes is closed.
     mutating func closed(_ batch: Batch) { active.closed(batch) }
 
-    /// Notes that keys of the object are among the changes.
+    /// Records that keys of the object are among the changes.
     mutating func markChanged(_ object: ObjectID) { active.markChanged(object) }
 
     /// False when the metadata store has the current record and units of the object.

@@ -31,10 +31,10 @@ package struct KeyTable: Sendable {
         }
     }
 
-    /// Notes a change; nil removes the key.
+    /// Records a change; nil removes the key.
     package mutating func set(_ key: Bytes, _ value: Bytes?) { changes.set(key, value) }
 
-    /// Notes that the keys of a range are removed.
+    /// Records that the keys of a range are removed.
     package mutating func removeRange(_ range: KeyRange) {
         changes.removeRange(range.lower, range.upper)
         removed.insert(range)

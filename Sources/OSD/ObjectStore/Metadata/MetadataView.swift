@@ -148,7 +148,7 @@ final class MetadataView<Keys: KeyValueStore> {
     /// not be sorted, for example when PGs trim their logs.
     func hasManyStoredKeys(from lower: Bytes, to upper: Bytes) throws(StoreError) -> Bool {
         var count = 0
-        if lower[0] == StoreKeys.groupTag { blockingReads += 1 }
+        if lower[0] == StoreKeys.pgTag { blockingReads += 1 }
         do throws(KeyValueError) {
             try keys.scan(from: lower, to: upper) { _, _ in
                 count += 1
@@ -178,12 +178,12 @@ final class MetadataView<Keys: KeyValueStore> {
                 return found.count < limit && examined < examining
             }
         }
-        let isCutShort = found.count == limit || examined == examining
+        let isTruncated = found.count == limit || examined == examining
         var result = ObjectListing()
         do throws(WireError) {
             result.objects.reserveCapacity(found.count)
             for key in found { result.objects.append(try StoreKeys.objectID(key)) }
-            if isCutShort {
+            if isTruncated {
                 result.last = try last.map { key throws(WireError) in try StoreKeys.objectID(key) } ?? after
             }
         } catch {
@@ -244,7 +244,7 @@ final class MetadataView<Keys: KeyValueStore> {
     }
 
     func groups() throws(StoreError) -> [PGID] {
-        let all = Bytes([StoreKeys.groupTag])
+        let all = Bytes([StoreKeys.pgTag])
         let end = StoreKeys.end(ofPrefix: all)
         var from = all
         var result: [PGID] = []
@@ -256,9 +256,9 @@ final class MetadataView<Keys: KeyValueStore> {
             }
             guard let found else { return result }
             do throws(WireError) {
-                let group = try StoreKeys.groupID(found)
-                result.append(group)
-                from = StoreKeys.end(ofPrefix: StoreKeys.group(group, .empty))
+                let pg = try StoreKeys.pgID(found)
+                result.append(pg)
+                from = StoreKeys.end(ofPrefix: StoreKeys.group(pg, .empty))
             } catch {
                 throw StoreError(.failed, "metadata store: \(error)")
             }

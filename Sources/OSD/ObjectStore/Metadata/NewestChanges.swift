@@ -1,8 +1,8 @@
 import Glibc
 import Wire
 
-/// The newest change of each of many keys, found by the key's hash. It refers to the memory of logged batches, which its
-/// owner must keep.
+/// The newest change of each of many keys, found by the key's hash. It refers to the memory of logged batches, which
+/// its owner must keep.
 ///
 /// Sendable: that memory never changes.
 struct NewestChanges: @unchecked Sendable {

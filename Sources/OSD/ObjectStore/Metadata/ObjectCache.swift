@@ -68,7 +68,7 @@ struct ObjectCache {
     }
 
     /// The transaction being applied changes the object.
-    mutating func noteChange(of object: CachedObject) {
+    mutating func recordChange(of object: CachedObject) {
         guard !object.touched else { return }
         object.touched = true
         changed.append(object)

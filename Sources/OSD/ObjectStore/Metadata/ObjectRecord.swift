@@ -1,7 +1,7 @@
 import Storage
 import Wire
 
-/// What the store knows about one object, kept under its key.
+/// The metadata of one object, stored under the object's key.
 ///
 /// | bytes | what |
 /// |---|---|

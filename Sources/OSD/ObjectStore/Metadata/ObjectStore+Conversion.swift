@@ -11,7 +11,9 @@ extension ObjectStore {
     public var conversionState: ConversionState {
         guard superblock.version == Superblock.newestVersion else { return .notBegun }
         if allocator.conversion.isComplete, allocator.conversion.lastLSN <= journal.committedLSN { return .done }
-        return .underway(percent: UInt8(min(99, UInt64(allocator.conversion.storedPages) * 100 / UInt64(max(1, allocator.pageCount)))))
+        return .underway(
+            percent: UInt8(
+                min(99, UInt64(allocator.conversion.storedPages) * 100 / UInt64(max(1, allocator.pageCount)))))
     }
 
     /// Stores the next pages of the unit map, once the previous ones are committed.

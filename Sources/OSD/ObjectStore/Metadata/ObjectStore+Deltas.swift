@@ -1,6 +1,6 @@
 import Storage
 
-/// What the versions of an object share. Only the locations of blocks are compared, never their checksums.
+/// Finds the blocks that versions of an object share. Only the locations of blocks are compared, never their checksums.
 extension ObjectStore {
     /// How the object differs from the candidate with which it shares the most blocks; nil if it shares none. The first
     /// candidate wins a tie.
@@ -9,14 +9,14 @@ extension ObjectStore {
         let own = try units(of: id)
         var best: (id: ObjectID, units: [UnitRecord?], shared: Int)?
         for candidate in candidates {
-            let theirs = try units(of: candidate)
+            let baseUnits = try units(of: candidate)
             var shared = 0
-            for index in 0..<min(own.count, theirs.count) {
-                if let unit = own[index], let other = theirs[index] {
+            for index in 0..<min(own.count, baseUnits.count) {
+                if let unit = own[index], let other = baseUnits[index] {
                     shared += unit.blocks(sharedWith: other).nonzeroBitCount
                 }
             }
-            if shared > best?.shared ?? 0 { best = (candidate, theirs, shared) }
+            if shared > best?.shared ?? 0 { best = (candidate, baseUnits, shared) }
         }
         return best.map { ObjectDelta(base: $0.id, differences: Self.differences(own, $0.units, upTo: size)) }
     }
@@ -35,11 +35,12 @@ extension ObjectStore {
         return (0..<object.unitCount).map(object.unit)
     }
 
-    private static func differences(_ own: [UnitRecord?], _ theirs: [UnitRecord?], upTo size: UInt64) -> [Range<UInt64>]
-    {
+    private static func differences(_ own: [UnitRecord?], _ baseUnits: [UnitRecord?], upTo size: UInt64) -> [Range<
+        UInt64
+    >] {
         var ranges: [Range<UInt64>] = []
-        for index in 0..<max(own.count, theirs.count) {
-            let (unit, other) = (index < own.count ? own[index] : nil, index < theirs.count ? theirs[index] : nil)
+        for index in 0..<max(own.count, baseUnits.count) {
+            let (unit, other) = (index < own.count ? own[index] : nil, index < baseUnits.count ? baseUnits[index] : nil)
             var blocks = (unit?.present ?? 0) | (other?.present ?? 0)
             if let unit, let other { blocks &= ~unit.blocks(sharedWith: other) }
             while blocks != 0 {

@@ -9,7 +9,7 @@ public struct ObjectListing: Sendable {
     public var last: ObjectID?
 }
 
-/// Which objects exist, and where they hold data. Answered at once, like all reads except those of data.
+/// Which objects exist, and where they hold data. These calls are synchronous, like all metadata reads.
 ///
 /// The objects of a PG are one range in the order of their bit-reversed hashes. When a PG is split, it keeps the first
 /// half of its range, and its child gets the other. A merge is the reverse. No object's key changes, and one

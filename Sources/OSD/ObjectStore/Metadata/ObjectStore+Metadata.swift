@@ -2,7 +2,7 @@ import KeyValueStore
 import Storage
 import Wire
 
-/// Reads of everything except data. They are answered at once, and see everything submitted, committed or not.
+/// Metadata reads. They are synchronous, and see everything submitted, committed or not.
 extension ObjectStore {
     /// The object's size; nil when it does not exist.
     public func stat(_ object: ObjectID) throws(StoreError) -> UInt64? { try workingSet.cached(object).record?.size }
@@ -50,17 +50,17 @@ extension ObjectStore {
     }
 
     /// Up to `limit` keys of the PG in `from ..< to`, in order; without `to`, to the PG's last.
-    public func groupKeys(_ group: PGID, from: Bytes = .empty, to: Bytes? = nil, limit: Int) throws(StoreError)
+    public func groupKeys(_ pg: PGID, from: Bytes = .empty, to: Bytes? = nil, limit: Int) throws(StoreError)
         -> [KeyValue]
     {
-        let end = to.map { StoreKeys.group(group, $0) } ?? StoreKeys.end(ofPrefix: StoreKeys.group(group, .empty))
+        let end = to.map { StoreKeys.group(pg, $0) } ?? StoreKeys.end(ofPrefix: StoreKeys.group(pg, .empty))
         return try metadata.entries(
-            from: StoreKeys.group(group, from), to: end, prefix: StoreKeys.groupPrefixLength, limit: limit)
+            from: StoreKeys.group(pg, from), to: end, prefix: StoreKeys.pgPrefixLength, limit: limit)
     }
 
     /// One value of the PG's keys.
-    public func groupValue(_ group: PGID, _ key: Bytes) throws(StoreError) -> Bytes? {
-        try metadata.value(StoreKeys.group(group, key))
+    public func groupValue(_ pg: PGID, _ key: Bytes) throws(StoreError) -> Bytes? {
+        try metadata.value(StoreKeys.group(pg, key))
     }
 
     /// The PGs that have keys, in order.

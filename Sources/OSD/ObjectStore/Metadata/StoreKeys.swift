@@ -13,9 +13,9 @@ import Wire
 /// | `V` | format 6: how much of the map is stored; see `FormatConversion` |
 /// | `N` as `O`, for a version that was removed | format 6: nothing; see `Coalescing` |
 /// | `H` number of a range of units (u32) | nothing: it is a hole |
-/// | `L` number of a journal segment (u64) | its blocks that are not at their final location: `KeptBlocks` |
+/// | `L` number of a journal segment (u64) | its blocks that are not at their final location: `DeferredBlocks` |
 /// | `D` number of a block in the file (u64) | nothing: its newest content is lost |
-/// | `C` number of a block in the file (u64) | nothing: the file was cut off there |
+/// | `C` number of a block in the file (u64) | nothing: the file was truncated there |
 /// | `S` | `Binding`: the store that these keys belong to |
 /// | `E` | the newest epoch that the owner has known (u32), its checksum (u32), and from level 11 on its level (u8) |
 /// | `G` pool, seed, key | value of a PG |
@@ -27,7 +27,7 @@ package enum StoreKeys {
     package static let unitTag = UInt8(ascii: "U")
     package static let omapTag = UInt8(ascii: "M")
     package static let referencesTag = UInt8(ascii: "R")
-    package static let groupTag = UInt8(ascii: "G")
+    package static let pgTag = UInt8(ascii: "G")
     package static let holeTag = UInt8(ascii: "H")
     package static let pageTag = UInt8(ascii: "A")
     static let coalescingTag = UInt8(ascii: "N")
@@ -35,15 +35,15 @@ package enum StoreKeys {
     static let conversion = Bytes([conversionTag])
     static let segmentTag = UInt8(ascii: "L")
     static let lostTag = UInt8(ascii: "D")
-    static let cutTag = UInt8(ascii: "C")
+    static let truncationTag = UInt8(ascii: "C")
     static let bindingTag = UInt8(ascii: "S")
     static let binding = Bytes([bindingTag])
     static let epochTag = UInt8(ascii: "E")
     static let epoch = Bytes([epochTag])
     /// The first bytes of all kinds of keys.
     package static let tags = [
-        bindingTag, epochTag, holeTag, segmentTag, lostTag, cutTag, objectTag, unitTag, omapTag, referencesTag,
-        groupTag, pageTag, coalescingTag, conversionTag,
+        bindingTag, epochTag, holeTag, segmentTag, lostTag, truncationTag, objectTag, unitTag, omapTag, referencesTag,
+        pgTag, pageTag, coalescingTag, conversionTag,
     ]
 
     private static func tagged(_ tag: UInt8, _ capacity: Int, _ body: (inout ByteWriter) -> Void) -> Bytes {
@@ -178,8 +178,8 @@ package enum StoreKeys {
         tagged(coalescingTag, object.count) { $0.writeRaw(object[1..<object.count]) }
     }
 
-    static func hole(_ stretch: UInt32) -> Bytes {
-        tagged(holeTag, 5) { $0.writeU32(stretch.byteSwapped) }
+    static func hole(_ hole: UInt32) -> Bytes {
+        tagged(holeTag, 5) { $0.writeU32(hole.byteSwapped) }
     }
 
     static func segment(_ number: UInt64) -> Bytes {
@@ -190,11 +190,11 @@ package enum StoreKeys {
         tagged(lostTag, 9) { $0.writeU64(block.byteSwapped) }
     }
 
-    static func cut(_ block: UInt64) -> Bytes {
-        tagged(cutTag, 9) { $0.writeU64(block.byteSwapped) }
+    static func truncation(_ block: UInt64) -> Bytes {
+        tagged(truncationTag, 9) { $0.writeU64(block.byteSwapped) }
     }
 
-    /// The number in a key built by `segment`, `lost` or `cut`.
+    /// The number in a key built by `segment`, `lost` or `truncation`.
     static func number(_ key: Bytes) throws(WireError) -> UInt64 {
         var reader = ByteReader(key)
         _ = try reader.readU8()
@@ -221,21 +221,21 @@ package enum StoreKeys {
     /// The length of the store's prefix on an omap key.
     static let omapPrefixLength = 9
 
-    package static func group(_ group: PGID, _ key: Bytes) -> Bytes {
-        .encoding(capacity: 13 + key.count) { writeGroup(group, key, into: &$0) }
+    package static func group(_ pg: PGID, _ key: Bytes) -> Bytes {
+        .encoding(capacity: 13 + key.count) { writePGKey(pg, key, into: &$0) }
     }
 
-    static func writeGroup(_ group: PGID, _ key: Bytes, into writer: inout ByteWriter) {
-        writer.writeU8(groupTag)
-        write(group.pool, into: &writer)
-        writer.writeU32(group.seed.byteSwapped)
+    static func writePGKey(_ pg: PGID, _ key: Bytes, into writer: inout ByteWriter) {
+        writer.writeU8(pgTag)
+        write(pg.pool, into: &writer)
+        writer.writeU32(pg.seed.byteSwapped)
         writer.writeRaw(key)
     }
 
     /// The length of the store's prefix on a PG key.
-    static let groupPrefixLength = 13
+    static let pgPrefixLength = 13
 
-    package static func groupID(_ key: Bytes) throws(WireError) -> PGID {
+    package static func pgID(_ key: Bytes) throws(WireError) -> PGID {
         var reader = ByteReader(key)
         _ = try reader.readU8()
         let pool = PoolID(Int64(bitPattern: try reader.readU64().byteSwapped ^ (1 << 63)))

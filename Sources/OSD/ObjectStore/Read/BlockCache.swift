@@ -1,7 +1,7 @@
 /// An in-memory cache of recently read data blocks, by their address in the file.
 ///
-/// It must contain only current content: code that changes a block must call `forget`. Otherwise lookups would often
-/// find stale blocks, and eventually one would match the checksum of the new content.
+/// It must contain only current content: code that changes a block must call `invalidate`. Otherwise lookups would
+/// often find stale blocks, and eventually one would match the checksum of the new content.
 final class BlockCache {
     /// The number of slots in which a block may be cached.
     private static let ways = 4
@@ -42,7 +42,7 @@ final class BlockCache {
     }
 
     /// Drops a block that is overwritten or freed.
-    func forget(_ block: UInt64) {
+    func invalidate(_ block: UInt64) {
         let set = set(of: block)
         changes[set] &+= 1
         guard memory != nil, let way = wayHolding(block, in: set) else { return }
@@ -54,7 +54,7 @@ final class BlockCache {
 
     /// Caches a copy of a block, unless it may have changed since its read began. `state` is the value of `state(of:)`
     /// at that time.
-    func keep(_ block: UInt64, _ bytes: UnsafeRawBufferPointer, readIn state: UInt32) {
+    func insert(_ block: UInt64, _ bytes: UnsafeRawBufferPointer, readIn state: UInt32) {
         guard state == self.state(of: block) else { return }
         if memory == nil {
             // A store that is never read needs no memory for the cache. Pages are allocated as blocks are added.

@@ -11,10 +11,9 @@ private let checksumOfHole = Checksum.crc32c(Bytes(repeating: 0, count: StoreLim
 /// without its OSD. When the read fails at last, no client is waiting for it any more. So the copy is not repaired, and
 /// the next read of it would take the OSD out again.
 ///
-/// So after the device has hung in a read and failed it twice, the store does not read these blocks again until they
-/// are overwritten. The next read fails at once, which triggers a repair. A single failure is not enough: the
-/// connection to the disk may have hung, and there may be no other copy. Such a connection works again, or fails at
-/// once.
+/// So if a read hangs and fails twice, later reads of its blocks fail at once, which triggers a repair. This lasts
+/// until the blocks are overwritten. One hang is not enough: the cause may be a temporary path failure, and there may
+/// be no other copy.
 final class DataReader<Device: BlockDevice> {
     private unowned let device: Device
     private let geometry: StoreGeometry
@@ -27,13 +26,16 @@ final class DataReader<Device: BlockDevice> {
     private var nextRead: UInt64 = 0
     /// Reads that are queued but not submitted to the device.
     private var readsQueued = 0
-    private var refusals = ReadRefusals()
+    private var hungReads = HungReads()
     /// Reads in flight when the store stopped: the device may still write into their memory.
     private var abandonedReads: [ReadOperation] = []
     private var corruptBlocks: UInt64 = 0
     private var cachedBlocks: UInt64 = 0
 
-    init(device: Device, geometry: StoreGeometry, buffers: BufferPool, cache: BlockCache?, recent: RecentBlocks, writeback: Writeback<Device>) {
+    init(
+        device: Device, geometry: StoreGeometry, buffers: BufferPool, cache: BlockCache?, recent: RecentBlocks,
+        writeback: Writeback<Device>
+    ) {
         self.device = device
         (self.geometry, self.buffers) = (geometry, buffers)
         (self.cache, self.recent, self.writeback) = (cache, recent, writeback)
@@ -45,7 +47,7 @@ final class DataReader<Device: BlockDevice> {
     }
 
     var isIdle: Bool { reads.isEmpty }
-    var isRetryingHungRead: Bool { reads.values.contains { $0.refusals > 0 } }
+    var isRetryingHungRead: Bool { reads.values.contains { $0.hungAttempts > 0 } }
 
     var oldestRead: DeviceWork? {
         guard let (number, read) = reads.min(by: { $0.key < $1.key }) else { return nil }
@@ -59,8 +61,8 @@ final class DataReader<Device: BlockDevice> {
     /// Drops the cached content and the read failures of a block.
     @inline(__always)
     func invalidate(_ finalBlock: UInt64) {
-        cache?.forget(finalBlock)
-        refusals.forget(finalBlock)
+        cache?.invalidate(finalBlock)
+        hungReads.invalidate(finalBlock)
     }
 
     /// Abandons all reads in flight, and returns their tokens.
@@ -77,8 +79,10 @@ final class DataReader<Device: BlockDevice> {
     /// read.
     ///
     /// The object's units in the range must be loaded. Returns true if the caller should submit the device's queue now.
-    func start(_ read: ReadOperation, of object: CachedObject, second: Int, _ completions: inout [Completion]) throws(StoreError) -> Bool {
-        try checkRefused(read, object)
+    func start(_ read: ReadOperation, of object: CachedObject, second: Int, _ completions: inout [Completion])
+        throws(StoreError) -> Bool
+    {
+        try checkForHungBlocks(read, object)
         read.startSecond = second
         let number = object.number
         let blockSize = UInt64(StoreLimits.blockSize)
@@ -140,7 +144,7 @@ final class DataReader<Device: BlockDevice> {
                 read.relocatedBlocks.append((index, content))
                 begin(read, into: content.bytes, at: location)
             } else if let found = run, location == found.address + UInt64(index - found.index),
-                index - found.index - found.count <= (refusals.hasHung ? 0 : read.maxSpannedBlocks)
+                index - found.index - found.count <= (hungReads.hasHung ? 0 : read.maxSpannedBlocks)
             {
                 run = (found.address, found.index, index - found.index + 1)
             } else {
@@ -180,14 +184,14 @@ final class DataReader<Device: BlockDevice> {
         guard bad != nil || read.failure != 0 else {
             if let cache, read.isCached {
                 for block in read.expected {
-                    cache.keep(
+                    cache.insert(
                         block.address, UnsafeRawBufferPointer(buffer.block(block.index)), readIn: block.state)
                 }
             }
             finish(read, &completions)
             return nil
         }
-        if read.failure != 0 { noteRefusal(of: read, second: second) }
+        if read.failure != 0 { recordFailure(of: read, second: second) }
         // The blocks may have been written or moved since the read was issued, so it begins again with the current
         // addresses.
         if read.attempt < StoreLimits.readAttempts {
@@ -220,21 +224,21 @@ final class DataReader<Device: BlockDevice> {
     // MARK: - Hung reads
 
     /// Records a failed device read, but only if it took long enough to count as a hang.
-    private func noteRefusal(of read: ReadOperation, second: Int) {
+    private func recordFailure(of read: ReadOperation, second: Int) {
         guard second - read.startSecond >= StoreLimits.operationTimeoutSeconds else { return }
         // The bad block may be one whose content is elsewhere, and which the read only spanned.
-        refusals.noteHang()
-        read.refusals += 1
-        read.refused = Set(read.expected.map { $0.address })
+        hungReads.recordHang()
+        read.hungAttempts += 1
+        read.hungBlocks = Set(read.expected.map { $0.address })
     }
 
     /// Throws if the device would hang in the read again.
-    private func checkRefused(_ read: ReadOperation, _ object: CachedObject) throws(StoreError) {
-        guard read.refusals > 1 || !refusals.isEmpty else { return }
+    private func checkForHungBlocks(_ read: ReadOperation, _ object: CachedObject) throws(StoreError) {
+        guard read.hungAttempts > 1 || !hungReads.isEmpty else { return }
         let wanted = addresses(wantedBy: read, in: object)
         // If the object still has these addresses, they cannot have been given to another object in the meantime.
-        if read.refusals > 1, read.refused.isSubset(of: wanted) { refusals.add(read.refused) }
-        guard refusals.contain(wanted) else { return }
+        if read.hungAttempts > 1, read.hungBlocks.isSubset(of: wanted) { hungReads.add(read.hungBlocks) }
+        guard hungReads.contain(wanted) else { return }
         corruptBlocks += 1
         throw .corrupt(
             read.object, block: read.offset / UInt64(StoreLimits.blockSize),

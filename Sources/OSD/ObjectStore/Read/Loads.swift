@@ -72,7 +72,7 @@ struct Loads {
     /// All loads that wait; some may be listed several times.
     var waiting: [Load] { lookups.values.map(\.load) + reads.values.flatMap { $0.waiting ?? [] } }
 
-    /// The oldest read that the device has.
+    /// The oldest read in flight.
     var oldestRead: DeviceWork? { reads.keys.min().map { DeviceWork(kind: .load, number: $0) } }
 
     private mutating func takeNumber() -> UInt64 {
@@ -128,7 +128,7 @@ struct Loads {
         load.outstanding += 1
     }
 
-    /// A read has ended. Returns the loads that now wait for nothing.
+    /// A read has ended. Returns the loads that have no more I/O pending.
     mutating func endRead(_ number: UInt64) -> [Load] {
         guard let read = reads.removeValue(forKey: number), let waiting = read.waiting else {
             preconditionFailure("read \(number) of a load completes and is not in flight")
@@ -141,7 +141,7 @@ struct Loads {
     }
 
     /// The block is overwritten or freed.
-    mutating func forget(_ finalBlock: UInt64) { if !blocks.isEmpty { blocks.removeValue(for: finalBlock) } }
+    mutating func invalidate(_ finalBlock: UInt64) { if !blocks.isEmpty { blocks.removeValue(for: finalBlock) } }
 
     // MARK: Completion
 

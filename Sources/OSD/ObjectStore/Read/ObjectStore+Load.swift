@@ -79,7 +79,7 @@ extension ObjectStore {
             guard stopReason == nil, let lookup = workingSet.endLookup(number) else { return }
             do throws(StoreError) {
                 let found = try result.mapError { StoreError(.failed, $0.description) }.get()
-                try workingSet.take(found, for: lookup.wanted, of: lookup.object)
+                try workingSet.applyLookup(found, for: lookup.wanted, of: lookup.object)
             } catch {
                 return fail(lookup.load, error)
             }
@@ -91,7 +91,6 @@ extension ObjectStore {
     func completeBlockRead(_ number: UInt64) {
         for load in workingSet.endRead(number) { resume(load) }
     }
-
 
     /// Pads a short write with the stored bytes around it, out to block boundaries. Replicas can then apply it without
     /// a read. Nil if the write is not short, needs no read, or the blocks are not loaded.

@@ -35,7 +35,6 @@ extension ObjectStore {
         }
     }
 
-
     func completeRead(_ number: UInt64, result: Int64) {
         if let retry = reader.complete(number, result: result, second: deviceTracker.seconds, &completions) {
             begin(retry)
@@ -43,7 +42,7 @@ extension ObjectStore {
     }
 
     /// Drops all copies that were read from a block, because it is overwritten or freed.
-    func forgetRead(at finalBlock: UInt64) {
+    func invalidateBlock(at finalBlock: UInt64) {
         reader.invalidate(finalBlock)
         workingSet.invalidate(finalBlock)
     }

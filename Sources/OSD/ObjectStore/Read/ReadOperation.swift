@@ -19,8 +19,8 @@ final class ReadOperation {
     /// The second of `deviceTracker` in which this attempt began.
     var startSecond = 0
     /// How often this read has hung and then failed, and the addresses that the last such attempt requested.
-    var refusals = 0
-    var refused: Set<UInt64> = []
+    var hungAttempts = 0
+    var hungBlocks: Set<UInt64> = []
     /// The checksum error of a block in memory. It is reported once the device is done with the read's buffer.
     var corruption: StoreError?
     /// The checksums of all blocks in order, unseeded, for a long read.

@@ -25,7 +25,11 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     private var mergeReads: UInt64 = 0
     private var blockingReads: UInt64 = 0
 
-    init(device: Device, keys: Keys, geometry: StoreGeometry, buffers: BufferPool, cache: BlockCache?, recent: RecentBlocks, writeback: Writeback<Device>, metadata: MetadataView<Keys>, allocator: ExtentAllocator<Device, Keys>, options: StoreOptions) {
+    init(
+        device: Device, keys: Keys, geometry: StoreGeometry, buffers: BufferPool, cache: BlockCache?,
+        recent: RecentBlocks, writeback: Writeback<Device>, metadata: MetadataView<Keys>,
+        allocator: ExtentAllocator<Device, Keys>, options: StoreOptions
+    ) {
         self.device = device
         self.keys = keys
         (self.geometry, self.buffers, self.cache, self.recent) = (geometry, buffers, cache, recent)
@@ -77,7 +81,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         guard metadata.changes.mayHaveChanged(object.id), let change = metadata.change(ofRecord: object.key) else {
             return try lookUp(.record, of: object, for: load)
         }
-        try take(change.value.map { [(object.key, $0)] } ?? [], for: .record, of: object)
+        try applyLookup(change.value.map { [(object.key, $0)] } ?? [], for: .record, of: object)
     }
 
     /// Loads these units of the object. With a `load`, this may complete asynchronously.
@@ -95,7 +99,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         for index in indices where (isFew || mayHaveChanged) && !object.hasLoaded(index) {
             let key = StoreKeys.unit(number, UInt32(index))
             if mayHaveChanged, let change = metadata.change(ofRecord: key) {
-                try take(change.value.map { [(key, $0)] } ?? [], for: .units(index..<index + 1), of: object)
+                try applyLookup(change.value.map { [(key, $0)] } ?? [], for: .units(index..<index + 1), of: object)
             } else if isFew {
                 try lookUp(.units(index..<index + 1), of: object, for: load)
             }
@@ -123,14 +127,14 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         }
         if load == nil { blockingReads += 1 }
         if let found {
-            try take(found, for: wanted, of: object)
+            try applyLookup(found, for: wanted, of: object)
         } else if let load {
             loads.beginLookup(Loads.Lookup(wanted: wanted, object: object, load: load))
         }
     }
 
     /// Applies the result of a lookup. Anything loaded since the lookup began is kept, because it may be newer.
-    func take(_ found: KeyLookup.Found, for wanted: Loads.Wanted, of object: CachedObject) throws(StoreError) {
+    func applyLookup(_ found: KeyLookup.Found, for wanted: Loads.Wanted, of object: CachedObject) throws(StoreError) {
         do throws(WireError) {
             switch wanted {
             case .record:
@@ -154,7 +158,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Records that the current transaction changes the object.
     @inline(__always)
-    func noteChange(of object: CachedObject) { objects.noteChange(of: object) }
+    func recordChange(of object: CachedObject) { objects.recordChange(of: object) }
 
     /// Writes the keys of all object and unit records that the transaction has changed.
     func putChangedRecords(_ writer: inout KeyBatchWriter) {
@@ -182,7 +186,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Drops the loaded content of a block that is overwritten or freed.
     @inline(__always)
-    func invalidate(_ finalBlock: UInt64) { loads.forget(finalBlock) }
+    func invalidate(_ finalBlock: UInt64) { loads.invalidate(finalBlock) }
 
     // MARK: - Loads
 
@@ -201,7 +205,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     @inline(__always)
     func releaseFinished() { loads.releaseFinished() }
 
-    // MARK: - What is needed
+    // MARK: - Prefetching
 
     /// Requests the missing records and blocks for the load. Without a load, it only checks. True if none is missing.
     func gather(_ need: StoreNeed, _ load: Load?) throws(StoreError) -> Bool {
@@ -329,11 +333,11 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         return isReady
     }
 
-    private func read(_ homes: Range<UInt64>, for load: Load) {
-        let buffer = BlockBuffer(count: homes.count * StoreLimits.blockSize, from: buffers)
-        let number = loads.begin(BlockRead(finalBlocks: homes, buffer: buffer), for: load)
+    private func read(_ finalBlocks: Range<UInt64>, for load: Load) {
+        let buffer = BlockBuffer(count: finalBlocks.count * StoreLimits.blockSize, from: buffers)
+        let number = loads.begin(BlockRead(finalBlocks: finalBlocks, buffer: buffer), for: load)
         mergeReads += 1
-        let offset = writeback.location(of: homes.lowerBound) * UInt64(StoreLimits.blockSize)
+        let offset = writeback.location(of: finalBlocks.lowerBound) * UInt64(StoreLimits.blockSize)
         device.read(into: buffer.bytes, at: offset, tag: IOTag(.load, number))
     }
 
@@ -342,7 +346,8 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     /// Copies a block from memory. False if it is not there, or does not have the checksum.
     func copyFromMemory(_ finalBlock: UInt64, checksum: UInt32, into target: UnsafeMutableRawBufferPointer) -> Bool {
         guard
-            let content = recent.newest(finalBlock).map({ UnsafeRawBufferPointer($0.bytes) }) ?? loads.content(of: finalBlock)
+            let content = recent.newest(finalBlock).map({ UnsafeRawBufferPointer($0.bytes) }) ?? loads.content(
+                of: finalBlock)
                 ?? cache?.find(finalBlock)
         else { return false }
         target.copyMemory(from: content)
@@ -367,7 +372,8 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         mergeReads += 1
         blockingReads += 1
         do throws(DeviceError) {
-            try device.readZeroingBadBlocks(into: target, at: writeback.location(of: finalBlock) * UInt64(StoreLimits.blockSize))
+            try device.readZeroingBadBlocks(
+                into: target, at: writeback.location(of: finalBlock) * UInt64(StoreLimits.blockSize))
         } catch {
             throw StoreError(.failed, "the existing data around a partial write cannot be read: \(error)")
         }

@@ -5,10 +5,10 @@ import Wire
 
 /// Plans the block moves that reclaim the space of removed snapshots. The owner applies each step.
 ///
-/// Each version of an object that has changed a unit has an extent of its own for it. When a version is removed, the
-/// next one is the first to use several extents, and no block is in two of them. So their blocks are moved into one of
-/// them, in all versions that use them, and the others are freed. This needs no new space. Afterwards a unit takes no
-/// more extents than if each write after a snapshot had copied it.
+/// Each object version that changes a unit gets a new extent for it. When a version is removed, its successor inherits
+/// that extent, and so has several extents with disjoint blocks. Coalescing moves these blocks into one extent, updates
+/// all versions that use them, and frees the other extents. This needs no new space. Afterwards a unit takes no more
+/// extents than if each write after a snapshot had copied it.
 ///
 /// Each step is one internal transaction. It is planned anew after each load, so it never applies to a state that has
 /// changed. Checksums do not depend on extents, and stay as they are.
@@ -31,7 +31,10 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
     private let allocator: ExtentAllocator<Device, Keys>
     private let workingSet: WorkingSet<Device, Keys>
 
-    init(geometry: StoreGeometry, metadata: MetadataView<Keys>, allocator: ExtentAllocator<Device, Keys>, workingSet: WorkingSet<Device, Keys>) {
+    init(
+        geometry: StoreGeometry, metadata: MetadataView<Keys>, allocator: ExtentAllocator<Device, Keys>,
+        workingSet: WorkingSet<Device, Keys>
+    ) {
         (self.geometry, self.metadata, self.allocator, self.workingSet) = (geometry, metadata, allocator, workingSet)
     }
 
@@ -100,10 +103,14 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
 
     // MARK: - Planning
 
-    /// The moves for some units of the version at `first`. They are complete only if the load waits for nothing.
-    private func plan(_ versions: [ObjectID], first: Int, from cursor: Int, _ load: Load) throws(StoreError) -> CoalescingStep {
+    /// Plans the moves for the next units of `versions[first]`. The plan is valid only if the load has no I/O pending.
+    private func plan(_ versions: [ObjectID], first: Int, from cursor: Int, _ load: Load) throws(StoreError)
+        -> CoalescingStep
+    {
         var step = CoalescingStep()
-        guard let version = try workingSet.gather(versions[first], units: CachedObject.allUnits, load) else { return step }
+        guard let version = try workingSet.gather(versions[first], units: CachedObject.allUnits, load) else {
+            return step
+        }
         let mostBlocks = StoreLimits.blocksPerCoalescingStep(journal: geometry.journalLength)
         var blocks = 0, records = 0
         for index in cursor..<max(cursor, version.unitCount) {
@@ -114,7 +121,9 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
             }
             var candidates = [unit.extent.unit] + unit.layers.map(\.unit)
             if first > 0 {
-                guard let older = try workingSet.gather(versions[first - 1], units: CachedObject.allUnits, load) else { break }
+                guard let older = try workingSet.gather(versions[first - 1], units: CachedObject.allUnits, load) else {
+                    break
+                }
                 candidates.removeAll { (older.unit(index)?.blocks(in: $0) ?? 0) != 0 }
             }
             guard candidates.count > 1 else { continue }

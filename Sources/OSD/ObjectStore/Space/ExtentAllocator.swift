@@ -17,7 +17,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     private(set) var space: Space
     private(set) var conversion: FormatConversion
-    private var filling = HoleFilling()
+    private var refill = HoleRefill()
     /// The unit map pages that the current transaction has changed, and the shared extents that are in no page yet.
     private var changedPages: [UInt32] = []
     private var changedSharedExtents: [UnitExtent] = []
@@ -25,7 +25,10 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     private var failedPunches: UInt64 = 0
 
     /// The allocator has no units until `loadExtents` is called.
-    init(device: Device, keys: Keys, geometry: StoreGeometry, metadata: MetadataView<Keys>, space: Space, conversion: FormatConversion) {
+    init(
+        device: Device, keys: Keys, geometry: StoreGeometry, metadata: MetadataView<Keys>, space: Space,
+        conversion: FormatConversion
+    ) {
         self.device = device
         self.keys = keys
         (self.geometry, self.metadata, self.space, self.conversion) = (geometry, metadata, space, conversion)
@@ -33,7 +36,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     func addCounters(to counters: inout StoreCounters) {
         counters.holes += punches
-        counters.holesRefused += failedPunches
+        counters.failedPunches += failedPunches
     }
 
     // MARK: - Allocation
@@ -41,14 +44,14 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     /// Takes up to `wanted` adjacent units, with one reference each; nil if no unit is free.
     func allocate(_ wanted: Int) -> (first: UInt32, count: Int)? {
         guard let (first, count) = space.allocate(wanted) else { return nil }
-        for unit in first..<first + UInt32(count) { noteAllocated(UnitExtent(unit: unit)) }
+        for unit in first..<first + UInt32(count) { recordAllocation(UnitExtent(unit: unit)) }
         return (first, count)
     }
 
     /// Takes `count` blocks of a unit that small objects share; nil if no such unit has space.
     func allocatePart(_ count: Int) -> UnitExtent? {
         guard let found = space.allocatePart(count) else { return nil }
-        noteAllocated(found)
+        recordAllocation(found)
         return found
     }
 
@@ -59,7 +62,8 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     @inline(__always)
     func committed(_ batch: Batch) { space.committed(batch) }
 
-    /// Makes freed extents available again, oldest first. Returns false if it stopped at one that is being written back.
+    /// Makes freed extents available again, oldest first. Returns false if it stopped at one that is being written
+    /// back.
     @inline(__always)
     func releaseFreed(coveredBy commitPoint: UInt64, _ writeback: Writeback<Device>) -> Bool {
         while let extent = space.nextFreed(coveredBy: commitPoint) {
@@ -91,19 +95,25 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     // MARK: - References
 
-    private func noteAllocated(_ extent: UnitExtent) { if conversion.isMapped(extent) { notePage(of: extent) } }
+    private func recordAllocation(_ extent: UnitExtent) {
+        if conversion.isMapped(extent) { markPageChanged(of: extent) }
+    }
 
     /// Adds a reference to an extent.
     func share(_ extent: UnitExtent) throws(StoreError) {
         try space.addReference(to: extent)
-        if conversion.isMapped(extent) { notePage(of: extent) } else { changedSharedExtents.append(extent) }
+        if conversion.isMapped(extent) { markPageChanged(of: extent) } else { changedSharedExtents.append(extent) }
     }
 
     /// Drops a reference to an extent. Dropping the last one frees it.
     func release(_ extent: UnitExtent, _ batch: Batch) throws(StoreError) {
         let left = try space.dropReference(to: extent)
         if left == 0 { batch.freed.append(extent) }
-        if conversion.isMapped(extent) { notePage(of: extent) } else if left > 0 { changedSharedExtents.append(extent) }
+        if conversion.isMapped(extent) {
+            markPageChanged(of: extent)
+        } else if left > 0 {
+            changedSharedExtents.append(extent)
+        }
     }
 
     /// Drops the references that a unit record holds.
@@ -111,7 +121,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         try unit.forEachExtent { extent throws(StoreError) in try release(extent, batch) }
     }
 
-    private func notePage(of extent: UnitExtent) {
+    private func markPageChanged(of extent: UnitExtent) {
         let page = MapPage.number(of: extent)
         if changedPages.last != page { changedPages.append(page) }
     }
@@ -151,22 +161,22 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     func allowConversion(_ isAllowed: Bool) { conversion.isAllowed = isAllowed }
 
     /// Records that both superblocks have the new version.
-    func noteVersionWritten() { conversion.noteVersionWritten() }
+    func markVersionWritten() { conversion.markVersionWritten() }
 
     var pageCount: UInt32 { UInt32((space.units.count + MapPage.units - 1) / MapPage.units) }
 
     /// Writes the next pages of the unit map, and the progress of the conversion.
     func storePages(atMost limit: Int, _ batch: Batch, _ writer: inout KeyBatchWriter) {
         let total = pageCount, most = StoreLimits.batchTarget(journal: geometry.journalLength) / 2
-            var page = conversion.storedPages
-            for _ in 0..<limit where page < total && writer.count < most {
-                if space.units.hasReferences(inPage: page) { put(page: page, &writer) }
-                page += 1
-            }
-            writer.put(StoreKeys.conversion, conversion.noteStored(before: page, of: total, lsn: batch.lsn))
-            guard conversion.isComplete else { return }
-            let counts = Bytes([StoreKeys.referencesTag])
-            writer.removeRange(counts, StoreKeys.end(ofPrefix: counts))
+        var page = conversion.storedPages
+        for _ in 0..<limit where page < total && writer.count < most {
+            if space.units.hasReferences(inPage: page) { put(page: page, &writer) }
+            page += 1
+        }
+        writer.put(StoreKeys.conversion, conversion.recordProgress(before: page, of: total, lsn: batch.lsn))
+        guard conversion.isComplete else { return }
+        let counts = Bytes([StoreKeys.referencesTag])
+        writer.removeRange(counts, StoreKeys.end(ofPrefix: counts))
     }
 
     // MARK: - Growth
@@ -200,14 +210,14 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         // store: at most the journal's contents.
         let wanted = UInt64(keys.holdReserve(Int(StoreLimits.replayReserveBytes(journal: geometry.journalLength))))
         // The file system may already have allocated these holes, although they still count as holes here.
-        guard !filling.isActive else { return }
+        guard !refill.isActive else { return }
         space.apportionFileSystem(
             free: device.growable, wanted: wanted, elsewhere: device.metadataSpace, stores: device.shareFileSystem())
     }
 
     /// Grows the device before space runs out, so that no write waits for it.
     func growAhead() {
-        guard space.isGrowthDue, !filling.isActive, !beginFillingHoles() else { return }
+        guard space.isGrowthDue, !refill.isActive, !beginFillingHoles() else { return }
         if let size = space.beginGrowth() { device.grow(to: size, tag: IOTag(.grow, 0)) }
     }
 
@@ -225,7 +235,8 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     /// Punches some of the holes that the commit point covers.
     func punchHoles(coveredBy commitPoint: UInt64) {
         while let hole = space.punchNext(coveredBy: commitPoint) {
-            device.punch(at: geometry.holeOffset(of: hole), count: StoreLimits.holeSize, tag: IOTag(.punch, UInt64(hole)))
+            device.punch(
+                at: geometry.holeOffset(of: hole), count: StoreLimits.holeSize, tag: IOTag(.punch, UInt64(hole)))
         }
     }
 
@@ -239,7 +250,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     /// Begins to turn some holes into units again. False when there are none, or no space for one.
     private func beginFillingHoles() -> Bool {
         let holes = space.holesToFill
-        for (hole, tag) in zip(holes, filling.begin(holes)) {
+        for (hole, tag) in zip(holes, refill.begin(holes)) {
             device.fill(at: geometry.holeOffset(of: hole), count: StoreLimits.holeSize, tag: tag)
         }
         return !holes.isEmpty
@@ -248,7 +259,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     /// Handles a device completion. Returns the holes that are free units again; the caller must remove their keys.
     func completeFill(_ tag: IOTag, _ result: Int64) -> [UInt32] {
         if result < 0 { space.allocationFailed() }
-        switch filling.complete(tag, hasFailed: result < 0) {
+        switch refill.complete(tag, hasFailed: result < 0) {
         case .wait: break
         case .flush(let tag): device.flush(tag: tag)
         case .reuse(let filled):
@@ -260,7 +271,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Fills holes synchronously, and returns them. The caller must remove their keys.
     func fillHolesNow() throws(StoreError) -> [UInt32] {
-        filling.abandon()
+        refill.abandon()
         var filled: [UInt32] = []
         for hole in space.holesToFill {
             do throws(DeviceError) {
@@ -286,7 +297,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     /// Finds the units in use. Call this before `loadHoles`.
     func loadExtents() throws(StoreError) {
         addGrownUnits()
-        // The file also contained its holes, and they may be beyond all units in use.
+        // A truncated file must be extended to its last hole, which may lie beyond all units in use.
         var highest = 0
         try metadata.forEach(StoreKeys.holeTag, removedSingly: true) { key, _ throws(WireError) in
             highest = max(highest, (Int(try StoreKeys.shortNumber(key)) + 1) * StoreLimits.unitsPerHole)

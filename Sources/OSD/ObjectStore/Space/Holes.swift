@@ -37,7 +37,7 @@ struct Holes {
 
     /// The space of a hole is allocated again.
     mutating func fill(_ hole: UInt32) {
-        guard let index = punched.lastIndex(of: hole) else { preconditionFailure("stretch \(hole) is no hole") }
+        guard let index = punched.lastIndex(of: hole) else { preconditionFailure("range \(hole) is not a hole") }
         count -= 1
         punched.remove(at: index)
     }

@@ -3,7 +3,7 @@ import Storage
 /// Whether a change fits into the store.
 extension ObjectStore {
     /// Whether a transaction that writes `bytes` of data in `writes` pieces may be submitted. False means ENOSPC for
-    /// the caller. Counts a whole unit for each end of a piece. Pieces are the ranges written, zeroed, cut off and
+    /// the caller. Counts a whole unit for each end of a piece. Pieces are the ranges written, zeroed, truncated and
     /// cloned: any of them may need a new unit if it shared one.
     ///
     /// A transaction that needs no space is refused only when space for metadata is short.
@@ -12,7 +12,8 @@ extension ObjectStore {
     /// unless preallocation has not kept up; then it waits for that.
     public func canAccept(_ bytes: Int, writes: Int = 1, as space: SpaceClass = .client) -> Bool {
         let needed = UInt64(bytes + writes * 2 * StoreLimits.unitSize)
-        return allocator.space.admits(needed, as: space) && (allocator.space.freeBytes >= needed || growUntilFree(needed))
+        return allocator.space.admits(needed, as: space)
+            && (allocator.space.freeBytes >= needed || growUntilFree(needed))
     }
 
     /// Whether the transaction may be submitted. False means ENOSPC for the caller.
@@ -24,7 +25,7 @@ extension ObjectStore {
     /// Whether `bytes` more would stay within the limit of a class. This reserves and allocates nothing.
     public func admits(_ bytes: Int, as space: SpaceClass) -> Bool { allocator.space.admits(UInt64(bytes), as: space) }
 
-    /// The bytes of the units that these ranges touch, and that the object does not have for itself.
+    /// The new space that writing these ranges needs: one unit for each touched unit that is missing or shared.
     public func spaceNeeded(toWrite ranges: [Range<UInt64>], of id: ObjectID) throws(StoreError) -> Int {
         var units = 0
         for range in ranges {
@@ -34,12 +35,13 @@ extension ObjectStore {
         return units * StoreLimits.unitSize
     }
 
-    /// Whether the transaction finds its units if it is submitted next. It may take the store's last ones.
+    /// Whether enough units are free for the transaction, if it is submitted next. It may use all reserves.
     public func hasSpace(for transaction: Transaction) -> Bool {
         guard allocator.space.units.free < StoreLimits.safeFreeUnits else { return true }
         let (bytes, pieces) = transaction.spaceNeeded
         let needed = UInt64(bytes + pieces * 2 * StoreLimits.unitSize)
-        return allocator.space.freeBytes >= needed || growUntilFree(needed) || allocator.space.freeBytes >= minBytesNeeded(of: transaction)
+        return allocator.space.freeBytes >= needed || growUntilFree(needed)
+            || allocator.space.freeBytes >= minBytesNeeded(of: transaction)
     }
 
     @inline(__always)
@@ -48,7 +50,7 @@ extension ObjectStore {
         allocator.space.units.free >= 2 || hasSpace(for: change.transaction)
     }
 
-    /// Refuses a transaction that would not find the units it may need, before any of it is applied or logged.
+    /// Rejects a transaction that could run out of units, before any of it is applied or logged.
     func checkSpace(for transaction: Transaction) throws(StoreError) {
         guard !hasSpace(for: transaction) else { return }
         throw StoreError(
@@ -105,7 +107,9 @@ extension ObjectStore {
     private func edgesShared(_ id: ObjectID, _ edges: [Int], isCloned: Bool) -> Int {
         edges.count { edge in
             guard edge % StoreLimits.blockSize != 0 else { return false }
-            guard !isCloned, let object = try? workingSet.cached(id, offset: UInt64(edge), length: 1) else { return isCloned }
+            guard !isCloned, let object = try? workingSet.cached(id, offset: UInt64(edge), length: 1) else {
+                return isCloned
+            }
             return object.unit(edge / StoreLimits.unitSize).map { allocator.space.units.isShared($0.extent) } ?? false
         }
     }

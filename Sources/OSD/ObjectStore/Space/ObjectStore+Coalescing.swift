@@ -44,7 +44,10 @@ extension ObjectStore {
             for block in 0..<StoreLimits.blocksPerUnit where blocks & (1 << UInt16(block)) != 0 {
                 let seed = UnitRecord.seed(object: user.number, block: UnitRecord.blockNumber(move.index, block))
                 let (content, checksum) = (recent.nextJournalBlock(), unit.checksums[block] ^ seed)
-                guard workingSet.copyFromMemory(geometry.finalBlock(of: block, in: unit), checksum: checksum, into: content.bytes) else {
+                guard
+                    workingSet.copyFromMemory(
+                        geometry.finalBlock(of: block, in: unit), checksum: checksum, into: content.bytes)
+                else {
                     return
                 }
                 copies.append((block, content, checksum))
@@ -60,7 +63,7 @@ extension ObjectStore {
             try allocator.release(source, batch)
             unit.move(from: move.source, to: move.target)
             user.setUnit(move.index, unit)
-            workingSet.noteChange(of: user)
+            workingSet.recordChange(of: user)
         }
         ownCounters.coalescedUnits += 1
     }

@@ -3,10 +3,9 @@ import Wire
 
 /// Space that is returned to the file system: aligned ranges of free units, 1 MiB each, are punched out of the file.
 ///
-/// A hole has a key, so that a restart does not treat it as usable space. The key is committed first, and the commit
-/// point reaches it, so that no replay reads or writes the old content. Then the hole is punched, at a moment when no
-/// record is in flight. To use the space again, it is first allocated, durably. Then the units are free, and the record
-/// of the first change that uses them, or an earlier one, removes the key.
+/// Each hole has a key, so that a restart does not treat it as usable space. A hole is punched only after the commit
+/// point covers its key, so replay never accesses the old content. To reuse a hole, the store first allocates its space
+/// durably. Then it removes the key, at the latest in the first record that uses the space.
 ///
 /// Holes are made after a checkpoint, and only from free space that will probably not be used again soon. More space is
 /// returned when the file system has none left for the metadata store.
@@ -14,11 +13,11 @@ extension ObjectStore {
     /// Chooses free space to return to the file system. Returns false if there is none.
     @discardableResult
     func chooseHoles() -> Bool {
-        let chosen = allocator.chooseHoles()
-        guard !chosen.isEmpty else { return false }
+        let selected = allocator.chooseHoles()
+        guard !selected.isEmpty else { return false }
         log { batch, writer in
-            for hole in chosen { writer.put(StoreKeys.hole(hole), .empty) }
-            batch.holes.append(contentsOf: chosen)
+            for hole in selected { writer.put(StoreKeys.hole(hole), .empty) }
+            batch.holes.append(contentsOf: selected)
         }
         return true
     }

@@ -41,7 +41,7 @@ extension ObjectStore {
                     index, try share(original, of: older.number, index, with: version.number, index))
                 try allocator.release(copy, batch)
             }
-            workingSet.noteChange(of: version)
+            workingSet.recordChange(of: version)
             putChangedRecords(&writer)
         }
         ownCounters.resharedUnits += UInt64(indices.count)

@@ -13,7 +13,8 @@ extension ObjectStore {
         if fillHolesNow(), let found = allocator.allocate(wanted) { return found }
         if allocator.growNow(), let found = allocator.allocate(wanted) { return found }
         throw StoreError(
-            .noSpace, "no space left for data: \(allocator.space.units.count) units of 64 KiB are in use; add OSDs or free space")
+            .noSpace,
+            "no space left for data: \(allocator.space.units.count) units of 64 KiB are in use; add OSDs or free space")
     }
 
     /// A free extent for blocks `0 ..< needed` of a unit of the object. It replaces `before`, which is not suitable.
@@ -41,7 +42,7 @@ extension ObjectStore {
         _ batch: Batch
     ) throws(StoreError) {
         if allocator.mustCopy(unit, capacity: needed) {
-            unit = try ownUnit(object, index, insteadOf: unit, keeping: keeping, capacity: needed, batch)
+            unit = try copyOnWrite(object, index, insteadOf: unit, keeping: keeping, capacity: needed, batch)
         } else if allocator.space.units.isShared(unit.extent) {
             unit.addLayer(writingTo: try allocate(1).first)
             ownCounters.layers += 1
@@ -55,7 +56,7 @@ extension ObjectStore {
         object.setUnit(index, unit.present == 0 ? nil : unit)
     }
 
-    /// Gives freed units back to the allocator when nothing can need their content any more.
+    /// Returns freed units to the allocator once neither replay nor writeback can access them.
     func releaseFreed() {
         guard allocator.releaseFreed(coveredBy: journal.durableCommitPoint, writeback) else { return }
         // While there is work, the next record advances the commit point. An idle store has no such record. If space is

@@ -51,7 +51,8 @@ final class ResharingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
         }
         guard load.outstanding == 0 else { return nil }
         let copies = step.filter { isCopy($0, of: version, from: older) }
-        return ResharingStep(version: version, older: older, copies: copies, next: candidates.dropFirst(step.count).first)
+        return ResharingStep(
+            version: version, older: older, copies: copies, next: candidates.dropFirst(step.count).first)
     }
 
     /// Records that the step was applied.
@@ -85,8 +86,10 @@ final class ResharingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
         return (0..<StoreLimits.blocksPerUnit).allSatisfy { block in
             guard unit.has(block) else { return true }
             let checksum = checksum(of: block, in: unit, index, of: version)
-            return workingSet.copyFromMemory(geometry.finalBlock(of: block, in: unit), checksum: checksum, into: buffer.block(0))
-                && workingSet.copyFromMemory(geometry.finalBlock(of: block, in: original), checksum: checksum, into: buffer.block(1))
+            return workingSet.copyFromMemory(
+                geometry.finalBlock(of: block, in: unit), checksum: checksum, into: buffer.block(0))
+                && workingSet.copyFromMemory(
+                    geometry.finalBlock(of: block, in: original), checksum: checksum, into: buffer.block(1))
                 && memcmp(buffer.base, buffer.base + StoreLimits.blockSize, StoreLimits.blockSize) == 0
         }
     }

@@ -98,19 +98,19 @@ struct Space {
         return !isMetadataShort || space == .essential
     }
 
-    /// Divides what the file system has left between data and the metadata store. The metadata store must be able to
+    /// Splits the file system's free space between data and the metadata store. The metadata store must be able to
     /// compact when data has filled the rest.
     ///
     /// - Parameters:
     ///   - asked: bytes that the metadata store asks to be left free.
     ///   - elsewhere: what is left on the metadata store's file system, if that is another one.
-    ///   - stores: how many stores are on the file system. Each counts on an equal part of what is left.
+    ///   - stores: how many stores are on the file system. They split its free space equally.
     mutating func apportionFileSystem(free all: UInt64, wanted asked: UInt64, elsewhere: UInt64?, stores: Int) {
         let wanted = elsewhere == nil ? asked : 0
         let share = min(
             StoreLimits.maxMetadataReserveBytes, (allocatedBytes + all) / StoreLimits.metadataReserveDivisor)
         growable = (all - min(all, max(share, wanted))) / UInt64(stores)
-        // Data leaves this much free. Any shortfall was taken by other programs or by the metadata store itself.
+        // Data leaves this much free. If less is free, other programs or the metadata store have used it.
         let least = max(share / 4, wanted)
         missingForMetadata = elsewhere.map { asked - min($0, asked) } ?? least - min(all, least)
         isFull = fullness == .full
@@ -222,8 +222,8 @@ struct Space {
 
     // MARK: Making holes
 
-    /// Bytes that never become holes, however short of space the metadata store is. Requests in flight, operations that
-    /// free space and those that maintain the log must find their units, or this OSD stops.
+    /// Free bytes that are never punched, even if the metadata store is short of space. The OSD would stop if requests
+    /// in flight, deletions or log updates found no free unit.
     private var bytesReservedForRequests: UInt64 {
         // In a store with little data, that share would be only a few units.
         let share = min(regionBytes / StoreLimits.clientReserveDivisor, StoreLimits.largestClientReserve)
@@ -235,17 +235,16 @@ struct Space {
         let keep = Int(2 * growth + allocatedBytes / 8) / StoreLimits.unitSize
         var most = (units.free - keep) / StoreLimits.unitsPerHole
         if isMetadataShort {
-            // The metadata store must be able to continue, or nothing can. But operations that free space must be able
-            // to continue too.
+            // Return enough space for the metadata store, but keep the units that deletions need.
             let missing = Int(missingForMetadata) / StoreLimits.holeSize + 1 - holes.pending.count - holes.punching
             let spare = units.free - Int(bytesReservedForRequests) / StoreLimits.unitSize
             most = max(most, min(missing, spare / StoreLimits.unitsPerHole))
         }
         most = min(most, StoreLimits.holesPerCheckpoint)
         guard most > 0 else { return [] }
-        let chosen = units.takeFreeRanges(atMost: most)
-        holes.choose(chosen)
-        return chosen
+        let selected = units.takeFreeRanges(atMost: most)
+        holes.choose(selected)
+        return selected
     }
 
     /// The LSN that the commit point must reach before the next hole is punched; nil when no committed hole waits.
@@ -265,7 +264,7 @@ struct Space {
 
     /// Claims the units of a hole that was found at open. False when one of them does not exist or is in use.
     mutating func claim(hole: UInt32) -> Bool {
-        guard units.claim(stretch: hole) else { return false }
+        guard units.claim(hole: hole) else { return false }
         holes.found(hole)
         return true
     }
@@ -282,7 +281,7 @@ struct Space {
         growable -= min(growable, UInt64(filled.count * StoreLimits.holeSize))
         for hole in filled {
             holes.fill(hole)
-            units.release(stretch: hole)
+            units.release(hole: hole)
         }
     }
 }

@@ -3,7 +3,7 @@ import Wire
 /// The units that small objects share: which of their blocks are in use, and how many references each part has.
 /// `UnitMap` counts each of these units as in use.
 ///
-/// A part goes where it fits most tightly, so that free space stays in one piece. A new unit is subdivided only if no
+/// Allocation is best-fit, which limits fragmentation. A new unit is subdivided only if no
 /// subdivided unit has space.
 package struct SubdividedUnits {
     private struct Subdivision {
@@ -64,9 +64,9 @@ package struct SubdividedUnits {
     /// Whether exactly this part is in use.
     package func isUsed(_ extent: UnitExtent) -> Bool { subdivisions[UInt64(extent.unit)]?.has(extent) ?? false }
 
-    // MARK: - Taking and giving back
+    // MARK: - Allocation
 
-    /// Allocates `count` adjacent blocks; nil if no subdivided unit has room for them.
+    /// Allocates `count` adjacent blocks; nil if no subdivided unit has space for them.
     package mutating func allocate(_ count: Int) -> UnitExtent? {
         for largestGap in count...StoreLimits.blocksPerUnit {
             guard let unit = byLargestGap[largestGap].last, let first = subdivisions[UInt64(unit)]?.firstFree(count)
@@ -87,43 +87,45 @@ package struct SubdividedUnits {
 
     /// Claims a given part. False when one of its blocks is in use.
     package mutating func claim(_ extent: UnitExtent) -> Bool {
-        guard var division = subdivisions[UInt64(extent.unit)], division.used & extent.blocks == 0 else { return false }
-        remove(division, of: extent.unit)
-        division.used |= extent.blocks
-        division.starts |= 1 << UInt16(extent.first)
-        put(division, for: extent.unit)
+        guard var subdivision = subdivisions[UInt64(extent.unit)], subdivision.used & extent.blocks == 0 else {
+            return false
+        }
+        remove(subdivision, of: extent.unit)
+        subdivision.used |= extent.blocks
+        subdivision.starts |= 1 << UInt16(extent.first)
+        put(subdivision, for: extent.unit)
         return true
     }
 
-    /// Frees a part. True when no other part of the unit is in use; the unit is then no longer divided.
+    /// Frees a part. True when no other part of the unit is in use; the unit is then no longer subdivided.
     package mutating func release(_ extent: UnitExtent) -> Bool {
-        guard var division = subdivisions[UInt64(extent.unit)], isUsed(extent) else {
+        guard var subdivision = subdivisions[UInt64(extent.unit)], isUsed(extent) else {
             preconditionFailure("part \(extent) is not in use")
         }
-        remove(division, of: extent.unit)
-        division.used &= ~extent.blocks
-        division.starts &= ~extent.blocks
-        division.dropped &= ~extent.blocks
-        guard division.used != 0 else { return true }
-        put(division, for: extent.unit)
+        remove(subdivision, of: extent.unit)
+        subdivision.used &= ~extent.blocks
+        subdivision.starts &= ~extent.blocks
+        subdivision.dropped &= ~extent.blocks
+        guard subdivision.used != 0 else { return true }
+        put(subdivision, for: extent.unit)
         return false
     }
 
-    private mutating func put(_ division: Subdivision, for unit: UInt32) {
-        var division = division
-        let largestGap = division.largestGap
-        division.index = byLargestGap[largestGap].count
+    private mutating func put(_ subdivision: Subdivision, for unit: UInt32) {
+        var subdivision = subdivision
+        let largestGap = subdivision.largestGap
+        subdivision.index = byLargestGap[largestGap].count
         byLargestGap[largestGap].append(unit)
-        subdivisions[UInt64(unit)] = division
+        subdivisions[UInt64(unit)] = subdivision
     }
 
-    private mutating func remove(_ division: Subdivision, of unit: UInt32) {
+    private mutating func remove(_ subdivision: Subdivision, of unit: UInt32) {
         subdivisions.removeValue(for: UInt64(unit))
-        let largestGap = division.largestGap
+        let largestGap = subdivision.largestGap
         guard let last = byLargestGap[largestGap].popLast(), last != unit else { return }
         // The last unit in the list fills the gap.
-        byLargestGap[largestGap][division.index] = last
-        subdivisions[UInt64(last)]?.index = division.index
+        byLargestGap[largestGap][subdivision.index] = last
+        subdivisions[UInt64(last)]?.index = subdivision.index
     }
 
     // MARK: - References
@@ -132,10 +134,10 @@ package struct SubdividedUnits {
 
     /// The number of references to a part; 0 if it is not in use.
     package func references(_ extent: UnitExtent) -> UInt32 {
-        guard let division = subdivisions[UInt64(extent.unit)], division.has(extent),
-            division.dropped & extent.blocks == 0
+        guard let subdivision = subdivisions[UInt64(extent.unit)], subdivision.has(extent),
+            subdivision.dropped & extent.blocks == 0
         else { return 0 }
-        return division.shared & extent.blocks == 0 ? 1 : (extraReferences[Self.key(extent)] ?? 0) + 1
+        return subdivision.shared & extent.blocks == 0 ? 1 : (extraReferences[Self.key(extent)] ?? 0) + 1
     }
 
     /// Adds references to a part that already has at least one.
@@ -165,14 +167,14 @@ package struct SubdividedUnits {
 
     /// Encodes the referenced parts of a subdivided unit, in the format of `MapPage`.
     func encode(_ unit: UInt32, into writer: inout ByteWriter) {
-        let division = subdivisions[UInt64(unit)] ?? Subdivision()
-        writer.writeU16(division.used & ~division.dropped)
-        writer.writeU16(division.starts & ~division.dropped)
-        writer.writeU16(division.shared)
-        var shared = division.shared
+        let subdivision = subdivisions[UInt64(unit)] ?? Subdivision()
+        writer.writeU16(subdivision.used & ~subdivision.dropped)
+        writer.writeU16(subdivision.starts & ~subdivision.dropped)
+        writer.writeU16(subdivision.shared)
+        var shared = subdivision.shared
         while shared != 0 {
             let extent = Self.part(
-                of: unit, at: shared.trailingZeroBitCount, used: division.used, starts: division.starts)
+                of: unit, at: shared.trailingZeroBitCount, used: subdivision.used, starts: subdivision.starts)
             writer.writeU32(references(extent))
             shared &= shared - 1
         }

@@ -45,7 +45,7 @@ struct UnitMap {
         return (UInt32(first), taken)
     }
 
-    // MARK: - Stretches, which are parts of a word
+    // MARK: - Hole-sized ranges
 
     private static let rangeLength = StoreLimits.unitsPerHole
     private static let mask = (UInt64(1) << UInt64(rangeLength)) - 1
@@ -56,7 +56,7 @@ struct UnitMap {
         for word in words.indices.reversed() where words[word] != 0 {
             for part in (0..<64 / Self.rangeLength).reversed() where taken.count < limit {
                 let number = UInt32(word * (64 / Self.rangeLength) + part)
-                if claim(stretch: number) { taken.append(number) }
+                if claim(hole: number) { taken.append(number) }
             }
             if taken.count == limit { break }
         }
@@ -64,8 +64,8 @@ struct UnitMap {
     }
 
     /// Claims a range of units. False when one of them does not exist or is in use.
-    mutating func claim(stretch: UInt32) -> Bool {
-        let first = Int(stretch) * Self.rangeLength
+    mutating func claim(hole: UInt32) -> Bool {
+        let first = Int(hole) * Self.rangeLength
         guard first + Self.rangeLength <= count else { return false }
         let bits = Self.mask << UInt64(first & 63)
         guard words[first >> 6] & bits == bits else { return false }
@@ -75,8 +75,8 @@ struct UnitMap {
     }
 
     /// Frees a range of units that was taken.
-    mutating func release(stretch: UInt32) {
-        let first = Int(stretch) * Self.rangeLength
+    mutating func release(hole: UInt32) {
+        let first = Int(hole) * Self.rangeLength
         let bits = Self.mask << UInt64(first & 63)
         precondition(words[first >> 6] & bits == 0, "units from \(first) on are free already")
         words[first >> 6] |= bits

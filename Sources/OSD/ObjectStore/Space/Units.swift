@@ -125,7 +125,7 @@ struct Units {
         (Int(page) * MapPage.units..<Int(page + 1) * MapPage.units).clamped(to: 0..<count)
     }
 
-    /// Whether a unit of the page has references, or is divided.
+    /// Whether a unit of the page has references, or is subdivided.
     func hasReferences(inPage page: UInt32) -> Bool { counts[units(ofPage: page)].contains { $0 != 0 } }
 
     /// Writes the page as `MapPage` describes it.
@@ -138,14 +138,14 @@ struct Units {
         }
     }
 
-    // MARK: Stretches, which can be holes in the file
+    // MARK: Hole-sized ranges
 
     /// Takes ranges of units that are completely free, beginning at the end.
     mutating func takeFreeRanges(atMost limit: Int) -> [UInt32] { map.takeFreeRanges(atMost: limit) }
 
     /// Claims a range of units. False when one of them does not exist or is in use.
-    mutating func claim(stretch: UInt32) -> Bool { map.claim(stretch: stretch) }
+    mutating func claim(hole: UInt32) -> Bool { map.claim(hole: hole) }
 
     /// Frees a range of units that was taken.
-    mutating func release(stretch: UInt32) { map.release(stretch: stretch) }
+    mutating func release(hole: UInt32) { map.release(hole: hole) }
 }

@@ -10,9 +10,9 @@ extension ObjectStore {
     ) throws(StoreError) {
         switch operation {
         case .touch(let id):
-            _ = try existing(id)
+            _ = try findOrCreate(id)
         case .write(let id, let offset, let data):
-            try write(try existing(id), offset: offset, data: data, to: batch)
+            try write(try findOrCreate(id), offset: offset, data: data, to: batch)
         case .zero(let id, let offset, let length):
             let object = try workingSet.cached(id)
             guard let size = object.record?.size, offset < size else { return }
@@ -22,14 +22,14 @@ extension ObjectStore {
         case .remove(let id):
             try remove(id, batch, &writer)
         case .setAttribute(let id, let name, let value):
-            try existing(id).record?.set(name, value)
+            try findOrCreate(id).record?.set(name, value)
         case .removeAttribute(let id, let name):
             let object = try workingSet.cached(id)
             guard object.record?.attribute(name) != nil else { return }
             object.record?.attributes.removeAll { $0.name == name }
             markChanged(object)
         case .setOmap(let id, let entries):
-            let object = try existing(id)
+            let object = try findOrCreate(id)
             object.record?.mayHaveOmap = true
             let number = object.number
             for entry in entries {
@@ -51,25 +51,25 @@ extension ObjectStore {
             try cloneRange(id, to: target, offset: offset, length: length, at: at, batch)
         case .clearOmap(let id):
             try clearOmap(try workingSet.cached(id), batch, &writer)
-        case .setGroupKeys(let group, let entries):
-            for entry in entries { set(entry, of: group, &writer) }
-        case .removeGroupKeys(let group, let from, let to):
-            let (lower, upper) = (StoreKeys.group(group, from), StoreKeys.group(group, to))
+        case .setGroupKeys(let pg, let entries):
+            for entry in entries { set(entry, of: pg, &writer) }
+        case .removeGroupKeys(let pg, let from, let to):
+            let (lower, upper) = (StoreKeys.group(pg, from), StoreKeys.group(pg, to))
             try removeKeys(from: lower, to: upper, isLogged: isLogged, batch, &writer)
-        case .removeGroup(let group):
-            let prefix = StoreKeys.group(group, .empty)
+        case .removeGroup(let pg):
+            let prefix = StoreKeys.group(pg, .empty)
             try removeKeys(from: prefix, to: StoreKeys.end(ofPrefix: prefix), batch, &writer)
         }
     }
 
     // MARK: - Keys
 
-    func set(_ entry: KeyValue, of group: PGID, _ writer: inout KeyBatchWriter) {
-        writer.put(key: { StoreKeys.writeGroup(group, entry.key, into: &$0) }, value: { $0.writeRaw(entry.value) })
+    func set(_ entry: KeyValue, of pg: PGID, _ writer: inout KeyBatchWriter) {
+        writer.put(key: { StoreKeys.writePGKey(pg, entry.key, into: &$0) }, value: { $0.writeRaw(entry.value) })
     }
 
     /// Adds the transaction's key changes so far to the batch, so that reads within the transaction see them.
-    func settle(_ writer: inout KeyBatchWriter, into batch: Batch) {
+    func publishKeys(_ writer: inout KeyBatchWriter, into batch: Batch) {
         if writer.count > 0 { metadata.append(writer.take(), to: batch) }
     }
 
@@ -89,7 +89,7 @@ extension ObjectStore {
         // split.
         let isLarge = batch.keyBytes + writer.count >= StoreLimits.batchTarget(journal: superblock.journalLength)
         if !isLarge, !isLogged, try !metadata.hasManyStoredKeys(from: lower, to: upper) {
-            settle(&writer, into: batch)
+            publishKeys(&writer, into: batch)
             var found: [Bytes] = []
             try metadata.scan(from: lower, to: upper) { key, _ in
                 found.append(key)
@@ -115,11 +115,11 @@ extension ObjectStore {
 
     func markChanged(_ object: CachedObject) {
         object.recordChanged = true
-        workingSet.noteChange(of: object)
+        workingSet.recordChange(of: object)
     }
 
     /// The object, which is created if it does not exist. Its record will be written.
-    func existing(_ id: ObjectID) throws(StoreError) -> CachedObject {
+    func findOrCreate(_ id: ObjectID) throws(StoreError) -> CachedObject {
         let object = try workingSet.cached(id)
         if object.record == nil {
             object.replace(with: ObjectRecord(number: nextObject))
@@ -141,7 +141,7 @@ extension ObjectStore {
         guard let record = object.record else { return }
         try workingSet.loadUnits(of: object)
         try clearOmap(object, batch, &writer)
-        // Units that this transaction has punched out before still have their old keys.
+        // Also remove the keys of units that earlier operations of this transaction have freed.
         var indices = object.changedUnits.filter { object.unit($0) == nil }
         for index in 0..<object.unitCount {
             guard let unit = object.unit(index) else { continue }
@@ -159,7 +159,7 @@ extension ObjectStore {
         }
         writer.remove(object.key)
         // Pin the object until the transaction ends, because the metadata store has an outdated record until then.
-        workingSet.noteChange(of: object)
+        workingSet.recordChange(of: object)
         object.replace(with: nil)
         object.changedUnits = []
         object.recordChanged = false
@@ -167,7 +167,7 @@ extension ObjectStore {
 
     private func truncate(_ id: ObjectID, to size: UInt64, _ batch: Batch) throws(StoreError) {
         precondition(size <= StorageLimits.objectSize, "object \(id) to \(size) bytes")
-        let object = try existing(id)
+        let object = try findOrCreate(id)
         let before = object.record?.size ?? 0
         if size < before { try zero(object, from: size, to: before, batch) }
         object.record?.size = size
@@ -211,7 +211,7 @@ extension ObjectStore {
         }
         guard unit != before else { return }
         try store(&unit, in: object, index, batch)
-        workingSet.noteChange(of: object)
+        workingSet.recordChange(of: object)
     }
 
     // MARK: - Data
@@ -267,7 +267,9 @@ extension ObjectStore {
                         let plain = Checksum.crc32c(UnsafeRawBufferPointer(target))
                         batch.direct.append(BlockEntry(block: finalBlock + UInt64(block), checksum: plain))
                         unit.set(
-                            block, checksum: plain ^ UnitRecord.seed(object: owner, block: UnitRecord.blockNumber(index, block)))
+                            block,
+                            checksum: plain
+                                ^ UnitRecord.seed(object: owner, block: UnitRecord.blockNumber(index, block)))
                     }
                     // A smaller write may have to be merged with this unit before it is on disk.
                     recent.add(unit: number, in: buffer, at: n * StoreLimits.blocksPerUnit, blocks: .max, batch)
@@ -348,6 +350,6 @@ extension ObjectStore {
     func journalBlock(_ content: BlockReference, checksum: UInt32, at finalBlock: UInt64, _ batch: Batch) {
         batch.blocks.append(Batch.Block(entry: BlockEntry(block: finalBlock, checksum: checksum), content: content))
         recent.add(content, at: finalBlock, batch)
-        forgetRead(at: finalBlock)
+        invalidateBlock(at: finalBlock)
     }
 }

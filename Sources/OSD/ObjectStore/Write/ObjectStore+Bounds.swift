@@ -3,8 +3,8 @@ import Storage
 /// Limits on what one transaction may log.
 extension ObjectStore {
     /// Rejects a transaction that would not fit into a record, before any of it is applied or logged. Gives a large
-    /// transaction a record of its own. The estimate is an upper bound for the logged content. Operations without
-    /// content fit into half of a record's slack; the other half makes up for overestimates.
+    /// transaction a record of its own. The estimate is an upper bound for the logged content. Half of a record's slack
+    /// covers operations without content, and the other half covers overestimates.
     func reserveRecordSpace(for transaction: Transaction) throws(StoreError) {
         let limit = StoreLimits.largestTransaction(journal: superblock.journalLength)
         let most = limit + StoreLimits.batchTarget(journal: superblock.journalLength) / 2
@@ -42,7 +42,7 @@ extension ObjectStore {
                         + "was logged. The caller must split it")
             }
         }
-        if let batch = journal.gathering, batch.recordBytes + bytes > limit { closeBatch() }
+        if let batch = journal.currentBatch, batch.recordBytes + bytes > limit { closeBatch() }
     }
 
     /// Whether the transaction overwrites whole units in place, through the journal. Whole units usually go to new

@@ -19,13 +19,13 @@ extension ObjectStore {
         guard let record = source.record else { return try remove(target, batch, &writer) }
         try workingSet.loadUnits(of: source)
         try remove(target, batch, &writer)
-        let copy = try existing(target)
+        let copy = try findOrCreate(target)
         let number = copy.number
         copy.record?.size = record.size
         copy.record?.attributes = record.attributes
         if record.mayHaveOmap {
             copy.record?.mayHaveOmap = true
-            settle(&writer, into: batch)
+            publishKeys(&writer, into: batch)
             let prefix = StoreKeys.omap(record.number, .empty)
             for entry in try metadata.entries(
                 from: prefix, to: StoreKeys.end(ofPrefix: prefix), prefix: StoreKeys.omapPrefixLength, limit: .max)
@@ -46,7 +46,7 @@ extension ObjectStore {
         let source = try workingSet.cached(id)
         guard let record = source.record else { return }
         try workingSet.loadUnits(of: source)
-        let copy = try existing(target)
+        let copy = try findOrCreate(target)
         try workingSet.loadUnits(of: copy)
         let end = min(record.size, offset + length)
         guard offset < end else { return }
@@ -120,7 +120,7 @@ extension ObjectStore {
         }
     }
 
-    /// Copies bytes of the source to `start` of `buffer`, and notes which of its blocks get any.
+    /// Copies bytes of the source to `start` of `buffer`, and records which of its blocks get any.
     private func copyRange(
         _ source: Source, from: UInt64, count: Int, to start: Int, of buffer: BlockBuffer, _ content: inout UnitContent
     ) throws(StoreError) {
@@ -174,19 +174,20 @@ extension ObjectStore {
 
     /// Gives the object a unit that is not shared and has space for blocks `0 ..< needed`. The blocks `keeping` are
     /// copied from the old unit, which is shared or too small.
-    func ownUnit(
+    func copyOnWrite(
         _ object: CachedObject, _ index: Int, insteadOf before: UnitRecord, keeping: UInt16, capacity needed: Int,
         _ batch: Batch
     ) throws(StoreError) -> UnitRecord {
-        let kept = before.present & keeping
-        if kept == 0 {
+        let preserved = before.present & keeping
+        if preserved == 0 {
             let extent = try allocateExtent(for: object, index, blocks: needed, insteadOf: before.extent)
             try allocator.release(before, batch)
             object.setUnit(index, UnitRecord(extent: extent))
         } else {
             let buffer = BlockBuffer(count: StoreLimits.unitSize, from: buffers)
-            let damaged = try workingSet.copy(kept, of: before, owner: object.number, index, into: buffer)
-            try putUnit(object, index, buffer, UnitContent(present: kept, damaged: damaged), capacity: needed, batch)
+            let damaged = try workingSet.copy(preserved, of: before, owner: object.number, index, into: buffer)
+            try putUnit(
+                object, index, buffer, UnitContent(present: preserved, damaged: damaged), capacity: needed, batch)
         }
         guard let unit = object.unit(index) else { preconditionFailure("unit \(index) of \(object.id) is not there") }
         return unit
@@ -237,6 +238,6 @@ extension ObjectStore {
         ownCounters.copiedUnits += 1
         device.write(
             [bytes], at: (finalBlock + UInt64(first)) * UInt64(StoreLimits.blockSize), durable: true,
-            tag: IOTag(.beside, batch.lsn))
+            tag: IOTag(.direct, batch.lsn))
     }
 }

@@ -27,7 +27,7 @@ extension ObjectStore {
 
     func beginDirectWrite(_ batch: Batch) {
         batch.outstanding += 1
-        device.write(directWrite.parts, at: directWrite.offset, durable: true, tag: IOTag(.beside, batch.lsn))
+        device.write(directWrite.parts, at: directWrite.offset, durable: true, tag: IOTag(.direct, batch.lsn))
         if directWrite.count >= StoreLimits.eagerDirectWriteBytes { submitToDevice() }
         directWrite = DirectWrite()
     }

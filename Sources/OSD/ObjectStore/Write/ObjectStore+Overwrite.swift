@@ -7,11 +7,13 @@ extension ObjectStore {
     /// cannot fail, and looks up the object once.
     public func submit(_ change: Overwrite, token: UInt64) {
         // An overwrite touches two units at most.
-        guard !allocator.space.isFull, allocator.space.units.free >= 2 else { return submit(change.transaction, token: token) }
+        guard !allocator.space.isFull, allocator.space.units.free >= 2 else {
+            return submit(change.transaction, token: token)
+        }
         submit(token: token) { () throws(StoreError) in
             isOverwritingUnits = false
             let batch = journal.openBatch(nextObject: nextObject)
-            let object = try existing(change.object)
+            let object = try findOrCreate(change.object)
             try write(object, offset: change.offset, data: change.data, to: batch)
             if let other = change.otherAttribute { object.record?.set(other.name, other.value) }
             object.record?.set(change.attribute.name, change.attribute.value)

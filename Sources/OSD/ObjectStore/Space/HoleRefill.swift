@@ -1,5 +1,5 @@
 /// The holes that the device is allocating again. A round allocates several, and then flushes.
-struct HoleFilling {
+struct HoleRefill {
     /// What follows a completed operation.
     enum Step {
         case wait
@@ -16,9 +16,9 @@ struct HoleFilling {
     var isActive: Bool { outstanding > 0 }
 
     /// Begins a round. Returns the tag for the allocation of each hole.
-    mutating func begin(_ chosen: [UInt32]) -> [IOTag] {
-        (holes, outstanding) = (chosen, chosen.count)
-        return chosen.map { IOTag(.fill, UInt64(round) << 32 | UInt64($0)) }
+    mutating func begin(_ selected: [UInt32]) -> [IOTag] {
+        (holes, outstanding) = (selected, selected.count)
+        return selected.map { IOTag(.fill, UInt64(round) << 32 | UInt64($0)) }
     }
 
     /// Abandons the current round. Its holes stay holes, whatever the results of its operations.

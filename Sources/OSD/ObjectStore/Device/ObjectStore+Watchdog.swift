@@ -10,14 +10,14 @@ extension ObjectStore {
     public func hangingOperation() -> String? {
         guard stopReason == nil else { return nil }
         if let work = deviceTracker.secondPassed(deviceWork) {
-            return "a \(work.name) operation has not completed for \(work.longest) s"
+            return "a \(work.name) operation has not completed for \(work.timeoutSeconds) s"
         }
         // A retried read still counts as hanging. Otherwise the OSD would come back for a few seconds, and then hang on
         // the same sector again.
         return reader.isRetryingHungRead ? "a read that hung is being retried" : nil
     }
 
-    /// The oldest work of each kind that the device has.
+    /// The oldest I/O in flight, for each kind of operation.
     private var deviceWork: [DeviceWork] {
         var works: [DeviceWork] = []
         if let write = journal.oldestWrite { works.append(write) }
@@ -26,7 +26,7 @@ extension ObjectStore {
         if let round = writeback.deviceWork { works.append(round) }
         if let write = journal.preparingWrite { works.append(write) }
         switch checkpoint {
-        case .writingMark, .writingSuperblock:
+        case .writingCommitPoint, .writingSuperblock:
             works.append(DeviceWork(kind: .superblock, number: superblock.generation))
         case .flushingDevice: works.append(DeviceWork(kind: .flush, number: superblock.generation))
         case .idle, .writingBack, .flushingKeys: break
@@ -45,7 +45,7 @@ struct DeviceWork: Equatable {
 
     var name: String {
         switch kind {
-        case .home: "write-back"
+        case .writeback: "write-back"
         case .prepare: "journal"
         case .load: "read"
         default: "\(kind)"
@@ -53,7 +53,7 @@ struct DeviceWork: Equatable {
     }
 
     /// The maximum seconds without progress.
-    var longest: Int { kind == .flush ? StoreLimits.flushTimeoutSeconds : StoreLimits.operationTimeoutSeconds }
+    var timeoutSeconds: Int { kind == .flush ? StoreLimits.flushTimeoutSeconds : StoreLimits.operationTimeoutSeconds }
 }
 
 /// How long the device has made no progress with its work.
@@ -71,6 +71,6 @@ struct DeviceTracker {
             let known = before.first { $0.work == work }
             return (work: work, seconds: known.map { $0.seconds + 1 } ?? 0)
         }
-        return works.first { $0.seconds >= $0.work.longest }?.work
+        return works.first { $0.seconds >= $0.work.timeoutSeconds }?.work
     }
 }

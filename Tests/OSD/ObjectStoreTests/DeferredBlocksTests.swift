@@ -8,13 +8,13 @@ import Testing
 import Wire
 
 /// Overwritten blocks stay in the journal, and are written back when the store is idle.
-@Suite struct KeptBlocksTests {
+@Suite struct DeferredBlocksTests {
     private let unit = StoreLimits.unitSize
     private let object = ObjectID(pool: PoolID(1), hash: 7, name: ObjectName("disk"), snap: .head)
 
     /// A store with an object of 64 units, of which every other block was overwritten, one by one.
     private func scattered() throws -> Harness {
-        var harness = try Harness(seed: baseSeed, journal: 8 << 20, kept: 8 << 20, objects: 2)
+        var harness = try Harness(seed: baseSeed, journal: 8 << 20, deferred: 8 << 20, objects: 2)
         harness.options.blocksInMemory = 0
         harness.store = try SimulatedStore.open(harness.device, harness.keys, options: harness.options)
         try harness.submit(Transaction([.write(object, offset: 0, data: harness.workload.bytes(64 * unit))]))
@@ -144,7 +144,7 @@ import Wire
     func startupDoesNotMistakePathFailureForBadSectors(reads: Int) throws {
         var start = 0, isReached = true
         while isReached {
-            var harness = try Harness(seed: baseSeed, journal: 1 << 20, kept: 1 << 20, objects: 2)
+            var harness = try Harness(seed: baseSeed, journal: 1 << 20, deferred: 1 << 20, objects: 2)
             // The checkpoint lists the blocks of the first record as being in the journal, and the start writes them
             // back. The later records span two of the pieces that a start reads, and the last one has a direct write.
             for n in 1...10 {
@@ -178,11 +178,11 @@ import Wire
     /// Invalid block lists are rejected with a one-line error: positions outside the journal, final locations that are
     /// outside the data region or listed twice, and truncated lists.
     @Test(
-        arguments: [(stretch: 1 << 40, home: 10_000, blocks: 64), (0, 3, 64), (0, 10_000, 64), (0, 10_000, 5)]
+        arguments: [(segment: 1 << 40, finalBlock: 10_000, blocks: 64), (0, 3, 64), (0, 10_000, 64), (0, 10_000, 5)]
             as [(UInt64, UInt64, Int)]
     )
-    func corruptKeptBlockListFailsOpen(stretch: UInt64, home: UInt64, blocks: Int) throws {
-        var harness = try Harness(seed: baseSeed, journal: 2 << 20, kept: 2 << 20, objects: 2)
+    func corruptDeferredBlockListFailsOpen(segment: UInt64, finalBlock: UInt64, blocks: Int) throws {
+        var harness = try Harness(seed: baseSeed, journal: 2 << 20, deferred: 2 << 20, objects: 2)
         for _ in 0..<100 {
             try harness.submit(Transaction([.write(object, offset: 0, data: harness.workload.bytes(4096))]))
             try harness.settle()
@@ -190,9 +190,9 @@ import Wire
         var writer = KeyBatchWriter()
         let key = Bytes.encoding(capacity: 9) { key in
             key.writeU8(UInt8(ascii: "L"))
-            key.writeU64(stretch.byteSwapped)
+            key.writeU64(segment.byteSwapped)
         }
-        writer.put(key, Bytes.encoding(capacity: 8) { for _ in 0..<blocks { $0.writeU64(home) } })
+        writer.put(key, Bytes.encoding(capacity: 8) { for _ in 0..<blocks { $0.writeU64(finalBlock) } })
         try harness.keys.write([writer.finish()], .durable)
         #expect {
             try SimulatedStore.open(harness.device, harness.keys, options: harness.options)

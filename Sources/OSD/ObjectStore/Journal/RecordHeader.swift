@@ -75,16 +75,16 @@ struct RecordHeader: Equatable {
 
     /// The header at the start of `block` and its checksum; nil when there is none.
     static func decode(_ block: UnsafeRawBufferPointer) -> (header: RecordHeader, checksum: UInt32)? {
-        func long(_ at: Int) -> UInt64 { UInt64(littleEndian: block.load(fromByteOffset: at, as: UInt64.self)) }
-        func word(_ at: Int) -> UInt32 { UInt32(littleEndian: block.load(fromByteOffset: at, as: UInt32.self)) }
-        guard long(0) == magic, word(76) == Checksum.crc32c(UnsafeRawBufferPointer(rebasing: block[0..<76])) else {
+        func u64(_ at: Int) -> UInt64 { UInt64(littleEndian: block.load(fromByteOffset: at, as: UInt64.self)) }
+        func u32(_ at: Int) -> UInt32 { UInt32(littleEndian: block.load(fromByteOffset: at, as: UInt32.self)) }
+        guard u64(0) == magic, u32(76) == Checksum.crc32c(UnsafeRawBufferPointer(rebasing: block[0..<76])) else {
             return nil
         }
         let header = RecordHeader(
-            store: long(8), incarnation: long(16), lsn: long(24), offset: long(32), commitPoint: long(40),
-            nextObject: long(48),
-            previous: word(56), keyBytes: word(60), journalled: word(64), direct: word(68), bodyChecksum: word(72))
-        return (header, word(76))
+            store: u64(8), incarnation: u64(16), lsn: u64(24), offset: u64(32), commitPoint: u64(40),
+            nextObject: u64(48),
+            previous: u32(56), keyBytes: u32(60), journalled: u32(64), direct: u32(68), bodyChecksum: u32(72))
+        return (header, u32(76))
     }
 }
 

@@ -7,7 +7,7 @@ import Wire
 /// A journal index is the number of a block in the journal. These numbers keep growing around the ring, so an index
 /// permanently names one record's block. For each segment of the journal, the metadata store has a list of the blocks
 /// in it whose content was needed at the last checkpoint. Replay finds later blocks in the records.
-package struct KeptBlocks {
+package struct DeferredBlocks {
     /// A range of journal blocks that is stored as one list.
     private struct Segment {
         /// By journal index, the block's final location (its number in the file), or 0 if nothing is needed there:
@@ -40,7 +40,7 @@ package struct KeptBlocks {
     package func journalIndex(of finalBlock: UInt64) -> UInt64? { journalIndices[finalBlock] }
 
     /// False when none of the blocks with these final locations is in the journal.
-    func mayHave(anyOf homes: Range<UInt64>) -> Bool { journalIndices.mayHave(anyOf: homes) }
+    func mayHave(anyOf finalBlocks: Range<UInt64>) -> Bool { journalIndices.mayHave(anyOf: finalBlocks) }
 
     /// The oldest journal index that is needed.
     var oldest: UInt64? {
@@ -84,8 +84,8 @@ package struct KeptBlocks {
         segments[index].finalBlocks[Int(journalIndex % Self.length)] = 0
         segments[index].needed -= 1
         segments[index].isChanged = true
-        while let stretch = segments.first, stretch.needed == 0 {
-            if stretch.isStored { ended.append(first) }
+        while let segment = segments.first, segment.needed == 0 {
+            if segment.isStored { ended.append(first) }
             segments.removeFirst()
             first += 1
         }
@@ -94,19 +94,19 @@ package struct KeptBlocks {
     }
 
     /// The index in `segments` of a segment, which is created if necessary.
-    private mutating func index(of stretch: UInt64) -> Int {
-        if segments.isEmpty { first = stretch }
-        while stretch < first {
+    private mutating func index(of segment: UInt64) -> Int {
+        if segments.isEmpty { first = segment }
+        while segment < first {
             segments.prepend(Segment())
             first -= 1
         }
-        while stretch >= first + UInt64(segments.count) { segments.append(Segment()) }
-        return Int(stretch - first)
+        while segment >= first + UInt64(segments.count) { segments.append(Segment()) }
+        return Int(segment - first)
     }
 
     /// Writes the lists that have changed, as keys.
     mutating func writeChanges(into writer: inout KeyBatchWriter) {
-        for stretch in ended { writer.remove(StoreKeys.segment(stretch)) }
+        for segment in ended { writer.remove(StoreKeys.segment(segment)) }
         ended = []
         for index in segments.indices where segments[index].isChanged {
             let key = StoreKeys.segment(first + UInt64(index))
@@ -126,18 +126,18 @@ package struct KeptBlocks {
 
     /// Loads the lists that `writeChanges` wrote last. All journal indices must be in `range`, and all final locations
     /// at `first` or after it.
-    static func stored(in keys: some KeyValueStore, within range: Range<UInt64>, homesFrom first: UInt64)
+    static func stored(in keys: some KeyValueStore, within range: Range<UInt64>, firstDataBlock first: UInt64)
         throws(StoreError)
-        -> KeptBlocks
+        -> DeferredBlocks
     {
-        var result = KeptBlocks()
+        var result = DeferredBlocks()
         var failure: String?
-        let homes = first..<first + UInt64(UInt32.max) * UInt64(StoreLimits.blocksPerUnit)
+        let finalBlocks = first..<first + UInt64(UInt32.max) * UInt64(StoreLimits.blocksPerUnit)
         let tag = Bytes([StoreKeys.segmentTag])
         do throws(KeyValueError) {
             try keys.scan(from: tag, to: StoreKeys.end(ofPrefix: tag)) { key, value in
                 do throws(WireError) {
-                    try result.add(key: key, value: value, within: range, homes)
+                    try result.add(key: key, value: value, within: range, finalBlocks)
                 } catch {
                     failure = "\(error)"
                 }
@@ -154,18 +154,19 @@ package struct KeptBlocks {
         return result
     }
 
-    private mutating func add(key: Bytes, value: Bytes, within range: Range<UInt64>, _ homes: Range<UInt64>)
+    private mutating func add(key: Bytes, value: Bytes, within range: Range<UInt64>, _ finalBlocks: Range<UInt64>)
         throws(WireError)
     {
-        let stretch = try StoreKeys.number(key)
+        let segment = try StoreKeys.number(key)
         var reader = ByteReader(value)
-        guard stretch < .max / Self.length, reader.remaining == 8 * StoreLimits.blocksPerSegment else {
+        guard segment < .max / Self.length, reader.remaining == 8 * StoreLimits.blocksPerSegment else {
             throw WireError("a list of \(reader.remaining) bytes of blocks in the journal")
         }
         for slot in 0..<Self.length {
-            let finalBlock = try reader.readU64(), journalIndex = stretch * Self.length + slot
+            let finalBlock = try reader.readU64(), journalIndex = segment * Self.length + slot
             guard finalBlock != 0 else { continue }
-            guard range.contains(journalIndex), homes.contains(finalBlock), journalIndices[finalBlock] == nil else {
+            guard range.contains(journalIndex), finalBlocks.contains(finalBlock), journalIndices[finalBlock] == nil
+            else {
                 throw WireError("block \(finalBlock) cannot be at \(journalIndex) in the journal, which has \(range)")
             }
             put(finalBlock, at: journalIndex)

@@ -1,5 +1,5 @@
 /// Reads that hung and then failed.
-struct ReadRefusals {
+struct HungReads {
     /// For each such read, the addresses that it requested. At least one of them cannot be read.
     private var addresses: [Set<UInt64>] = []
     /// True after the first hang: reads no longer span addresses that they do not need.
@@ -7,12 +7,12 @@ struct ReadRefusals {
 
     var isEmpty: Bool { addresses.isEmpty }
 
-    mutating func noteHang() { hasHung = true }
+    mutating func recordHang() { hasHung = true }
 
     /// A read of these addresses has failed again.
-    mutating func add(_ refused: Set<UInt64>) {
+    mutating func add(_ blocks: Set<UInt64>) {
         if addresses.count == StoreLimits.maxRememberedHungReads { addresses.removeFirst() }
-        addresses.append(refused)
+        addresses.append(blocks)
     }
 
     /// Whether the device would hang again. It is not known which addresses of a read are bad, so this holds only for a
@@ -20,7 +20,7 @@ struct ReadRefusals {
     func contain(_ wanted: Set<UInt64>) -> Bool { addresses.contains { $0.isSubset(of: wanted) } }
 
     /// The address is overwritten or freed.
-    mutating func forget(_ address: UInt64) {
+    mutating func invalidate(_ address: UInt64) {
         if !addresses.isEmpty { addresses.removeAll { $0.contains(address) } }
     }
 }
