@@ -9,7 +9,7 @@ import Reports
 import Wire
 
 /// `nacre backup schedule …`.
-struct BackupScheduleCommand: AsyncParsableCommand {
+struct BackupScheduleCommand: ScheduleCommand {
     static let configuration = CommandConfiguration(
         commandName: "schedule", abstract: "Schedules that make backups, and remove old ones.",
         discussion: """
@@ -17,12 +17,11 @@ struct BackupScheduleCommand: AsyncParsableCommand {
             target, the most specific applies. The backup services of all hosts share the work. Backups are named by \
             the time at which they were due, in UTC, such as auto-2026-12-22-1400.
             """,
-        subcommands: [Add.self, List.self, Remove.self, Status.self])
+        subcommands: subcommands)
 
-    struct Add: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "add", abstract: "Make backups on a schedule, and remove old ones.")
-        @Argument(help: "How often: minutes, hours, days or weeks, as in 30m, 12h, 1d or 1w.") var interval: String
+    struct Add: AddScheduleCommand {
+        static let abstract = "Make backups on a schedule, and remove old ones."
+        @Argument(help: .scheduleInterval) var interval: String
         @Argument(help: "A time of day at which one of the backups is due, as in 2:00 (UTC) or 14:00:00-05:00.")
         var startTime: String?
         @Option(help: ArgumentHelp("The target's name.", valueName: "target")) var to: String
@@ -43,120 +42,102 @@ struct BackupScheduleCommand: AsyncParsableCommand {
                 "Read and check all backups this often, as in 4w. After damage, the next backup is a full one.",
                 valueName: "interval"))
         var verify: String?
-        @OptionGroup var subject: ScheduleTargetOptions
+        @OptionGroup var target: GroupScheduleSelector
         @OptionGroup var clientOptions: ClientOptions
 
-        func run() async throws {
-            let (times, keep) = (try Schedule(typed: interval, startTime), try Retention(typed: keep))
-            let scope = try subject.named
-            try await clientOptions.rbd { cluster in
-                let images = try await cluster.images(in: scope.poolSpec)
-                // A schedule that has followed its image to a new id still has the old one.
-                let known = try await cluster.backupSchedules(of: scope, to: to).first { $0.scope == scope }
-                var record = BackupScheduleRecord(
-                    target: to, poolId: images.poolID.rawValue, pool: scope.poolSpec.pool,
-                    namespace: scope.poolSpec.namespace,
-                    subject: known == nil ? try await images.subject(scope.subject) : known?.schedule.record.subject,
-                    interval: times.intervalText, startTime: times.start == nil ? nil : times.startText,
-                    keep: keep.description)
-                record.keepRemovedSeconds = try keepRemoved.map { try Schedule(typed: $0, nil).interval }
-                record.verifySeconds = try verify.map { try Schedule(typed: $0, nil).interval }
-                guard keepRemoved == nil || record.subject == nil else {
-                    throw CommandError(errno: EINVAL, "--keep-removed is for the schedule of a pool: leave it out")
-                }
-                // Monitors of earlier releases would drop these fields.
-                if keepRemoved ?? verify != nil, let refusal = try await cluster.map().level.refusal(of: .poolBackups) {
-                    throw CommandError(errno: EOPNOTSUPP, refusal)
-                }
-                try await ClusterConnection(cluster: cluster).silent.send(
-                    "backup schedule add",
-                    ["for": scope.label, "to": to, "interval": record.interval, "keep": record.keep],
-                    input: record.json())
-                let next = Layout.time(times.next(after: UInt64(Images.systemTime().seconds)))
-                clientOptions.output.printMessage(
-                    "\(scope): to \(to) every \(times.intervalText) from \(next) on; each image keeps up to "
-                        + "\(keep.most) backups")
+        func request() throws -> (Schedule, Retention, ScheduleTarget) {
+            try (schedule, Retention(typed: keep), target.requiredScope)
+        }
+
+        func run(_ request: (Schedule, Retention, ScheduleTarget), in cluster: Cluster) async throws {
+            let (times, keep, scope) = request
+            let images = try await cluster.images(in: scope.poolSpec)
+            // A schedule that has followed its image to a new id still has the old one.
+            let known = try await cluster.backupSchedules(of: scope, to: to).first { $0.scope == scope }
+            var record = BackupScheduleRecord(
+                target: to, poolId: images.poolID.rawValue, pool: scope.poolSpec.pool,
+                namespace: scope.poolSpec.namespace,
+                subject: known == nil ? try await images.subject(scope.subject) : known?.schedule.record.subject,
+                interval: times.intervalText, startTime: times.start == nil ? nil : times.startText,
+                keep: keep.description)
+            record.keepRemovedSeconds = try keepRemoved.map { try Schedule(typed: $0, nil).interval }
+            record.verifySeconds = try verify.map { try Schedule(typed: $0, nil).interval }
+            guard keepRemoved == nil || record.subject == nil else {
+                throw CommandError(errno: EINVAL, "--keep-removed is for the schedule of a pool: leave it out")
             }
+            // Monitors of earlier releases would drop these fields.
+            if keepRemoved ?? verify != nil, let refusal = try await cluster.map().level.refusal(of: .poolBackups) {
+                throw CommandError(errno: EOPNOTSUPP, refusal)
+            }
+            try await ClusterConnection(cluster: cluster).silent.send(
+                "backup schedule add",
+                ["for": scope.label, "to": to, "interval": record.interval, "keep": record.keep],
+                input: record.json())
+            let next = Layout.time(times.next(after: UInt64(Images.systemTime().seconds)))
+            clientOptions.output.printMessage(
+                "\(scope): to \(to) every \(times.intervalText) from \(next) on; each image keeps up to "
+                    + "\(keep.most) backups")
         }
     }
 
-    struct List: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "ls", abstract: "Show schedules: all unless something is named.", aliases: ["list"])
+    struct List: ListSchedulesCommand {
         @Option(help: ArgumentHelp("Only those to this target.", valueName: "target")) var to: String?
-        @OptionGroup var subject: ScheduleTargetOptions
+        @OptionGroup var target: GroupScheduleSelector
         @OptionGroup var clientOptions: ClientOptions
 
-        func run() async throws {
-            let scope = try subject.scope
-            try await clientOptions.rbd { cluster in
-                let rows = try await cluster.backupSchedules(of: scope, to: to).map { Row($0.scope, $0.schedule) }
-                clientOptions.output.show(rows, as: XMLNames("schedules", "schedule")) { rows in
-                    Layout.table(
-                        (Row.titles + ["KEEP REMOVED", "VERIFY"]).map { ($0, .left) },
-                        rows.map { row in
-                            row.cells
-                                + [row.keepRemovedSeconds, row.verifySeconds].map { $0.map(Layout.duration) ?? "-" }
-                        })
-                }
+        func run(_ scope: ScheduleTarget?, in cluster: Cluster) async throws {
+            let rows = try await cluster.backupSchedules(of: scope, to: to).map { ScheduleRow($0.scope, $0.schedule) }
+            showTable(rows, titles: ["FOR", "TO", "EVERY", "KEEP", "KEEP REMOVED", "VERIFY"]) { row in
+                row.cells + [row.keepRemovedSeconds, row.verifySeconds].map { $0.map(Layout.duration) ?? "-" }
             }
         }
     }
 
-    struct Remove: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "rm", abstract: "Remove a schedule; the backups that it has made stay.", aliases: ["remove"])
+    struct Remove: RemoveScheduleCommand {
+        static let abstract = "Remove a schedule; the backups that it has made stay."
         @Option(help: ArgumentHelp("Its target, if there are schedules to several.", valueName: "target"))
         var to: String?
-        @OptionGroup var subject: ScheduleTargetOptions
+        @OptionGroup var target: GroupScheduleSelector
         @OptionGroup var clientOptions: ClientOptions
 
-        func run() async throws {
-            let scope = try subject.named
-            try await clientOptions.rbd { cluster in
-                let found = try await cluster.backupSchedules(of: scope, to: to).filter { $0.scope == scope }
-                let targets = Set(found.map(\.schedule.record.target)).sorted()
-                guard targets.count == 1 else {
-                    throw targets.isEmpty
-                        ? CommandError(
-                            errno: ENOENT,
-                            "'\(scope)' has no schedule of its own\(to.map { " to '\($0)'" } ?? ""): see "
-                                + "`nacre backup schedule ls`")
-                        : CommandError(
-                            errno: EINVAL,
-                            "'\(scope)' has schedules to \(targets.joined(separator: ", ")): name one with --to")
-                }
-                for (_, schedule) in found {
-                    _ = try await ClusterConnection(cluster: cluster).silent.sendChange(
-                        "backup schedule rm", ["id": schedule.record.id, "for": scope.label, "to": targets[0]])
-                    try await schedule.forgetProgress()
-                }
-                clientOptions.output.printMessage("\(scope): the backups that the schedule has made stay")
+        func request() throws -> ScheduleTarget { try target.requiredScope }
+
+        func run(_ scope: ScheduleTarget, in cluster: Cluster) async throws {
+            let found = try await cluster.backupSchedules(of: scope, to: to).filter { $0.scope == scope }
+            let targets = Set(found.map(\.schedule.record.target)).sorted()
+            guard targets.count == 1 else {
+                throw targets.isEmpty
+                    ? CommandError(
+                        errno: ENOENT,
+                        "'\(scope)' has no schedule of its own\(to.map { " to '\($0)'" } ?? ""): see "
+                            + "`nacre backup schedule ls`")
+                    : CommandError(
+                        errno: EINVAL,
+                        "'\(scope)' has schedules to \(targets.joined(separator: ", ")): name one with --to")
             }
+            for (_, schedule) in found {
+                _ = try await ClusterConnection(cluster: cluster).silent.sendChange(
+                    "backup schedule rm", ["id": schedule.record.id, "for": scope.label, "to": targets[0]])
+                try await schedule.forgetProgress()
+            }
+            clientOptions.output.printMessage("\(scope): the backups that the schedule has made stay")
         }
     }
 
-    struct Status: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(
-            commandName: "status", abstract: "Show the last and the next run of schedules, and what has failed.")
+    struct Status: ScheduleStatusCommand {
+        static let abstract = "Show the last and the next run of schedules, and what has failed."
         @Option(help: ArgumentHelp("Only those to this target.", valueName: "target")) var to: String?
-        @OptionGroup var subject: ScheduleTargetOptions
+        @OptionGroup var target: GroupScheduleSelector
         @OptionGroup var clientOptions: ClientOptions
 
-        func run() async throws {
-            let scope = try subject.scope
-            try await clientOptions.rbd { cluster in
-                var rows: [StatusRow] = []
-                for (scope, schedule) in try await cluster.backupSchedules(of: scope, to: to) {
-                    rows.append(try await StatusRow(scope, schedule))
-                }
-                clientOptions.output.show(rows, as: XMLNames("schedules", "schedule")) { rows in
-                    let titles = Row.titles + ["LAST", "NEXT", "STATE"]
-                    return Layout.table(
-                        titles.map { ($0, .left) },
-                        rows.map { $0.schedule.cells + [$0.last ?? "-", $0.next, $0.state] })
-                        + rows.flatMap(\.problems).map { Text.clean($0) + "\n" }.joined()
-                }
+        func run(_ scope: ScheduleTarget?, in cluster: Cluster) async throws {
+            var rows: [StatusRow] = []
+            for (scope, schedule) in try await cluster.backupSchedules(of: scope, to: to) {
+                rows.append(try await StatusRow(scope, schedule))
+            }
+            let problems = rows.flatMap(\.problems).map { Text.clean($0) }
+            showTable(rows, titles: ["FOR", "TO", "EVERY", "KEEP", "LAST", "NEXT", "STATE"], problems: problems) {
+                $0.schedule.cells + [$0.last ?? "-", $0.next, $0.state]
             }
         }
     }
@@ -183,8 +164,8 @@ extension Cluster {
         let all = try await backupScheduleRecords()
         var found: [(scope: ScheduleTarget, schedule: BackupSchedule)] = []
         for record in all where record.target == target ?? record.target {
-            if let place = scope?.poolSpec {
-                guard place.pool == record.pool, place.namespace.isEmpty || place.namespace == record.namespace
+            if let poolSpec = scope?.poolSpec {
+                guard poolSpec.pool == record.pool, poolSpec.namespace.isEmpty || poolSpec.namespace == record.namespace
                 else { continue }
             }
             let schedule = try await backupSchedule(record, among: all), name = try await schedule.subjectName()
@@ -199,42 +180,17 @@ extension Cluster {
     }
 }
 
-/// A line of `backup schedule ls`.
-private struct Row: Report {
-    var pool: Name
-    /// Empty for the default namespace.
-    var namespace: Name
-    /// What the schedule is for, unless it is the whole pool or namespace.
-    var image: Name?
-    var group: Name?
-    var target: String
-    var interval: String
-    /// A time of day; empty if none was given.
-    var startTime: String
-    var keep: String
-    var keepRemovedSeconds: UInt64?
-    var verifySeconds: UInt64?
-
-    static let titles = ["FOR", "TO", "EVERY", "KEEP"]
-
-    init(_ scope: ScheduleTarget, _ schedule: BackupSchedule) {
-        (pool, namespace, target) = (scope.poolSpec.pool, scope.poolSpec.namespace, schedule.record.target)
-        if case .image(let name) = scope.subject { image = name }
-        if case .group(let name) = scope.subject { group = name }
-        (interval, startTime, keep) = (schedule.record.interval, schedule.times.startText, schedule.record.keep)
+extension ScheduleRow {
+    fileprivate init(_ scope: ScheduleTarget, _ schedule: BackupSchedule) {
+        self.init(scope, schedule.times, keep: schedule.record.keep)
+        (target, interval) = (schedule.record.target, schedule.record.interval)
         (keepRemovedSeconds, verifySeconds) = (schedule.record.keepRemovedSeconds, schedule.record.verifySeconds)
-    }
-
-    var cells: [String] {
-        let subject: SnapshotSchedule.Subject = image.map { .image($0) } ?? group.map { .group($0) } ?? .place
-        let label = ScheduleTarget(PoolSpec(pool: pool, namespace: namespace), subject).label
-        return [label, target, startTime.isEmpty ? interval : "\(interval) from \(startTime)", keep]
     }
 }
 
 /// A line of `backup schedule status`.
 private struct StatusRow: Report {
-    var schedule: Row
+    var schedule: ScheduleRow
     /// The time of the newest run that has completed for all images that have had one.
     var last: String?
     /// The time of the next run, or of an incomplete one.
@@ -244,7 +200,7 @@ private struct StatusRow: Report {
     var problems: [String] = []
 
     init(_ scope: ScheduleTarget, _ schedule: BackupSchedule) async throws {
-        self.schedule = Row(scope, schedule)
+        self.schedule = ScheduleRow(scope, schedule)
         let (times, now) = (schedule.times, UInt64(Images.systemTime().seconds))
         next = Layout.time(times.next(after: now))
         let jobs: [BackupJob]
