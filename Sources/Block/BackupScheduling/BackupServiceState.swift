@@ -55,6 +55,7 @@ struct BackupServiceState {
     private static func isRecent(_ time: UInt64, _ now: UInt64) -> Bool { (time..<time + period).contains(now) }
 
     mutating func note(_ event: BackupRound.Event, of name: String) {
+        precondition(targets[name]?.round != nil, "event \(event), but no pass runs for \(name)")
         switch event {
         case .reached(let problem): targets[name]?.problem = problem
         case .began(let schedule): targets[name]?.schedule = schedule
@@ -66,6 +67,8 @@ struct BackupServiceState {
     }
 
     mutating func endRound(of name: String, hasMore: Bool) {
+        precondition(targets[name]?.round != nil, "a pass ends, but none runs for \(name)")
+        precondition(targets[name]?.schedule == nil, "the pass for \(name) ends during a job")
         targets[name]?.round = nil
         if hasMore { targets[name]?.lastRound = nil }
         lastSurvey = nil
@@ -76,7 +79,10 @@ struct BackupServiceState {
         (lastSurvey, surveying) = (now, start(records))
     }
 
-    mutating func endSurvey(with result: BackupSurvey) { (survey, surveying) = (result, nil) }
+    mutating func endSurvey(with result: BackupSurvey) {
+        precondition(surveying != nil, "a scan ends, but none is running")
+        (survey, surveying) = (result, nil)
+    }
 
     /// The tasks that are running.
     var tasks: [Task<Void, Never>] { targets.values.compactMap(\.round) + [surveying].compactMap(\.self) }

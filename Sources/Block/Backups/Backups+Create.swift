@@ -199,6 +199,7 @@ extension Backups {
         _ name: Name, of image: ClusterImage, at snapshot: ImageSnapshot, token: String?, _ job: Job,
         _ result: inout BackupResult
     ) async throws {
+        precondition((token == nil) != (job.snapshot == nil), "a backup reads either a hidden or a user snapshot")
         var subject = BackupSubject(
             name: name, time: job.time, image: try await image.properties(at: snapshot, in: cluster))
         (subject.token, subject.snapshot, subject.group, subject.run) = (token, job.snapshot, job.group, job.run)
@@ -234,6 +235,7 @@ extension Backups {
     /// The images of a group are backed up from snapshots with one token. If some were done before a failure, the
     /// snapshots of the others stay, and a repeated call continues with them.
     private func backUpGroup(_ group: Name, _ members: [ClusterImage], _ job: Job) async throws -> [BackupResult] {
+        precondition(!members.isEmpty, "group \(group) is backed up without images")
         var job = job
         job.group = BackedUpGroup(name: group, images: members.map(\.name))
         var backups: [[StoredBackup]] = []
@@ -276,6 +278,7 @@ extension Backups {
             for member in members { await member.removeSnapshot(token) }
         }
         if let failure { throw failure }
+        precondition(results.count == members.count, "\(results.count) results for \(members.count) images")
         return results
     }
 }

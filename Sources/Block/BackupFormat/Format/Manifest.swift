@@ -7,6 +7,7 @@ struct BlockDigest: Hashable, Sendable {
     private var a, b, c, d: UInt64
 
     init(_ bytes: Bytes) {
+        precondition(bytes.count == 32, "a digest of \(bytes.count) bytes")
         (a, b, c, d) = bytes.withUnsafeBytes { $0.loadUnaligned(as: (UInt64, UInt64, UInt64, UInt64).self) }
     }
 
@@ -42,6 +43,7 @@ package struct Manifest: Sendable {
 
     /// Also completes the head.
     mutating func encode(_ packing: Packing, label: String) throws -> Bytes {
+        checkInvariants()
         let table = Bytes.encoding(capacity: blocks.count * Self.entryBytes) { writer in
             for block in blocks {
                 writer.writeU64(block.index)
@@ -67,6 +69,16 @@ package struct Manifest: Sendable {
             $0.writeRaw(front)
             $0.writeRaw(front.sha256)
             $0.writeRaw(packedTable)
+        }
+    }
+
+    /// Asserts what the decoder requires of the table. A manifest that violates this could never be restored.
+    private func checkInvariants() {
+        precondition(blocks.count <= BackupLimits.blocks, "\(head.path) has \(blocks.count) blocks")
+        var allowed = 0..<head.blockCount
+        for block in blocks {
+            precondition(allowed.contains(block.index), "\(head.path): block \(block.index) is outside \(allowed)")
+            allowed = block.index + 1..<allowed.upperBound
         }
     }
 

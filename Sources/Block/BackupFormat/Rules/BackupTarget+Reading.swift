@@ -31,6 +31,7 @@ extension BackupTarget {
                 done += 1
                 progress(done, UInt64(blocks.count))
             }
+            precondition(done == blocks.count, "\(done) of the \(blocks.count) blocks of \(backup) were read")
         } catch let error as BackupError {
             throw await explained(error, backup)
         }
@@ -62,6 +63,7 @@ extension BackupTarget {
                     progress(done, total)
                 }
                 known = results
+                precondition(results.count == blocks.count, "\(results.count) of \(blocks.count) blocks were verified")
                 let errors = blocks.compactMap { results[$0] ?? nil }
                 guard let first = errors.first else { continue }
                 throw errors.count == 1 ? first : .damaged("\(first), and \(errors.count - 1) more cannot be read")

@@ -48,6 +48,8 @@ extension Chain {
                 if missing == highest { return DamagedBackup(chain: name, number: highest, error: .missingManifest) }
                 missing = highest
             case .complete(let needed, let lost, let listed):
+                precondition(
+                    lost.allSatisfy { $0.number <= highest }, "one of \(lost) can still commit after \(highest)")
                 // A manifest whose removal a power cut undoes would come back without its blocks.
                 try await store.sync([path("commits"), path("manifests")])
                 for attempt in lost { _ = try await store.remove(path(attempt.manifest)) }
@@ -89,6 +91,7 @@ extension Chain {
         var needed: [Attempt: Set<UInt64>] = [:]
         var lost: [Attempt] = []
         let numbers = try await numbers(upTo: highest)
+        precondition(numbers.last?.number ?? 0 == highest, "the scan of \(name) omits its newest commit, \(highest)")
         for (number, attempts) in numbers {
             do {
                 let commit = try await commit(number)

@@ -42,6 +42,7 @@ struct Chain: Sendable {
     /// Only reading tells that. A refusal may answer a repeated request whose first answer was lost. A success may have
     /// added a version above a delete marker.
     func win(_ own: Commit) async throws -> Commit {
+        precondition(own.attempt.number > 0, "commit numbers begin at 1")
         let name = path(Commit.name(own.attempt.number))
         do { _ = try await store.claim(name, with: own.encoded) } catch let failure as BackupError {
             guard let winner = try? await commit(own.attempt.number) else { throw failure }

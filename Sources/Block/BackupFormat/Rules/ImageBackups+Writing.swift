@@ -43,6 +43,7 @@ extension ImageBackups {
             if let done = try await catalog(record).backups.last(where: { isDone($0.head) }) {
                 return Written(backup: done, wasDone: true)
             }
+            precondition(!isFull || base == nil, "a full backup of \(keeper.name) has a base")
             let attempt = Attempt(number: (base?.attempt.number ?? 0) + 1, id: target.environment.random())
             let hasRivals = record.attempts.contains { Attempt($0)?.number == attempt.number }
             record.add(attempt)

@@ -40,6 +40,8 @@ package struct ImageBackups: Sendable {
         // A backup that cannot be read may be the newest, or be counted on in place of those that expire.
         if catalog.damaged.isEmpty {
             for backup in expired(catalog.backups) where backup != catalog.backups.last {
+                precondition(
+                    record.chains.contains(backup.chain.id), "\(backup) is in a chain of another image or cluster")
                 if try await target.removeManifest(of: backup) { pruned.removed.append(backup) }
             }
         }
@@ -54,6 +56,7 @@ package struct ImageBackups: Sendable {
         }
         if !emptied.isEmpty {
             record.chains.removeAll(where: emptied.contains)
+            precondition(!record.chains.isEmpty, "pruning has dropped the active chain of \(keeper.name)")
             _ = try await keeper.replaceRecord(bytes, with: JSON.encode(record))
         }
         return pruned

@@ -48,6 +48,7 @@ struct ImageRecord: Codable, Sendable {
 
     /// Adds an attempt for the next number, and forgets those that can no longer have the newest commit.
     mutating func add(_ attempt: Attempt) {
+        precondition(attempt.number > highest, "attempt \(attempt) reuses a number: \(highest) is committed")
         highest = attempt.number - 1
         let known = attempts.compactMap(Attempt.init)
         let (before, rivals) = (known.filter { $0.number == highest }, known.filter { $0.number > highest })

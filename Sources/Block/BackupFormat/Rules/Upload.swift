@@ -35,11 +35,13 @@ struct Upload: Sendable {
     func run(
         _ head: BackupHead, _ progress: (UInt64, UInt64) -> Void, _ sent: (Int) -> Void
     ) async throws -> BackupHead? {
+        checkInvariants(of: head)
         var manifest = Manifest(head: head, blocks: [])
         do {
             let began = target.environment.now()
             let plan = try await plan(head)
             try await writeBlocks(plan, into: &manifest, progress, sent)
+            checkReferences(of: manifest)
             manifest.head.locks = locks(of: manifest, began: began)
             let bytes = try manifest.encode(target.packing, label: chain.label(attempt.manifest))
             try await chain.store.write(bytes, as: chain.path(attempt.manifest))
@@ -61,6 +63,7 @@ struct Upload: Sendable {
     /// Instead of `run`, takes the number without new data, and collects the blocks of all attempts at it. The base moves to
     /// this number, so that the next backup can still build on it. A chain without a base ends.
     func giveUpNumber(_ head: BackupHead) async throws {
+        checkInvariants(of: head)
         if var manifest = base {
             (manifest.head.path, manifest.head.sequence) = (head.path, head.sequence)
             manifest.head.locks = locks(of: manifest, began: target.environment.now())
@@ -73,6 +76,19 @@ struct Upload: Sendable {
         _ = try await chain.collect()
     }
 
+    private func checkInvariants(of head: BackupHead) {
+        precondition(head.path == chain.path(attempt.manifest), "attempt \(attempt) has the path \(head.path)")
+        precondition((base == nil) == (attempt.number == 1), "only the first backup has no base: \(head.path)")
+        precondition(base == nil || base?.head.blockSize == head.blockSize, "\(head.path) changes the block size")
+    }
+
+    /// Asserts the rule that makes garbage collection safe: each block is new, or comes from the base.
+    private func checkReferences(of manifest: Manifest) {
+        for block in manifest.blocks where block.attempt != attempt {
+            precondition(base?.block(at: block.index) == block, "the base of \(attempt) does not have \(block.name)")
+        }
+    }
+
     private func plan(_ head: BackupHead) async throws -> Plan {
         let (size, blockSize) = (head.image.size, UInt64(head.blockSize))
         var plan = Plan()
@@ -83,6 +99,8 @@ struct Upload: Sendable {
                 (plan.baseToken, plan.unchangedBelow) = (token, (common + blockSize - 1) / blockSize)
             }
         }
+        precondition(
+            plan.unchangedBelow <= head.blockCount, "\(plan.unchangedBelow) of \(head.blockCount) blocks are reused")
         let rest = plan.unchangedBelow * blockSize
         if rest < size { try await source.rangesWithData(from: rest) { plan.add($0, blockSize: blockSize) } }
         return plan
@@ -112,6 +130,7 @@ struct Upload: Sendable {
             done += 1
             progress(done, total)
         }
+        precondition(done == total, "\(done) of \(total) planned blocks were processed")
         manifest.blocks += unchanged
         try Self.requireRoom(for: manifest.blocks.count)
     }
