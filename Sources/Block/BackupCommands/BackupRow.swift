@@ -14,14 +14,14 @@ struct BackupRow: Report {
     var number: UInt64
     var time: String?
     var size: UInt64?
-    /// The stored bytes of the blocks that it has added.
+    /// The stored size of the blocks that this backup uploaded.
     var addedBytes: UInt64?
     var snapshot: Name?
     var group: Name?
     var schedule: String?
-    /// Until when its oldest block is locked.
+    /// When the object lock of the backup's oldest block expires.
     var lockedUntil: String?
-    /// Why it cannot be restored.
+    /// Why the backup cannot be restored.
     var error: String?
 
     init(_ backup: StoredBackup) {
@@ -39,9 +39,9 @@ struct BackupRow: Report {
         error = backup.error.description
     }
 
-    /// The backups that were chosen from a catalog, by image, the oldest first.
-    static func rows(_ chosen: BackupCatalog, from catalog: BackupCatalog) -> [BackupRow] {
-        (chosen.backups.map(BackupRow.init) + chosen.damaged.map { BackupRow($0, in: catalog) }).sorted {
+    /// One row for each selected backup, sorted by image and then oldest first.
+    static func rows(_ selected: BackupCatalog, from catalog: BackupCatalog) -> [BackupRow] {
+        (selected.backups.map(BackupRow.init) + selected.damaged.map { BackupRow($0, in: catalog) }).sorted {
             $0.image < $1.image
         }
     }

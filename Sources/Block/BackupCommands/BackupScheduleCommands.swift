@@ -52,7 +52,7 @@ struct BackupScheduleCommand: ScheduleCommand {
         func run(_ request: (Schedule, Retention, ScheduleTarget), in cluster: Cluster) async throws {
             let (times, keep, scope) = request
             let images = try await cluster.images(in: scope.poolSpec)
-            // A schedule that has followed its image to a new id still has the old one.
+            // Reuse the subject of an existing schedule: it keeps the old image id even if the image has a new one.
             let known = try await cluster.backupSchedules(of: scope, to: to).first { $0.scope == scope }
             var record = BackupScheduleRecord(
                 target: to, poolId: images.poolID.rawValue, pool: scope.poolSpec.pool,
@@ -118,7 +118,7 @@ struct BackupScheduleCommand: ScheduleCommand {
             for (_, schedule) in found {
                 _ = try await ClusterConnection(cluster: cluster).silent.sendChange(
                     "backup schedule rm", ["id": schedule.record.id, "for": scope.label, "to": targets[0]])
-                try await schedule.forgetProgress()
+                try await schedule.removeProgress()
             }
             clientOptions.output.printMessage("\(scope): the backups that the schedule has made stay")
         }
@@ -171,7 +171,7 @@ extension Cluster {
             let schedule = try await backupSchedule(record, among: all), name = try await schedule.subjectName()
             let subject: SnapshotSchedule.Subject =
                 record.subject.map { $0.isGroup ? .group(name ?? $0.name) : .image(name ?? $0.name) } ?? .place
-            let own = ScheduleTarget(schedule.place, subject)
+            let own = ScheduleTarget(schedule.poolSpec, subject)
             if scope == nil || scope?.subject == .place || scope == own { found.append((own, schedule)) }
         }
         return found.sorted {
@@ -191,11 +191,11 @@ extension ScheduleRow {
 /// A line of `backup schedule status`.
 private struct StatusRow: Report {
     var schedule: ScheduleRow
-    /// The time of the newest run that has completed for all images that have had one.
+    /// The oldest of the images' last completed runs. Images without a completed run are ignored.
     var last: String?
     /// The time of the next run, or of an incomplete one.
     var next: String
-    /// The numbers of images by their state. A group counts as one.
+    /// The number of images in each state. A group counts as one.
     var (done, running, waiting, failed) = (0, 0, 0, 0)
     var problems: [String] = []
 

@@ -41,21 +41,22 @@ struct CreateCommand: BackupSubcommand {
                 try await target.requireWritable()
                 backups = Backups(connection.cluster, target)
             } catch let error as BackupError {
-                throw error.about(scope.subject)
+                throw error.withContext(scope.subject)
             }
             let results = try await progress.result(of: "Backing up") { [backupName, full] in
                 try await backups.create(scope, name: backupName, isFull: full, progress: $0) { copy in
                     Notice.printMessage("'\(copy)' is left out: back it up at its primary site")
                 }
             }
-            if results.allSatisfy(\.wasDone), let backup = results.first?.backup {
+            if results.allSatisfy(\.alreadyExisted), let backup = results.first?.backup {
                 throw CommandError(errno: EEXIST, "\(backup) already exists: choose another name")
             }
             let made = results.compactMap { result in result.backup.map { (result, $0) } }
             clientOptions.output.show(made.map { BackupRow($1) }, as: XMLNames("backups")) { _ in
                 guard !results.isEmpty else { return "there are no images to back up" }
                 return made.map { result, backup in
-                    "\(backup): " + (result.wasDone ? "done before\n" : "\(Layout.bytes(result.bytesSent)) sent\n")
+                    "\(backup): "
+                        + (result.alreadyExisted ? "done before\n" : "\(Layout.bytes(result.bytesSent)) sent\n")
                 }.joined()
             }
             for finding in results.flatMap(\.findings) { Notice.printMessage(finding.message) }

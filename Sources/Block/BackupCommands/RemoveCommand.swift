@@ -16,13 +16,13 @@ struct RemoveCommand: BackupSubcommand {
     @Argument(help: "The target's name.") var target: String
     @Argument(help: ArgumentHelp("The image that was backed up, as [pool/]image.", valueName: "image-spec"))
     var spec: String
-    @OptionGroup var choice: ChoiceOptions
+    @OptionGroup var selector: BackupSelector
     @OptionGroup var progress: ProgressOptions
     @OptionGroup var clientOptions: ClientOptions
 
     func perform() async throws {
         let image = try Name(ofImage: spec)
-        guard let name = choice.at else {
+        guard let name = selector.at else {
             throw CommandError(
                 errno: EINVAL, "no backup is named: give --at NAME, see 'nacre backup ls \(target) \(image)'")
         }
@@ -30,20 +30,21 @@ struct RemoveCommand: BackupSubcommand {
             let target = try await connection.openTarget(target)
             try await target.requireWritable()
             let catalog = try await target.catalog()
-            let chosen: BackupCatalog
-            do { chosen = try catalog.ofOneImage(image, name: name, id: choice.imageId) } catch let error as BackupError
+            let selected: BackupCatalog
+            do { selected = try catalog.backupsOfOneImage(image, name: name, id: selector.imageId) } catch let error
+                as BackupError
                 where error.errno == ENOENT
             {
                 // An interrupted command may have removed only the manifest.
                 try await progress.runInterruptible("Collecting") { _ in
-                    try await target.collect(for: image, in: catalog)
+                    try await target.collectGarbage(for: image, in: catalog)
                 }
                 throw error
             }
             let damaged = try await progress.result(of: "Removing backup") { _ in
-                try await Backups(connection.cluster, target).remove(chosen)
+                try await Backups(connection.cluster, target).remove(selected)
             }
-            clientOptions.output.show(BackupRow.rows(chosen, from: catalog), as: XMLNames("backups")) { _ in
+            clientOptions.output.show(BackupRow.rows(selected, from: catalog), as: XMLNames("backups")) { _ in
                 "removed backup '\(name)' of '\(image)'"
             }
             for backup in damaged { Notice.printMessage(backup.finding(of: image, at: target).message) }

@@ -1,15 +1,15 @@
 import Glibc
 
-/// Why an operation on backups failed: the errno, and one line that names the thing and what to do.
+/// Why an operation on backups failed: the errno, and a one-line message with the cause and the remedy.
 package struct BackupError: Error, Hashable, Sendable, CustomStringConvertible {
     package enum Kind: Sendable {
         /// The target cannot be reached, is not mounted, or hangs.
-        case away
-        /// Something that the target should have is missing, or is not what was written.
+        case unavailable
+        /// A stored object is missing or corrupt.
         case damaged
         /// The backup needs another key, or none.
         case wrongKey
-        /// The server has the object, but does not hand it out before it is restored from an archive.
+        /// The object is in an archive storage class, and must be thawed before it can be read.
         case archived
         case other
     }
@@ -22,23 +22,23 @@ package struct BackupError: Error, Hashable, Sendable, CustomStringConvertible {
         (self.errno, self.description, self.kind) = (errno, description, kind)
     }
 
-    package var isAway: Bool { kind == .away }
+    package var isUnavailable: Bool { kind == .unavailable }
 
     package static func invalid(_ text: String) -> BackupError { BackupError(errno: EINVAL, text) }
     static func damaged(_ text: String) -> BackupError { BackupError(errno: EIO, text, kind: .damaged) }
 
-    /// The same error, after the name of what has failed.
-    package func about(_ subject: String) -> BackupError {
+    /// Returns the error with `subject` as a prefix of its message.
+    package func withContext(_ subject: String) -> BackupError {
         BackupError(errno: errno, "\(subject): \(description)", kind: kind)
     }
 }
 
-/// Something that a health check must tell the administrator.
+/// A problem that a health check reports to the administrator.
 package struct BackupFinding: Hashable, Sendable {
     package enum Kind: Sendable {
         /// A copy of the cluster has written a backup of the same image.
         case foreignCommit
-        /// Nothing is collected in a chain that has one.
+        /// A manifest is unreadable, which stops garbage collection in its chain.
         case damagedManifest
     }
 

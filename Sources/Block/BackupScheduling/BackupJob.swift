@@ -8,12 +8,12 @@ package struct BackupJob: Sendable {
     /// The image or the group, by its current name.
     package let spec: ImageSpec
     package let isGroup: Bool
-    /// How many images it has.
+    /// The number of images in the job.
     let imageCount: Int
     /// Identifies the job within its schedule.
     let key: String
     let stored: StoredSchedule
-    /// What the last complete run has found.
+    /// The result of the last complete run.
     package let outcome: BackupOutcome?
 
     package var progress: ScheduleProgress { stored.record }
@@ -21,7 +21,7 @@ package struct BackupJob: Sendable {
     package var label: String { isGroup ? "group \(spec)" : spec.description }
 }
 
-/// What a complete run has found on the target. It is stored, so that every service can report it.
+/// The newest backups and the problems after a complete run. It is stored, so that every service can report it.
 package struct BackupOutcome: Report, Hashable, Sendable {
     package struct Newest: Codable, Hashable, Sendable {
         package var image: String

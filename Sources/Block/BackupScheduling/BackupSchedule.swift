@@ -38,9 +38,10 @@ package struct BackupSchedule: Sendable {
     }
 
     private var object: ObjectName { ObjectName("nacre_backup_schedule." + record.id) }
-    package var place: PoolSpec { PoolSpec(pool: record.pool, namespace: record.namespace) }
+    package var poolSpec: PoolSpec { PoolSpec(pool: record.pool, namespace: record.namespace) }
 
-    /// Marks the backups of this schedule, which prunes no others. A schedule that replaces it inherits them.
+    /// The tag on this schedule's backups. A schedule prunes only backups with its tag, including those of a schedule
+    /// that it replaced.
     package var tag: String { record.subject.map { $0.isGroup ? "group" : "image" } ?? "pool" }
 
     /// The name of the backups of a run. An image may also be backed up with its group at the same time.
@@ -48,7 +49,7 @@ package struct BackupSchedule: Sendable {
         Name(ImageSnapshot.name(for: time).text + (record.subject?.isGroup == true ? BackupCatalog.groupSuffix : ""))
     }
 
-    // MARK: What it applies to
+    // MARK: Members
 
     private struct Member {
         var images: Images
@@ -103,7 +104,7 @@ package struct BackupSchedule: Sendable {
                 guard let subject = try await subject(of: sibling) else { continue }
                 if subject.isGroup { otherGroups.insert(subject.name) } else { others.insert(subject.name) }
             }
-            // Services of earlier releases would take the progress of a group for stale.
+            // Services of earlier releases would delete a group's progress as stale.
             let hasGroupJobs = await pool.pool.level.supports(.poolBackups)
             for name in try await groups.list() where hasGroupJobs || otherGroups.contains(name) {
                 let grouped = try await groups.images(of: name)
@@ -133,10 +134,10 @@ package struct BackupSchedule: Sendable {
             var value = values.removeValue(forKey: Self.progressPrefix + key)
             if value == nil { value = try await firstProgress(of: member, under: progressKey, storing: updating) }
             guard let value else { continue }
-            let place = PoolSpec(pool: record.pool, namespace: member.images.namespace)
+            let poolSpec = PoolSpec(pool: record.pool, namespace: member.images.namespace)
             jobs.append(
                 BackupJob(
-                    spec: try ImageSpec(in: place, image: member.name), isGroup: member.isGroup,
+                    spec: try ImageSpec(in: poolSpec, image: member.name), isGroup: member.isGroup,
                     imageCount: member.imageCount, key: key,
                     stored: try StoredSchedule(times, progress: KeyValue(progressKey, value), in: object),
                     outcome: outcome))
@@ -170,7 +171,7 @@ package struct BackupSchedule: Sendable {
 
     /// Claims the job if it is due, and runs `body` with the scheduled time. Returns the failures. A failed run is
     /// retried after a pause, and another service repeats one that is cancelled.
-    package func workOff(
+    package func runIfDue(
         _ job: BackupJob, _ body: @escaping @Sendable (UInt64) async throws -> BackupOutcome?
     ) async throws(RBDError) -> [RBDError] {
         try await pool.workOff(job.stored) { time, _ in
@@ -186,7 +187,8 @@ package struct BackupSchedule: Sendable {
         }
     }
 
-    /// Notes when these images were first found to be gone, forgets all others, and returns the times.
+    /// Returns when each image was first found to be removed. Stores the time for new ids, and deletes the entries of
+    /// all other images.
     func removalTimes(of ids: Set<String>) async throws -> [String: UInt64] {
         let entries = try await pool.entries(of: object, prefix: Bytes(Self.removedPrefix), "a schedule of backups") {
             $0
@@ -206,8 +208,8 @@ package struct BackupSchedule: Sendable {
         return times
     }
 
-    /// Removes the progress of a schedule that the monitors have forgotten.
-    package func forgetProgress() async throws(RBDError) {
+    /// Removes the progress of a deleted schedule.
+    package func removeProgress() async throws(RBDError) {
         _ = try await pool.performGuarded([.remove], on: object, "")
     }
 
@@ -218,7 +220,7 @@ package struct BackupSchedule: Sendable {
         job.outcome != nil && times.last(until: job.progress.done) == job.progress.done ? job.progress.done : nil
     }
 
-    /// What is wrong with a job. Every service finds the same lines, so the monitors show each once.
+    /// The job's problems. All services report identical messages, so the monitors can deduplicate them.
     package func problems(of job: BackupJob) -> [ServiceReport.Problem] {
         var problems = job.outcome?.problems ?? []
         let label = "\(job.label) to \(record.target)", due = times.next(after: job.progress.done)
@@ -232,9 +234,9 @@ package struct BackupSchedule: Sendable {
 }
 
 extension BackupScheduleRecord {
-    /// What the schedule is for, by the name that it had when the schedule was added.
+    /// The schedule's pool, image or group, under the name that it had when the schedule was added.
     package var label: String {
-        let place = PoolSpec(pool: pool, namespace: namespace)
-        return subject.map { "\($0.isGroup ? "group " : "")\(place)/\($0.name)" } ?? place.description
+        let poolSpec = PoolSpec(pool: pool, namespace: namespace)
+        return subject.map { "\($0.isGroup ? "group " : "")\(poolSpec)/\($0.name)" } ?? poolSpec.description
     }
 }

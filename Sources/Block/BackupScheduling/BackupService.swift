@@ -12,7 +12,7 @@ package final class BackupService: Sendable {
     private let log: @Sendable (String) -> Void
     private let state = Mutex(BackupServiceState())
 
-    /// The time between two looks at the schedules.
+    /// The interval at which the schedules are polled.
     private static let period: Duration = .seconds(5)
 
     /// `name` identifies this instance in health checks and metrics.
@@ -27,7 +27,7 @@ package final class BackupService: Sendable {
             var failure: (any Error)?
             do {
                 let records = try await cluster.backupScheduleRecords()
-                for round in state.withLock({ $0.follow(records) }) { round.cancel() }
+                for pass in state.withLock({ $0.update(records) }) { pass.cancel() }
                 if !Task.isCancelled { startWork() }
             } catch {
                 if !Task.isCancelled { log("cannot read the schedules of backups: \(error)") }
@@ -52,23 +52,23 @@ package final class BackupService: Sendable {
 
     private func startWork() {
         state.withLock { current in
-            current.startRounds(at: now) { target, records in Task { await self.round(of: target, records) } }
-            current.startSurvey(at: now) { records in Task { await self.survey(records) } }
+            current.startPasses(at: now) { target, records in Task { await self.runPass(of: target, records) } }
+            current.startScan(at: now) { records in Task { await self.scanStatus(records) } }
         }
     }
 
-    private func round(of target: String, _ records: [BackupScheduleRecord]) async {
-        let round = BackupRound(cluster: cluster, target: target, records: records, log: log) { event in
-            if case .reached(let problem?) = event { self.log("cannot reach the target '\(target)': \(problem)") }
-            self.state.withLock { $0.note(event, of: target) }
+    private func runPass(of target: String, _ records: [BackupScheduleRecord]) async {
+        let pass = BackupPass(cluster: cluster, target: target, records: records, log: log) { event in
+            if case .targetOpened(let problem?) = event { self.log("cannot reach the target '\(target)': \(problem)") }
+            self.state.withLock { $0.record(event, of: target) }
         }
-        let hasMore = await round.run()
-        state.withLock { $0.endRound(of: target, hasMore: hasMore) }
+        let hasMore = await pass.run()
+        state.withLock { $0.endPass(of: target, hasMore: hasMore) }
     }
 
-    private func survey(_ records: [BackupScheduleRecord]) async {
-        let survey = await BackupSurvey(records, in: cluster)
-        state.withLock { $0.endSurvey(with: survey) }
+    private func scanStatus(_ records: [BackupScheduleRecord]) async {
+        let scan = await BackupStatusScan(records, in: cluster)
+        state.withLock { $0.endScan(with: scan) }
     }
 
     private func send(_ report: ServiceReport) async {

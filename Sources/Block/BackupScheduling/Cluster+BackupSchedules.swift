@@ -15,9 +15,9 @@ extension Cluster {
         try BackupSchedule(record, among: all, in: try await images(in: PoolSpec(pool: record.pool)))
     }
 
-    func report<Answer: Report>(_ words: String, _ arguments: [String: String] = [:]) async throws -> Answer {
-        let reply = try await command(words.split(separator: " ").map(String.init), arguments: arguments)
+    func report<Reply: Report>(_ commandLine: String, _ arguments: [String: String] = [:]) async throws -> Reply {
+        let reply = try await command(commandLine.split(separator: " ").map(String.init), arguments: arguments)
         guard reply.errno == 0 else { throw RBDError(errno: reply.errno, reply.message) }
-        return try Answer(json: reply.output)
+        return try Reply(json: reply.output)
     }
 }

@@ -3,13 +3,13 @@ import RADOS
 import RBD
 import Wire
 
-/// What became of one image's backup.
+/// The result of one image's backup.
 package struct BackupResult: Sendable {
     package var image: ImageSpec
     /// Nil after a failure.
     package var backup: StoredBackup?
     /// True if the image already had a backup of this name.
-    package var wasDone = false
+    package var alreadyExisted = false
     package var bytesSent: UInt64 = 0
     package var findings: [BackupFinding] = []
     package var failure: BackupError?
@@ -18,13 +18,13 @@ package struct BackupResult: Sendable {
 extension Backups {
     /// How many hidden snapshots stay, apart from the base, for workers that may still be running.
     private static let spareSnapshots = 3
-    /// How often a backup begins again because another has removed its snapshot.
+    /// The maximum number of tries for a backup whose snapshot another worker removes.
     private static let tries = 3
 
     /// Makes backups. One image's failure does not stop the others. Without a name, a backup is named by its time. An
     /// image that has a backup of this name gets no other, so an interrupted call can be repeated. With `isFull`, all
-    /// data is sent again. `pool` is for a part of a pool's run. `skipped` gets the images of a pool that another site
-    /// writes to, unless the pool has only such images.
+    /// data is sent again. `pool` identifies the pool run that this call belongs to. A pool's non-primary mirror images
+    /// are skipped and passed to `skipped`, unless the pool has no other images.
     package func create(
         _ scope: BackupScope, name: Name?, run: ScheduledRun? = nil, isFull: Bool = false, pool: BackedUpPool? = nil,
         progress: Progress? = nil, skipped: (ImageSpec) -> Void = { _ in }
@@ -41,7 +41,7 @@ extension Backups {
         try await target.requireWritable()
         var job = Job(name: name, run: run, time: target.environment.now(), progress: progress, count: found.count)
         job.isFull = isFull
-        job.marksRelations = try await cluster.map().level.supports(.poolBackups)
+        job.recordsLineage = try await cluster.map().level.supports(.poolBackups)
         job.pool = pool
         if case .group(let spec) = scope {
             guard !found.isEmpty else { throw BackupError.invalid("group '\(spec)' has no images: add some first") }
@@ -49,8 +49,8 @@ extension Backups {
         }
         if case .image(let spec) = scope { job.snapshot = spec.snapshot }
         var (results, groups) = ([BackupResult](), [ImageSpec: ImageSpec]())
-        if case .pool(let place) = scope {
-            job.pool = BackedUpPool(name: Name(place.description), images: found.count)
+        if case .pool(let poolSpec) = scope {
+            job.pool = BackedUpPool(name: Name(poolSpec.description), images: found.count)
             groups = try await self.groups(in: scope)
         }
         for (spec, image) in found {
@@ -73,14 +73,14 @@ extension Backups {
         return results
     }
 
-    /// The group of each image that is in one.
+    /// Maps each grouped image to its group.
     private func groups(in scope: BackupScope) async throws -> [ImageSpec: ImageSpec] {
         var found: [ImageSpec: ImageSpec] = [:]
-        for place in try await Self.places(of: scope, in: cluster) {
-            let pool = try await cluster.pool(place), groups = ImageGroups(Images(pool: pool), pool: pool.id)
+        for poolSpec in try await Self.poolSpecs(of: scope, in: cluster) {
+            let pool = try await cluster.pool(poolSpec), groups = ImageGroups(Images(pool: pool), pool: pool.id)
             for group in try await groups.list() {
                 for image in try await groups.images(of: group) {
-                    found[try ImageSpec(in: place, image: image)] = try ImageSpec(in: place, image: group)
+                    found[try ImageSpec(in: poolSpec, image: image)] = try ImageSpec(in: poolSpec, image: group)
                 }
             }
         }
@@ -102,7 +102,7 @@ extension Backups {
         var run: ScheduledRun?
         var time: UInt64
         var progress: Progress?
-        /// How many images it has, and which one is next.
+        /// The number of images, and the index of the current one.
         var count: Int
         var position = 0
         var isFull = false
@@ -110,24 +110,25 @@ extension Backups {
         var group: BackedUpGroup?
         var pool: BackedUpPool?
         /// False while the cluster's level does not allow a backup to name its pool and its origins.
-        var marksRelations = false
+        var recordsLineage = false
 
-        /// Whether a backup is the result of an earlier call like this. Two schedules may use the same name.
-        func hasMade(_ head: BackupHead) -> Bool { head.name == name && (run == nil || head.run == run) }
+        /// Whether a backup is the result of an earlier call with the same name and run. Two schedules may use the same
+        /// name.
+        func matches(_ head: BackupHead) -> Bool { head.name == name && (run == nil || head.run == run) }
 
         /// The given name, or one such as `2027-01-31-120000` that none of these backups has.
         func name(besides backups: [StoredBackup]) -> Name {
             let text = S3Timestamp(milliseconds: time * 1000).text.prefix(19)
             let plain = text.replacing("T", with: "-").replacing(":", with: "")
-            var (chosen, number) = (Name(String(plain)), 1)
-            while backups.contains(where: { $0.head.name == chosen }) {
+            var (selected, number) = (Name(String(plain)), 1)
+            while backups.contains(where: { $0.head.name == selected }) {
                 number += 1
-                chosen = Name("\(plain)-\(number)")
+                selected = Name("\(plain)-\(number)")
             }
-            return name ?? chosen
+            return name ?? selected
         }
 
-        /// Reports the progress of the present image. Each has the same share.
+        /// Reports the progress of the current image. All images have equal weight.
         func report(_ done: UInt64, _ total: UInt64) {
             let share: UInt64 = 1 << 20
             progress?(
@@ -135,28 +136,29 @@ extension Backups {
         }
     }
 
-    /// Runs `body` for one image, and keeps its failure. A target that is away is not tried again for each image.
+    /// Runs `body` for one image, and stores any error in the result. Once the target is unavailable, the remaining
+    /// images fail immediately.
     private func result(
         of spec: ImageSpec, _ job: Job, after last: BackupResult?, _ body: (inout BackupResult) async throws -> Void
     ) async throws -> BackupResult {
         var result = BackupResult(image: spec)
         let subject = "backup " + (job.name.map { "'\($0)' " } ?? "") + "of '\(spec)'"
-        if last?.failure?.isAway == true {
+        if last?.failure?.isUnavailable == true {
             result.failure = BackupError(
-                errno: EHOSTUNREACH, "\(subject): \(target.label) is not available", kind: .away)
+                errno: EHOSTUNREACH, "\(subject): \(target.label) is not available", kind: .unavailable)
             return result
         }
         do { try await body(&result) } catch {
             try Task.checkCancellation()
-            result.failure = BackupError(error).about(subject)
+            result.failure = BackupError(error).withContext(subject)
         }
         return result
     }
 
     private func backUp(_ image: ClusterImage, _ job: Job, _ result: inout BackupResult) async throws {
         let backups = try await prepare(image)
-        if let done = backups.last(where: { job.hasMade($0.head) }) {
-            (result.backup, result.wasDone) = (done, true)
+        if let done = backups.last(where: { job.matches($0.head) }) {
+            (result.backup, result.alreadyExisted) = (done, true)
             return
         }
         let name = job.name(besides: backups)
@@ -164,7 +166,7 @@ extension Backups {
             let snapshot = try image.images.find(wanted, image.info)
             return try await write(name, of: image, at: snapshot, token: nil, job, &result)
         }
-        for round in 1...Self.tries {
+        for attempt in 1...Self.tries {
             var job = job
             job.time = target.environment.now()
             let token = ClusterImage.newToken(for: target.name)
@@ -174,7 +176,7 @@ extension Backups {
             } catch {
                 await image.removeSnapshot(token)
                 let failure = BackupError(error)
-                guard failure.errno == ESTALE, !failure.isAway, round < Self.tries else { throw error }
+                guard failure.errno == ESTALE, !failure.isUnavailable, attempt < Self.tries else { throw error }
             }
         }
     }
@@ -203,7 +205,7 @@ extension Backups {
         var subject = BackupSubject(
             name: name, time: job.time, image: try await image.properties(at: snapshot, in: cluster))
         (subject.token, subject.snapshot, subject.group, subject.run) = (token, job.snapshot, job.group, job.run)
-        if job.marksRelations {
+        if job.recordsLineage {
             (subject.pool, subject.origins) = (job.pool, try await image.origins())
             if job.group == nil,
                 let group = try await ImageGroups(image.images, pool: image.pool.id).group(of: image.info)
@@ -216,7 +218,7 @@ extension Backups {
             func upload() async throws -> ImageBackups.Written {
                 try await ImageBackups(of: image, at: target).write(
                     subject, from: source, isFull: job.isFull,
-                    isDone: { job.hasMade($0) && (job.group == nil || $0.token == token) },
+                    isDone: { job.matches($0) && (job.group == nil || $0.token == token) },
                     progress: job.report, sent: { result.bytesSent += UInt64($0) })
             }
             do { return try await upload() } catch let error as BackupError where error.errno == ENOSPC {
@@ -224,11 +226,15 @@ extension Backups {
                 return try await upload()
             }
         }
-        (result.backup, result.wasDone, result.findings) = (written.backup, written.wasDone, written.findings)
-        // Newer snapshots belong to other workers. What stays after a failure is removed by the next backup.
+        (result.backup, result.alreadyExisted, result.findings) = (
+            written.backup, written.alreadyExisted, written.findings
+        )
+        // Remove obsolete snapshots, but not newer ones of other workers. If this fails, the next backup removes them.
         try? await image.removeSnapshots { own in
-            if written.wasDone { return own.map(\.token).filter { $0 == token && $0 != written.backup.head.token } }
-            return own.filter { token == nil ? $0.token == written.formerToken : $0.id < snapshot.id }.map(\.token)
+            if written.alreadyExisted {
+                return own.map(\.token).filter { $0 == token && $0 != written.backup.head.token }
+            }
+            return own.filter { token == nil ? $0.token == written.previousToken : $0.id < snapshot.id }.map(\.token)
         }
     }
 
@@ -241,7 +247,7 @@ extension Backups {
         var backups: [[StoredBackup]] = []
         for member in members { backups.append(try await prepare(member)) }
         func made(_ index: Int, _ token: String?) -> StoredBackup? { backups[index].last { $0.head.token == token } }
-        let begun = backups.joined().map(\.head).filter { job.hasMade($0) && $0.group == job.group }
+        let begun = backups.joined().map(\.head).filter { job.matches($0) && $0.group == job.group }
         func remaining(_ head: BackupHead) -> [Int] { members.indices.filter { made($0, head.token) == nil } }
         let resumed = begun.sorted { remaining($0).count < remaining($1).count }.first { head in
             remaining(head).allSatisfy { ClusterImage.snapshot(head.token ?? "", in: members[$0].info.header) != nil }
@@ -256,13 +262,14 @@ extension Backups {
             if resumed == nil {
                 _ = try await takeSnapshots(of: members, token)
             } else {
-                // A command brings the newest map, with the writers that another process has shut out for them.
+                // Fetch the newest map. It blocklists the writers that another process fenced when it took the
+                // snapshots.
                 _ = try await cluster.command(["osd", "stat"])
             }
             for (index, member) in members.enumerated() {
                 defer { job.position += 1 }
                 if let done = made(index, token) {
-                    results.append(BackupResult(image: member.spec, backup: done, wasDone: true))
+                    results.append(BackupResult(image: member.spec, backup: done, alreadyExisted: true))
                     continue
                 }
                 let result = try await result(of: member.spec, job, after: results.last) { result in

@@ -12,25 +12,25 @@ package struct Restoration: Sendable {
         (self.backup, self.destination) = (backup, destination)
     }
 
-    /// No other backup has this.
+    /// A unique identifier of the backup, used to resume its restore.
     fileprivate var source: String { "\(backup.chain)/\(backup.attempt)" }
 }
 
-/// What a restore has not created.
+/// The images and groups that a restore failed to create, or skipped.
 package struct RestoreResult: Sendable {
     package var failures: [StoredBackup: BackupError] = [:]
-    /// A group needs all its images.
+    /// Why groups could not be created.
     package var groupFailures: [BackupError] = []
-    /// An earlier call has completed these. Their images may have changed since.
+    /// The backups that an earlier call has restored. Their images may have changed since.
     package var doneBefore: Set<StoredBackup> = []
 
     package init() {}
 }
 
 extension Backups {
-    /// The progress is recorded after this many blocks. That waits for all writes.
+    /// The progress is recorded after this many blocks. Each record waits for all writes in flight.
     private static let blocksPerRecord = 128
-    /// How many earlier generations an image remembers.
+    /// The maximum number of predecessors that are stored for an image.
     private static let originLimit = 32
 
     /// Creates images from backups. An image cannot be opened before it is complete, and none is overwritten. Repeating
@@ -41,26 +41,26 @@ extension Backups {
     ///   - dataPool: the pool for their data, instead of the one that they had.
     ///   - skipsObstacles: whether an existing image or a missing data pool fails only that image, not the whole call.
     package func restore(
-        _ all: [Restoration], groups: [ImageSpec: [Name]] = [:], dataPool: Name? = nil, skipsObstacles: Bool = false,
+        _ all: [Restoration], groups: [ImageSpec: [Name]] = [:], dataPool: Name? = nil, skipsConflicts: Bool = false,
         progress: Progress? = nil
     ) async throws -> RestoreResult {
         try await requireLevel()
         var (missing, result) = ([Restoration](), RestoreResult())
-        for one in all {
-            let info = try await info(one.destination)
-            if let obstacle = try await obstacle(to: one, existing: info, dataPool: dataPool) {
-                guard skipsObstacles else { throw obstacle }
-                result.failures[one.backup] = obstacle
+        for restoration in all {
+            let info = try await info(restoration.destination)
+            if let conflict = try await conflict(to: restoration, existing: info, dataPool: dataPool) {
+                guard skipsConflicts else { throw conflict }
+                result.failures[restoration.backup] = conflict
             } else if info == nil {
-                missing.append(one)
+                missing.append(restoration)
             } else {
-                result.doneBefore.insert(one.backup)
+                result.doneBefore.insert(restoration.backup)
             }
         }
         var unjoined: [ImageSpec: [Name]] = [:]
         for (group, names) in groups {
             do { unjoined[group] = try await images(names, notIn: group) } catch let error as BackupError
-                where skipsObstacles
+                where skipsConflicts
             { result.groupFailures.append(error) }
         }
         if let last = all.last, missing.isEmpty, result.failures.isEmpty, unjoined.values.allSatisfy(\.isEmpty) {
@@ -72,48 +72,57 @@ extension Backups {
         }
         let total = missing.reduce(0) { $0 + UInt64($1.backup.head.blocks) }
         var before: UInt64 = 0
-        for one in missing {
+        for restoration in missing {
             do {
-                // A target that is away is not tried again for each image.
-                guard !result.failures.values.contains(where: \.isAway) else {
+                // Once the target is unavailable, the remaining images fail immediately.
+                guard !result.failures.values.contains(where: \.isUnavailable) else {
                     throw BackupError(
-                        errno: EHOSTUNREACH, "\(one.backup): \(target.label) is not available", kind: .away)
+                        errno: EHOSTUNREACH, "\(restoration.backup): \(target.label) is not available",
+                        kind: .unavailable)
                 }
-                try await restore(one, dataPool: dataPool) { done, _ in progress?((before + done) << 20, total << 20) }
+                try await restore(restoration, dataPool: dataPool) { done, _ in
+                    progress?((before + done) << 20, total << 20)
+                }
             } catch let error as BackupError where error.kind == .damaged || error.kind == .archived {
-                result.failures[one.backup] = error
-            } catch  where skipsObstacles && !Task.isCancelled {
-                result.failures[one.backup] = error as? BackupError ?? BackupError(error).about("\(one.backup)")
+                result.failures[restoration.backup] = error
+            } catch  where skipsConflicts && !Task.isCancelled {
+                result.failures[restoration.backup] =
+                    error as? BackupError ?? BackupError(error).withContext("\(restoration.backup)")
             }
-            before += UInt64(one.backup.head.blocks)
+            before += UInt64(restoration.backup.head.blocks)
         }
         let failed = all.filter { result.failures[$0.backup] != nil }.map(\.destination)
         for (group, names) in unjoined {
             guard !failed.contains(where: { $0.place == group.place && names.contains($0.image) }) else { continue }
-            let groups = try await self.groups(beside: group)
+            let groups = try await self.groups(inPoolOf: group)
             if try await !groups.list().contains(group.image) { try await groups.create(group.image) }
             for name in names { try await groups.add(name, to: group.image) }
         }
         return result
     }
 
-    private func obstacle(to one: Restoration, existing: ImageInfo?, dataPool: Name?) async throws -> BackupError? {
+    private func conflict(to restoration: Restoration, existing: ImageInfo?, dataPool: Name?) async throws
+        -> BackupError?
+    {
         if let existing {
             // An interrupted call may have completed some of the images.
-            let images = try await cluster.images(in: one.destination.place)
-            return try await images.isFilled(from: one.source, id: existing.id, existing.name) ? nil : Self.exists(one)
+            let images = try await cluster.images(in: restoration.destination.place)
+            return try await images.isFilled(from: restoration.source, id: existing.id, existing.name)
+                ? nil : Self.exists(restoration)
         }
-        guard let name = dataPool ?? one.backup.head.image.dataPool,
+        guard let name = dataPool ?? restoration.backup.head.image.dataPool,
             try await !cluster.pools().contains(where: { $0.name == name })
         else { return nil }
         return BackupError(
             errno: ENOENT,
-            "\(one.backup): its data pool '\(name)' does not exist: create it, or name another with --data-pool")
+            "\(restoration.backup): its data pool '\(name)' does not exist: create it, or name another with --data-pool"
+        )
     }
 
-    private static func exists(_ one: Restoration) -> BackupError {
+    private static func exists(_ restoration: Restoration) -> BackupError {
         BackupError(
-            errno: EEXIST, "image '\(one.destination)' already exists: give another name with --as, or remove it first")
+            errno: EEXIST,
+            "image '\(restoration.destination)' already exists: give another name with --as, or remove it first")
     }
 
     /// Nil if the image does not exist. Throws if its pool does not.
@@ -125,14 +134,14 @@ extension Backups {
         }
     }
 
-    private func groups(beside group: ImageSpec) async throws -> ImageGroups {
+    private func groups(inPoolOf group: ImageSpec) async throws -> ImageGroups {
         let pool = try await cluster.pool(group.place)
         return ImageGroups(Images(pool: pool), pool: pool.id)
     }
 
-    /// The images that still have to join the group. Throws if it has others.
+    /// The images that still have to join the group. Throws if the group contains other images.
     private func images(_ names: [Name], notIn group: ImageSpec) async throws -> [Name] {
-        let groups = try await groups(beside: group)
+        let groups = try await groups(inPoolOf: group)
         guard try await groups.list().contains(group.image) else { return names }
         let members = try await groups.images(of: group.image)
         guard members.allSatisfy(names.contains) else {
@@ -142,8 +151,9 @@ extension Backups {
         return names.filter { !members.contains($0) }
     }
 
-    private func restore(_ one: Restoration, dataPool: Name?, _ progress: (UInt64, UInt64) -> Void) async throws {
-        let (properties, spec) = (one.backup.head.image, one.destination)
+    private func restore(_ restoration: Restoration, dataPool: Name?, _ progress: (UInt64, UInt64) -> Void) async throws
+    {
+        let (properties, spec) = (restoration.backup.head.image, restoration.destination)
         let pool = try await cluster.pool(spec.place)
         if !spec.place.namespace.isEmpty {
             let namespaces = Namespaces(pool: try await cluster.pool(named: spec.pool))
@@ -155,19 +165,19 @@ extension Backups {
         let layout = try ImageLayout(
             order: properties.order, stripeUnit: properties.stripeUnit, stripeCount: properties.stripeCount)
         var options = ImageOptions(layout: layout, dataPool: dataPool ?? properties.dataPool)
-        // While the image is filled, its lock shuts out a paused command that another has replaced.
+        // The exclusive lock fences a stalled restore after another command has taken over.
         options.features =
             properties.features.contains(ImageFeature.deepFlatten.name)
             ? [.exclusiveLock, .deepFlatten] : [.exclusiveLock]
         var failed: BackupError?
         do {
             try await images.createResumably(
-                spec.image, size: ByteCount(properties.size), options: options, from: one.source
+                spec.image, size: ByteCount(properties.size), options: options, from: restoration.source
             ) {
-                filling throws(RBDError) in
+                incomplete throws(RBDError) in
                 do {
-                    try await fill(spec.image, in: pool, from: one.backup, filling, progress)
-                    try await noteOrigins(of: one, id: filling.id, in: images)
+                    try await fill(spec.image, in: pool, from: restoration.backup, incomplete, progress)
+                    try await recordOrigins(of: restoration, id: incomplete.id, in: images)
                     try await complete(spec.image, in: images, properties)
                 } catch {
                     failed = BackupError(error)
@@ -183,28 +193,29 @@ extension Backups {
         }
     }
 
-    /// Makes the backups of the new image succeed those of the old one.
-    private func noteOrigins(of one: Restoration, id: String, in images: Images) async throws {
+    /// Records the restored image's predecessors, so that its backups continue their history.
+    private func recordOrigins(of restoration: Restoration, id: String, in images: Images) async throws {
         guard try await cluster.map().level.supports(.poolBackups) else { return }
-        let origins = ((one.backup.head.origins ?? []) + [one.backup.head.id]).suffix(Self.originLimit)
+        let origins = ((restoration.backup.head.origins ?? []) + [restoration.backup.head.id]).suffix(Self.originLimit)
         _ = try await images.replaceNote(
-            Images.originsNote, nil, with: Bytes(origins.joined(separator: " ")), ofID: id, one.destination.image)
+            Images.originsNote, nil, with: Bytes(origins.joined(separator: " ")), ofID: id,
+            restoration.destination.image)
     }
 
     private func fill(
-        _ name: Name, in pool: RADOSPool, from backup: StoredBackup, _ filling: Images.Filling,
+        _ name: Name, in pool: RADOSPool, from backup: StoredBackup, _ incomplete: Images.Filling,
         _ progress: (UInt64, UInt64) -> Void
     ) async throws {
-        var (filling, count) = (filling, 0)
+        var (incomplete, count) = (incomplete, 0)
         try await AsyncImage.writing(to: name, in: pool) { writer in
-            try await filling.advance(to: filling.offset)
-            try await target.read(backup, from: filling.offset, progress: progress) { offset, content in
+            try await incomplete.advance(to: incomplete.offset)
+            try await target.read(backup, from: incomplete.offset, progress: progress) { offset, content in
                 // An interrupted command can have written only the same bytes, so zeros need no discard.
                 try await writer.write(offset: offset, content, withoutZerosOf: ImageLimits.sparseBlock, isNew: true)
                 count += 1
                 guard count % Self.blocksPerRecord == 0 else { return }
                 try await writer.finish()
-                try await filling.advance(to: offset + UInt64(content.count))
+                try await incomplete.advance(to: offset + UInt64(content.count))
             }
         }
     }

@@ -7,13 +7,14 @@ import Wire
 package enum BackupScope: Sendable {
     /// An image, or one of its snapshots.
     case image(ImageSpec)
-    /// The images of a group, at one moment.
+    /// The images of a group, at the same point in time.
     case group(ImageSpec)
-    /// The images of a namespace, or of a pool with all its namespaces, one after another. Each group is of one moment.
+    /// The images of a namespace, or of a pool with all its namespaces, one after another. Each group is backed up
+    /// consistently.
     case pool(PoolSpec)
 }
 
-/// What retention has done for one image.
+/// The result of pruning one image's backups.
 package struct PruneResult: Sendable {
     package var image: ImageSpec
     package var removed: [Name] = []
@@ -30,8 +31,9 @@ package struct Backups: Sendable {
 
     package init(_ cluster: Cluster, _ target: BackupTarget) { (self.cluster, self.target) = (cluster, target) }
 
-    /// Removes the backups of a schedule that `keep` no longer keeps, but never the newest of an image. Then frees the
-    /// space that no backup needs. One image's failure does not stop the others. The last backup up to the time `sparing` stays.
+    /// Removes the backups of a schedule that have expired under `keep`, but never the newest of an image. Then frees
+    /// the space that no backup needs. One image's failure does not stop the others. The newest backup at or before the
+    /// time `sparing` is kept too.
     package func prune(_ scope: BackupScope, schedule: String, keep: Retention, now: UInt64, sparing: UInt64? = nil)
         async throws
         -> [PruneResult]
@@ -41,7 +43,7 @@ package struct Backups: Sendable {
         for (spec, found) in try await Self.images(in: scope, of: cluster, for: target.name) {
             var result = PruneResult(image: spec)
             do {
-                if let away = results.last?.failure, away.isAway { throw away }
+                if let unavailable = results.last?.failure, unavailable.isUnavailable { throw unavailable }
                 let pruned = try await ImageBackups(of: try found.get(), at: target).prune { backups in
                     let own = backups.filter { $0.head.run?.schedule == schedule }
                     let times = own.map { $0.head.run?.time ?? 0 }
@@ -60,10 +62,10 @@ package struct Backups: Sendable {
     }
 
     /// Removes backups, with the hidden snapshots that this cluster has kept for them. See `BackupTarget.remove`.
-    package func remove(_ chosen: BackupCatalog) async throws -> [DamagedBackup] {
-        let damaged = try await target.remove(chosen)
+    package func remove(_ selected: BackupCatalog) async throws -> [DamagedBackup] {
+        let damaged = try await target.remove(selected)
         let clusterID = try await cluster.map().cluster.description
-        for backup in chosen.backups where backup.chain.clusterID == clusterID {
+        for backup in selected.backups where backup.chain.clusterID == clusterID {
             // The image or its pool may be gone.
             guard let token = backup.head.token, var spec = try? ImageSpec(parsing: backup.head.image.name.text),
                 let name = try? await cluster.images(in: spec.place).name(of: backup.chain.imageID)
@@ -86,15 +88,15 @@ package struct Backups: Sendable {
         }
     }
 
-    /// The images of a scope. Only those of a pool can be failures. A pool's incomplete images are left out,
-    /// unless they are being restored.
+    /// The images of a scope. For a pool, errors are returned per image; otherwise they are thrown. A pool's incomplete
+    /// images are left out, unless they are being restored.
     static func images(
         in scope: BackupScope, of cluster: Cluster, for targetName: String
     ) async throws -> [(spec: ImageSpec, image: Result<ClusterImage, BackupError>)] {
         let clusterID = try await cluster.map().cluster.description
         var found: [(ImageSpec, Result<ClusterImage, BackupError>)] = []
-        for place in try await places(of: scope, in: cluster) {
-            let (images, pool) = (try await cluster.images(in: place), try await cluster.pool(place))
+        for poolSpec in try await poolSpecs(of: scope, in: cluster) {
+            let (images, pool) = (try await cluster.images(in: poolSpec), try await cluster.pool(poolSpec))
             let names =
                 switch scope {
                 case .image(let spec): [spec.image]
@@ -102,7 +104,7 @@ package struct Backups: Sendable {
                 case .pool: try await images.list()
                 }
             for (name, info) in zip(names, await images.infos(names)) {
-                let spec = try ImageSpec(in: place, image: name)
+                let spec = try ImageSpec(in: poolSpec, image: name)
                 if case .failure(let error) = info {
                     guard case .pool = scope else { throw error }
                     if error.errno == ENOENT, try await images.isBeingFilled(name) {
@@ -124,17 +126,17 @@ package struct Backups: Sendable {
         return found
     }
 
-    static func places(of scope: BackupScope, in cluster: Cluster) async throws -> [PoolSpec] {
+    static func poolSpecs(of scope: BackupScope, in cluster: Cluster) async throws -> [PoolSpec] {
         switch scope {
         case .image(let spec), .group(let spec): return [spec.place]
-        case .pool(let place):
-            guard place.namespace.isEmpty else { return [place] }
-            let namespaces = try await Namespaces(pool: try await cluster.pool(place)).list()
-            return [place] + namespaces.map { PoolSpec(pool: place.pool, namespace: $0) }
+        case .pool(let poolSpec):
+            guard poolSpec.namespace.isEmpty else { return [poolSpec] }
+            let namespaces = try await Namespaces(pool: try await cluster.pool(poolSpec)).list()
+            return [poolSpec] + namespaces.map { PoolSpec(pool: poolSpec.pool, namespace: $0) }
         }
     }
 
-    /// Earlier releases know neither the records nor the hidden snapshots.
+    /// Throws unless all daemons support backup records and hidden snapshots.
     func requireLevel() async throws {
         guard let refusal = try await cluster.map().level.refusal(of: .backups) else { return }
         throw BackupError(errno: EOPNOTSUPP, refusal)

@@ -4,8 +4,8 @@ import RBD
 import SecureTransport
 import Wire
 
-/// An image as one target sees it: its record, and the hidden snapshots that its backups show.
-struct ClusterImage: RecordKeeper {
+/// An image's backup state for one target: its record and its hidden snapshots.
+struct ClusterImage: ImageRecordStore {
     let spec: ImageSpec
     let pool: RADOSPool
     /// The image when it was looked up.
@@ -17,12 +17,12 @@ struct ClusterImage: RecordKeeper {
     var imageID: String { info.id }
     var name: Name { Name("\(spec.place)/\(spec.image)") }
 
-    private var note: String { "backup_\(targetName)" }
+    private var recordKey: String { "backup_\(targetName)" }
 
-    func record() async throws -> Bytes? { try await images.note(note, ofID: info.id, info.name) }
+    func record() async throws -> Bytes? { try await images.note(recordKey, ofID: info.id, info.name) }
 
     func replaceRecord(_ old: Bytes?, with new: Bytes) async throws -> Bool {
-        if try await images.replaceNote(note, old, with: new, ofID: info.id, info.name) { return true }
+        if try await images.replaceNote(recordKey, old, with: new, ofID: info.id, info.name) { return true }
         // Throws if the image was removed.
         _ = try await current()
         return false
@@ -47,7 +47,7 @@ struct ClusterImage: RecordKeeper {
         return all.isEmpty ? nil : all
     }
 
-    /// The properties of the image at a snapshot. Its metadata has no snapshots.
+    /// The properties of the image at a snapshot. The metadata is the current one, because snapshots do not include it.
     func properties(at snapshot: ImageSnapshot, in cluster: Cluster) async throws -> ImageProperties {
         let (info, layout) = (try await current(), info.header.layout)
         var properties = ImageProperties(name: name, size: snapshot.size.rawValue)
@@ -61,7 +61,7 @@ struct ClusterImage: RecordKeeper {
 
     // MARK: Hidden snapshots
 
-    /// The first digits of the tokens of a target, so that each target removes only its own snapshots.
+    /// The prefix of a target's snapshot tokens, so that each target removes only its own snapshots.
     private static func tokenPrefix(_ targetName: String) -> String {
         String(Bytes(targetName).sha256.hexadecimal.prefix(8))
     }
@@ -74,17 +74,17 @@ struct ClusterImage: RecordKeeper {
         header.snapshots.first { $0.name == ImageSnapshot.name(for: .backup, token: token) && !$0.isBeingRemoved }
     }
 
-    /// Removes the hidden snapshots that `choose` takes from those of the target, which it gets with the oldest first.
+    /// Passes this target's hidden snapshots to `choose`, oldest first, and removes those that it returns.
     func removeSnapshots(_ choose: ([(token: String, id: SnapID)]) -> [String]) async throws {
         let info = try await current()
         let own = info.header.snapshots.filter { $0.service == .backup }.map { (String($0.name.text.suffix(32)), $0) }
             .filter { $0.0.hasPrefix(Self.tokenPrefix(targetName)) }
-        let chosen = Set(choose(own.map { ($0, $1.id) }))
-        for (token, snapshot) in own where chosen.contains(token) || snapshot.isBeingRemoved {
+        let selected = Set(choose(own.map { ($0, $1.id) }))
+        for (token, snapshot) in own where selected.contains(token) || snapshot.isBeingRemoved {
             try await images.removeSnapshot(snapshot, of: info)
         }
     }
 
-    /// Also works in a cancelled task. If it fails, the next backup removes the snapshot.
+    /// Removes one hidden snapshot, even if the task is cancelled. After a failure, the next backup removes it.
     func removeSnapshot(_ token: String) async { _ = await Task { try? await removeSnapshots { _ in [token] } }.value }
 }

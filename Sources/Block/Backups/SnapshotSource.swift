@@ -3,7 +3,7 @@ import RADOS
 import RBD
 import Wire
 
-/// An open snapshot that is being backed up. A clone shows its parent's data, too.
+/// An open snapshot that is being backed up. For a clone, reads include the parent's data.
 struct SnapshotSource: BackupSource {
     private let owner: ClusterImage
     private let info: ImageInfo
@@ -16,7 +16,7 @@ struct SnapshotSource: BackupSource {
         let info = try await owner.current()
         return try await AsyncImage.with(info.name, at: snapshot.name, in: owner.pool) { image in
             try image.expect(info)
-            // It was opened by name, and another snapshot may have got that name.
+            // Check the id, because another snapshot may have taken the name since the lookup.
             guard image.info.header.snapshots.contains(where: { $0.id == snapshot.id && $0.name == snapshot.name })
             else { throw removed }
             return try await body(SnapshotSource(owner: owner, info: image.info, snapshot: snapshot, image: image))
@@ -29,7 +29,7 @@ struct SnapshotSource: BackupSource {
         try await scan(.hasData, offset..<image.size, at: [snapshot.id], body)
     }
 
-    /// The objects that a resize has cut off count as changed, even if the image has grown again.
+    /// The objects that a resize has truncated count as changed, even if the image has grown again.
     func rangesChanged(since token: String, below end: UInt64, _ body: (Range<UInt64>) -> Void) async throws -> Bool {
         guard let base = ClusterImage.snapshot(token, in: info.header), base.id < snapshot.id else { return false }
         try await scan(.hasChanged(since: base.id), 0..<end, at: [snapshot.id, base.id], body)

@@ -7,47 +7,47 @@ import Wire
 
 /// A target may return any bytes. Set `NACRE_SEED` to repeat a run.
 @Suite struct FuzzTests {
-    private func world(key: BackupKey? = nil) async throws -> World {
-        let world = try await World(seed: 1, key: key)
-        for _ in 0..<3 { try await world.backUp() }
-        return world
+    private func fixture(key: BackupKey? = nil) async throws -> BackupFixture {
+        let fixture = try await BackupFixture(seed: 1, key: key)
+        for _ in 0..<3 { try await fixture.backUp() }
+        return fixture
     }
 
-    @Test(arguments: [false, true]) func damagedFileRestoresRightOrFails(isEncrypted: Bool) async throws {
+    @Test(arguments: [false, true]) func damagedFileRestoresCorrectlyOrFails(isEncrypted: Bool) async throws {
         var random = Seeded("damaged files of a target")
-        let original = try await world(key: isEncrypted ? .generate() : nil)
+        let original = try await fixture(key: isEncrypted ? .generate() : nil)
         var outcomes: Set<Bool> = []
-        for _ in 0..<Seeded.rounds(15) * 10 {
-            let world = original.copy(), name = random.pick(world.files.value.contents.keys.sorted())
-            let damaged = Bytes(random.mutated(try #require(world.files.value.contents[name]).array))
-            world.files.change { $0.contents[name] = damaged }
-            for backup in (try? await world.target().catalog().backups) ?? [] {
-                let restored = try? await world.restore(backup)
-                try #require(restored == nil || restored == world.facts.value.contents[backup.head.name], "\(name)")
+        for _ in 0..<Seeded.conflictRetries(15) * 10 {
+            let fixture = original.copy(), name = random.pick(fixture.files.value.contents.keys.sorted())
+            let damaged = Bytes(random.mutated(try #require(fixture.files.value.contents[name]).array))
+            fixture.files.change { $0.contents[name] = damaged }
+            for backup in (try? await fixture.target().catalog().backups) ?? [] {
+                let restored = try? await fixture.restore(backup)
+                try #require(restored == nil || restored == fixture.facts.value.contents[backup.head.name], "\(name)")
                 outcomes.insert(restored != nil)
             }
         }
         #expect(outcomes == [false, true])
     }
 
-    /// A checksum stops random damage before the parser, so these heads get a correct one.
-    @Test func headWithAnyValuesIsReadOrRefused() async throws {
+    /// The fuzzed heads get valid checksums, so that they reach the parser.
+    @Test func fuzzedHeadIsDecodedOrRejected() async throws {
         var random = Seeded("heads of manifests")
-        let original = try await world(), encoder = JSONEncoder()
+        let original = try await fixture(), encoder = JSONEncoder()
         (encoder.keyEncodingStrategy, encoder.outputFormatting) = (.convertToSnakeCase, .sortedKeys)
         let head = try #require(try await original.target().catalog().backups.last).head
         let json = String(decoding: try encoder.encode(head), as: UTF8.self)
         let name = try #require(original.files.value.names(containing: "/manifests/").last)
         let manifest = try #require(original.files.value.contents[name])
         var counts: Set<Int> = []
-        for _ in 0..<Seeded.rounds(15) * 20 {
-            let world = original.copy(), changed = try replacingHead(of: manifest, with: Bytes(random.mutated(json)))
-            world.files.change { $0.contents[name] = changed }
-            let target = try world.target(), backups = try await target.catalog().backups
+        for _ in 0..<Seeded.conflictRetries(15) * 20 {
+            let fixture = original.copy(), changed = try replacingHead(of: manifest, with: Bytes(random.mutated(json)))
+            fixture.files.change { $0.contents[name] = changed }
+            let target = try fixture.target(), backups = try await target.catalog().backups
             counts.insert(backups.count)
             for backup in backups { try? await target.read(backup) { _, _ in } }
             _ = try? await target.verify(backups)
-            _ = try? await world.prune()
+            _ = try? await fixture.prune()
         }
         #expect(counts == [2, 3])
     }

@@ -38,21 +38,21 @@ struct Files: Sendable {
     func names(containing part: String) -> [String] { contents.keys.filter { $0.contains(part) }.sorted() }
 }
 
-/// Runs one step of a worker, and decides when it happens and whether the worker learns of it.
-protocol Stepping: Sendable {
+/// Runs one step of a worker, and decides when it happens and whether the worker gets its result.
+protocol StepScheduler: Sendable {
     func step<Output: Sendable>(_ effect: @escaping @Sendable () -> Output) async throws -> Output
 }
 
-struct Undisturbed: Stepping {
+struct ImmediateScheduler: StepScheduler {
     func step<Output: Sendable>(_ effect: @escaping @Sendable () -> Output) -> Output { effect() }
 }
 
 struct MemoryStore: BackupStore {
     let files: Shared<Files>
-    let stepping: any Stepping
+    let scheduler: any StepScheduler
 
     private func step<Output: Sendable>(_ body: @escaping @Sendable (inout Files) -> Output) async throws -> Output {
-        try await stepping.step { files.change(body) }
+        try await scheduler.step { files.change(body) }
     }
 
     func read(_ name: String, first count: Int) async throws -> Bytes? {
@@ -61,7 +61,7 @@ struct MemoryStore: BackupStore {
 
     func write(_ bytes: Bytes, as name: String) async throws { try await step { $0.set(name, bytes) } }
 
-    func claim(_ name: String, with bytes: Bytes) async throws -> Bool {
+    func createExclusively(_ name: String, with bytes: Bytes) async throws -> Bool {
         try await step { files in
             guard files.contents[name] == nil || files.ignoresCondition else { return false }
             files.contents[name] = bytes

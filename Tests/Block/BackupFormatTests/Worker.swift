@@ -5,12 +5,12 @@ import Testing
 /// A task that does only as many steps as the test allows. The test waits meanwhile, so runs are deterministic.
 final class Worker {
     /// What happens to a step.
-    enum Fate: CaseIterable {
+    enum StepOutcome: CaseIterable {
         case normal
         /// It fails without an effect.
         case refused
         /// It has its effect, but fails.
-        case answerLost
+        case replyLost
         /// It fails, and has its effect when the test calls `deliver`.
         case delayed
         /// Neither this step nor any later one happens.
@@ -18,11 +18,11 @@ final class Worker {
     }
 
     private enum Event: Sendable {
-        case waits(CheckedContinuation<Fate, Never>)
+        case waits(CheckedContinuation<StepOutcome, Never>)
         case ended((any Error)?)
     }
 
-    private final class Gate: Stepping {
+    private final class Gate: StepScheduler {
         let events: AsyncStream<Event>.Continuation
         let delayed = Shared<[@Sendable () -> Void]>([])
 
@@ -31,7 +31,7 @@ final class Worker {
         func step<Output: Sendable>(_ effect: @escaping @Sendable () -> Output) async throws -> Output {
             switch await withCheckedContinuation({ events.yield(.waits($0)) }) {
             case .normal: return effect()
-            case .answerLost: _ = effect()
+            case .replyLost: _ = effect()
             case .delayed: delayed.change { $0.append { _ = effect() } }
             case .refused, .killed: break
             }
@@ -41,14 +41,14 @@ final class Worker {
 
     private let gate: Gate
     private var events: AsyncStream<Event>.Iterator
-    private var waiting: CheckedContinuation<Fate, Never>?
-    /// Why it has failed.
+    private var waiting: CheckedContinuation<StepOutcome, Never>?
+    /// The error that ended the worker.
     private(set) var failure: (any Error)?
 
     var isRunning: Bool { waiting != nil }
 
     /// Runs `body` up to its first step.
-    init(_ body: @escaping @Sendable (any Stepping) async throws -> Void) async {
+    init(_ body: @escaping @Sendable (any StepScheduler) async throws -> Void) async {
         let (stream, input) = AsyncStream<Event>.makeStream()
         (gate, events) = (Gate(input), stream.makeAsyncIterator())
         Task { [gate] in
@@ -69,12 +69,12 @@ final class Worker {
         }
     }
 
-    func step(_ fate: Fate = .normal) async {
+    func step(_ outcome: StepOutcome = .normal) async {
         repeat {
             guard let waiting else { return }
-            waiting.resume(returning: fate)
+            waiting.resume(returning: outcome)
             await awaitEvent()
-        } while fate == .killed
+        } while outcome == .killed
     }
 
     func finish() async { while isRunning { await step() } }

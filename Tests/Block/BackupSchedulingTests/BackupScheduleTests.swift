@@ -50,11 +50,11 @@ import Wire
         try BackupSchedule(record, among: all, in: images)
     }
 
-    /// What a service does in a round. Returns the backups that it has made.
+    /// Simulates one pass of a service. Returns the backups that it has made.
     private func work(_ schedule: BackupSchedule, on jobs: [BackupJob]? = nil) async throws -> [String] {
         let jobs = if let jobs { jobs } else { try await schedule.jobs(updating: true) }
         for job in jobs {
-            let failures = try await schedule.workOff(job) { [journal] time in
+            let failures = try await schedule.runIfDue(job) { [journal] time in
                 journal.runs.withLock { $0.append("\(job.spec.image) \(schedule.backupName(for: time))") }
                 return BackupOutcome()
             }
@@ -89,7 +89,7 @@ import Wire
         let job = try await schedule.jobs(updating: true)[0]
         let (started, start) = AsyncStream.makeStream(of: Void.self)
         let first = Task {
-            try await schedule.workOff(job) { _ in
+            try await schedule.runIfDue(job) { _ in
                 start.finish()
                 // Only the cancellation ends this.
                 let (never, end) = AsyncStream.makeStream(of: Void.self)
@@ -111,7 +111,7 @@ import Wire
     @Test func failureIsReportedAndRetriedAfterAPause() async throws {
         let schedule = try schedule(record(try await subject("a")))
         journal.pass(minutes: 60)
-        _ = try await schedule.workOff(try await schedule.jobs(updating: true)[0]) { _ in
+        _ = try await schedule.runIfDue(try await schedule.jobs(updating: true)[0]) { _ in
             throw RBDError(errno: Errno.inputOutput, "the target is full")
         }
         #expect(try await problems(schedule) == [.init(.backupFailed, "vms/a to t: the target is full")])
@@ -132,7 +132,7 @@ import Wire
     @Test func findingsLastUntilTheNextRun() async throws {
         let schedule = try schedule(record(try await subject("a")))
         journal.pass(minutes: 60)
-        _ = try await schedule.workOff(try await schedule.jobs(updating: true)[0]) { _ in
+        _ = try await schedule.runIfDue(try await schedule.jobs(updating: true)[0]) { _ in
             var outcome = BackupOutcome()
             outcome.problems = [.init(.backupDamaged, "a manifest")]
             return outcome
@@ -157,7 +157,7 @@ import Wire
         #expect(try await work(try schedule(all[3], among: all)) == ["g auto-2027-01-15-0900-group"])
     }
 
-    @Test func scheduleFollowsTheIDAndThenTheName() async throws {
+    @Test func scheduleFindsImageByIDThenByName() async throws {
         let schedule = try schedule(record(try await subject("a")))
         try await images.rename("a", to: "renamed")
         #expect(try await schedule.jobs().map(\.label) == ["vms/renamed"])

@@ -1,6 +1,6 @@
 import Wire
 
-/// What a backup knows of its image, apart from the data.
+/// The image's size, layout, features and metadata, as stored in a backup.
 package struct ImageProperties: Codable, Hashable, Sendable {
     package struct Entry: Codable, Hashable, Sendable {
         package var key: String
@@ -22,7 +22,7 @@ package struct ImageProperties: Codable, Hashable, Sendable {
     package init(name: Name, size: UInt64) { (self.name, self.size) = (name, size) }
 }
 
-/// The group whose images were backed up at one moment. Their backups have the same token.
+/// A group whose images were backed up at the same point in time. Their backups have the same token.
 package struct BackedUpGroup: Codable, Hashable, Sendable {
     /// `POOL/[NAMESPACE/]GROUP`.
     package var name: Name
@@ -52,25 +52,25 @@ package struct ScheduledRun: Codable, Hashable, Sendable {
     package init(schedule: String, time: UInt64) { (self.schedule, self.time) = (schedule, time) }
 }
 
-/// What the user and the image decide about a backup.
+/// The part of a manifest head that the caller supplies: the backup's name, time and source.
 package struct BackupSubject: Codable, Hashable, Sendable {
     package var name: Name
     /// When the backup began, in seconds since 1970.
     package var time: UInt64
     package var image: ImageProperties
-    /// The token of the hidden snapshot that the backup shows; nil for a user's snapshot.
+    /// The token of the hidden snapshot that was backed up; nil for a user's snapshot.
     package var token: String?
-    /// The user's snapshot that it shows.
+    /// The name of the user's snapshot that was backed up.
     package var snapshot: Name?
-    /// When that was taken, in seconds since 1970.
+    /// When the user's snapshot was taken, in seconds since 1970.
     package var snapshotTime: UInt64?
     package var group: BackedUpGroup?
     package var run: ScheduledRun?
     package var pool: BackedUpPool?
     /// The group that the image was in, if it was backed up alone.
     package var memberOf: Name?
-    /// What the image continues: the ids of the backups that it was restored from, its id before a migration, and its id
-    /// in a mirror.
+    /// The image's predecessors: the ids of the backups that it was restored from, its id before a migration, and its
+    /// id in a mirror.
     package var origins: [String]?
 
     package init(name: Name, time: UInt64, image: ImageProperties) {
@@ -81,38 +81,38 @@ package struct BackupSubject: Codable, Hashable, Sendable {
 /// The first part of a manifest: all that a listing needs.
 @dynamicMemberLookup
 package struct BackupHead: Codable, Hashable, Sendable {
-    /// Until when the objects that an attempt has written are locked.
+    /// The expiry time of the object lock on one attempt's objects.
     struct Lock: Codable, Hashable, Sendable {
         var number: UInt64
         var until: UInt64
     }
 
     package var backup: BackupSubject
-    /// The manifest's own name at the target, so that a copy under another name is not taken for a backup.
+    /// The manifest's own name at the target, used to reject a manifest that was copied to another path.
     var path: String
-    /// The id of the image's first chain. It tells apart images of one name, and copies of one cluster.
+    /// The id of the image's first chain. It distinguishes images with the same name, even in copies of one cluster.
     package var id: String
     /// Orders the backups with one id, without a clock.
     package var sequence: UInt64
     package var blockSize: Int
-    /// How many blocks the table names.
+    /// The number of entries in the block table.
     package var blocks: Int
     /// The bytes of the blocks that this backup has added.
     package var addedBytes: UInt64
-    /// One for this attempt, and one for each other whose blocks the table names. Empty without object lock.
+    /// The locks of this attempt, and of each earlier attempt whose blocks it references. Empty without object lock.
     var locks: [Lock]
     /// The SHA-256 of the table; hexadecimal.
     var tableDigest = ""
 
     package subscript<Value>(dynamicMember path: KeyPath<BackupSubject, Value>) -> Value { backup[keyPath: path] }
 
-    /// Until when the oldest block is locked; nil without object lock.
+    /// When the lock of the oldest block expires; nil without object lock.
     package var lockedUntil: UInt64? { locks.map(\.until).min() }
 
-    /// How many blocks the image is divided into.
+    /// The image's size in blocks, rounded up.
     var blockCount: UInt64 { (backup.image.size + UInt64(blockSize) - 1) / UInt64(blockSize) }
 
-    /// The bytes of the image in a block. The last one may be short.
+    /// The byte range of the image that a block covers. The last block may be short.
     package func range(ofBlock index: UInt64) -> Range<UInt64> {
         index * UInt64(blockSize)..<min(backup.image.size, (index + 1) * UInt64(blockSize))
     }

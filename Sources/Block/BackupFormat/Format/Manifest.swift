@@ -17,7 +17,7 @@ struct BlockDigest: Hashable, Sendable {
 /// A block that is not all zeros.
 package struct BlockEntry: Hashable, Sendable {
     package var index: UInt64
-    /// The attempt that has written it.
+    /// The attempt that uploaded the block.
     var attempt: Attempt
     var digest: BlockDigest
 
@@ -41,8 +41,8 @@ package struct Manifest: Sendable {
     private static let digestBytes = 32
     private static let entryBytes = 56
 
-    /// Also completes the head.
-    mutating func encode(_ packing: Packing, label: String) throws -> Bytes {
+    /// Encodes the manifest, after setting the head's block count and table digest.
+    mutating func encode(_ codec: BackupCodec, label: String) throws -> Bytes {
         checkInvariants()
         let table = Bytes.encoding(capacity: blocks.count * Self.entryBytes) { writer in
             for block in blocks {
@@ -58,11 +58,11 @@ package struct Manifest: Sendable {
             throw BackupError(errno: EFBIG, "the metadata exceeds \(BackupLimits.headBytes >> 20) MiB: remove some")
         }
         let (packedHead, packedTable) = (
-            packing.pack(json, label: label + "#head"), packing.pack(table, label: label + "#table")
+            codec.pack(json, label: label + "#head"), codec.pack(table, label: label + "#table")
         )
         let front = Bytes.encoding {
             $0.writeRaw(Self.magic)
-            $0.writeRaw(packing.keyCheck)
+            $0.writeRaw(codec.keyCheck)
             $0.writeBytes(packedHead)
         }
         return .encoding(capacity: front.count + Self.digestBytes + packedTable.count) {
@@ -82,15 +82,15 @@ package struct Manifest: Sendable {
         }
     }
 
-    /// How many bytes of a manifest that begins so are needed to decode its head.
+    /// The number of bytes needed to decode the head, given the first bytes of the manifest.
     static func bytesOfHead(_ first: Bytes) -> Int {
         guard first.count >= prefixBytes else { return prefixBytes }
         let length = first.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 16, as: UInt32.self) }
-        return prefixBytes + min(Int(length), Packing.bound(BackupLimits.headBytes)) + digestBytes
+        return prefixBytes + min(Int(length), BackupCodec.bound(BackupLimits.headBytes)) + digestBytes
     }
 
     /// `path` is the manifest's name at the target.
-    static func head(_ bytes: Bytes, _ packing: Packing, label: String, path: String) throws -> BackupHead {
+    static func head(_ bytes: Bytes, _ codec: BackupCodec, label: String, path: String) throws -> BackupHead {
         let end = bytesOfHead(bytes)
         guard bytes.count >= end, bytes[0..<end - digestBytes].sha256 == bytes[end - digestBytes..<end] else {
             throw damaged
@@ -98,9 +98,9 @@ package struct Manifest: Sendable {
         guard bytes[0..<magic.count] == magic else {
             throw BackupError(errno: EOPNOTSUPP, "its manifest has a later format: upgrade Nacre", kind: .damaged)
         }
-        try packing.requireKey(bytes[8..<16], of: "it")
+        try codec.requireKey(bytes[8..<16], of: "it")
         let packed = bytes[prefixBytes..<end - digestBytes]
-        guard let json = packing.unpack(packed, label: label + "#head", atMost: BackupLimits.headBytes),
+        guard let json = codec.unpack(packed, label: label + "#head", atMost: BackupLimits.headBytes),
             let head: BackupHead = JSON.decode(json), head.path == path, head.image.size <= 1 << 62,
             (1...BackupLimits.blockBytes).contains(head.blockSize), (0...BackupLimits.blocks).contains(head.blocks)
         else { throw damaged }
@@ -111,10 +111,10 @@ package struct Manifest: Sendable {
 }
 
 extension Manifest {
-    init(_ bytes: Bytes, _ packing: Packing, label: String, path: String) throws {
-        let head = try Self.head(bytes, packing, label: label, path: path)
+    init(_ bytes: Bytes, _ codec: BackupCodec, label: String, path: String) throws {
+        let head = try Self.head(bytes, codec, label: label, path: path)
         let (packed, count) = (bytes[Self.bytesOfHead(bytes)..<bytes.count], head.blocks * Self.entryBytes)
-        guard let table = packing.unpack(packed, label: label + "#table", atMost: count), table.count == count,
+        guard let table = codec.unpack(packed, label: label + "#table", atMost: count), table.count == count,
             table.sha256.hexadecimal == head.tableDigest
         else { throw Self.damaged }
         self.init(head: head, blocks: [])

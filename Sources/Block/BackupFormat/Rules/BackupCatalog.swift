@@ -13,17 +13,17 @@ package struct StoredBackup: Hashable, Sendable, CustomStringConvertible {
     var age: (UInt64, Int, String) { (head.time, head.origins?.count ?? 0, head.id) }
 }
 
-/// A number of a chain whose commit or manifest cannot be read.
+/// A backup whose commit or manifest cannot be read.
 package struct DamagedBackup: Hashable, Sendable {
     package var chain: ChainName
     package var number: UInt64
     package var error: BackupError
 
-    /// What users call it, because its own name is not known.
+    /// A generated name for commands, because the real name is unreadable.
     package var name: Name { Name("\(Self.namePrefix)\(chain.id)-\(number)") }
     package static let namePrefix = "damaged-"
 
-    /// `image` is the name of its image.
+    /// The health finding that reports this backup.
     package func finding(of image: Name, at target: BackupTarget) -> BackupFinding {
         BackupFinding(
             .damagedManifest,
@@ -34,20 +34,20 @@ package struct DamagedBackup: Hashable, Sendable {
 
 /// The backups of a target, or some of them.
 package struct BackupCatalog: Sendable {
-    /// Those with one id are in order, the oldest first.
+    /// Sorted by id, and then oldest first.
     package var backups: [StoredBackup] = []
     package var damaged: [DamagedBackup] = []
-    /// The target in messages.
+    /// The target's display name for messages.
     let label: String
 
-    /// The name of a damaged backup's image, if other backups tell it; otherwise `unknown/IMAGE-ID`.
+    /// The name of a damaged backup's image, taken from its readable backups; otherwise `unknown/IMAGE-ID`.
     package func image(of backup: DamagedBackup) -> Name {
         backups.last { $0.chain.isOfSameImage(as: backup.chain) }?.head.image.name
             ?? Name("unknown/\(backup.chain.imageID)")
     }
 
-    /// The backups of an image, with a name, and with an id. The id may be abbreviated, or be that of the image or its
-    /// cluster.
+    /// Filters the backups by image, backup name and id. A nil filter matches all. The id may be abbreviated, or be
+    /// that of the image or its cluster.
     package func matching(image: Name? = nil, name: Name? = nil, id: String? = nil) -> BackupCatalog {
         func isNamed(_ chain: ChainName) -> Bool { id == nil || id == chain.imageID || id == chain.clusterID }
         func hasID(_ backup: StoredBackup) -> Bool { isNamed(backup.chain) || backup.head.id.hasPrefix(id ?? "") }
@@ -62,8 +62,9 @@ package struct BackupCatalog: Sendable {
         return found
     }
 
-    /// The backups of one image with a name, or all. Throws if there are none, or if several images had that name.
-    package func ofOneImage(_ image: Name, name: Name?, id: String?) throws -> BackupCatalog {
+    /// The backups of one image, optionally filtered by backup name. Throws if none match, or if the image name is
+    /// ambiguous.
+    package func backupsOfOneImage(_ image: Name, name: Name?, id: String?) throws -> BackupCatalog {
         let found = try existing(image, name: name, id: id)
         try Self.requireOneID(found.backups, of: image)
         return found
@@ -77,9 +78,10 @@ package struct BackupCatalog: Sendable {
         return found
     }
 
-    /// Throws unless these backups are of one image and its successors: restored and migrated images, and copies in a mirror.
+    /// Throws unless these backups are of one image and its successors: restored and migrated images, and copies in a
+    /// mirror.
     static func requireOneLineage(_ backups: [StoredBackup], of image: Name) throws {
-        // Equal ids of images alone connect nothing, because a copy of a cluster has them too.
+        // Equal image ids do not prove a common lineage, because a copy of the cluster has the same ids.
         let named = Set(backups.flatMap { $0.head.origins ?? [] })
         var rest = Dictionary(grouping: backups, by: \.head.id).map { id, own in
             Set([id] + own.flatMap { $0.head.origins ?? [] } + own.map(\.chain.imageID).filter(named.contains))
@@ -88,7 +90,7 @@ package struct BackupCatalog: Sendable {
         while let index = rest.firstIndex(where: { !$0.isDisjoint(with: lineage) }) {
             lineage.formUnion(rest.remove(at: index))
         }
-        // An origin that goes on after its restore was not replaced: the restore was a trial.
+        // If the original image has newer backups than its restored copy, their histories have forked.
         let lastTimes = Dictionary(backups.map { ($0.head.id, $0.head.time) }, uniquingKeysWith: max)
         let isForked = backups.contains { backup in
             backup.head.origins?.contains { lastTimes[$0] ?? 0 > backup.head.time } ?? false
@@ -99,32 +101,32 @@ package struct BackupCatalog: Sendable {
     private static func requireOneID(_ backups: [StoredBackup], of image: Name) throws {
         let newest = Dictionary(backups.map { ($0.head.id, $0) }) { $1 }.values.sorted { $0.head.id < $1.head.id }
         guard newest.count > 1 else { return }
-        let choices = newest.map { "\($0.head.id) (cluster \($0.chain.clusterID), newest backup '\($0.head.name)')" }
+        let candidates = newest.map { "\($0.head.id) (cluster \($0.chain.clusterID), newest backup '\($0.head.name)')" }
         throw BackupError.invalid(
             "\(newest.count) images named '\(image)' have backups: choose one with --image-id: "
-                + choices.joined(separator: ", "))
+                + candidates.joined(separator: ", "))
     }
 
-    /// The error for something that has no such backup.
+    /// The ENOENT error for a backup that was not found.
     package func missing(_ subject: String, name: Name?, id: String?) -> BackupError {
         let what = "backup" + (name.map { " '\($0)'" } ?? "") + " of \(subject)" + (id.map { " with id \($0)" } ?? "")
         let unknown = damaged.isEmpty ? "" : ", unless it is one of \(damaged.count) that are damaged"
         return BackupError(errno: ENOENT, "\(label) has no \(what)\(unknown): see 'nacre backup ls'")
     }
 
-    /// The backup of an image with a name, or the one with its newest state. Throws if a damaged one may be newer.
+    /// The image's backup with this name, or its newest backup if `name` is nil. Throws if a damaged one may be newer.
     package func backup(of image: Name, name: Name?, id: String?) throws -> StoredBackup {
         let found = try existing(image, name: name, id: id)
         try Self.requireOneLineage(found.backups, of: image)
         let states = Dictionary(grouping: found.backups, by: \.head.id).values.compactMap(Self.newestState)
         guard let newest = states.max(by: { $0.age < $1.age }) else {
-            throw found.damaged[0].error.about("backup '\(found.damaged[0].name)' of '\(image)'")
+            throw found.damaged[0].error.withContext("backup '\(found.damaged[0].name)' of '\(image)'")
         }
         if name == nil { try requireNoNewerDamage(than: newest) }
         return newest
     }
 
-    /// The last of one image's backups, apart from those of a snapshot that is older than what an earlier one shows.
+    /// The backup with the image's most recent data. A later backup of an older snapshot does not count.
     private static func newestState(of backups: [StoredBackup]) -> StoredBackup? {
         backups.reduce(nil) { newest, next in
             guard let newest, let taken = next.head.snapshotTime else { return next }
@@ -132,7 +134,7 @@ package struct BackupCatalog: Sendable {
         }
     }
 
-    /// The names of the images that have backups. One that was renamed counts only with the name of its last backup.
+    /// The names of the images that have backups. A renamed image is listed only under its latest name.
     /// The id is nil if several images have the name.
     package var lastNames: [(image: Name, id: String?)] {
         let last = Dictionary(backups.map { ($0.head.id, $0.head.image.name) }) { $1 }
@@ -142,7 +144,7 @@ package struct BackupCatalog: Sendable {
 
     private func requireNoNewerDamage(than backup: StoredBackup) throws {
         for broken in damaged where broken.chain.isOfSameImage(as: backup.chain) {
-            // Chains follow each other, so any readable backup tells the place of its chain.
+            // An image's chains do not overlap in time, so one readable backup is enough to order two chains.
             let isOlder =
                 broken.chain == backup.chain
                 ? broken.number < backup.attempt.number
@@ -154,21 +156,21 @@ package struct BackupCatalog: Sendable {
         }
     }
 
-    /// The backups that show all images of a group at one moment: those with a name, or the newest.
+    /// A consistent set of backups of all images in a group: the set with this name, or else the newest.
     package func backups(ofGroup group: Name, name: Name?, id: String?) throws -> [StoredBackup] {
         let all = matching(name: name).backups.filter { $0.head.group?.name == group }
-        let chosen = Set(matching(name: name, id: id).backups.map(\.head.token))
-        let moments = Dictionary(grouping: all.filter { chosen.contains($0.head.token) }, by: \.head.token).values.map {
+        let selected = Set(matching(name: name, id: id).backups.map(\.head.token))
+        let sets = Dictionary(grouping: all.filter { selected.contains($0.head.token) }, by: \.head.token).values.map {
             Dictionary($0.map { ($0.head.image.name, $0) }) { $1 }.sorted { $0.key < $1.key }.map(\.value)
         }.sorted { ($0[0].head.time, $0[0].head.sequence) < ($1[0].head.time, $1[0].head.sequence) }
-        let complete = moments.filter { $0.count == $0[0].head.group?.images.count }
+        let complete = sets.filter { $0.count == $0[0].head.group?.images.count }
         guard let newest = complete.last else {
-            guard let partial = moments.last else { throw missing("group '\(group)'", name: name, id: id) }
-            let lacking = partial[0].head.group?.images.first { image in
+            guard let partial = sets.last else { throw missing("group '\(group)'", name: name, id: id) }
+            let missingImage = partial[0].head.group?.images.first { image in
                 !partial.contains { $0.head.image.name == image }
             }
             throw BackupError.damaged(
-                "backup '\(partial[0].head.name)' of group '\(group)' lacks '\(lacking ?? "")': choose another with "
+                "backup '\(partial[0].head.name)' of group '\(group)' lacks '\(missingImage ?? "")': choose another with "
                     + "--at, or restore its images one by one")
         }
         for member in newest {
@@ -181,13 +183,13 @@ package struct BackupCatalog: Sendable {
 }
 
 extension BackupTarget {
-    /// All backups. Throws if the share is not mounted, or if the key or the credentials give none of them.
+    /// All backups. Throws if the share is not mounted, or if the key or the credentials cannot read any backup.
     package func catalog() async throws -> BackupCatalog {
         let chains = try await chains()
         if chains.isEmpty { _ = try await marker() }
         let catalog = try await catalog(of: chains)
         if catalog.backups.isEmpty, let refused = catalog.damaged.first(where: { $0.error.kind != .damaged }) {
-            throw refused.error.about(label)
+            throw refused.error.withContext(label)
         }
         return catalog
     }
@@ -207,7 +209,7 @@ extension BackupTarget {
 }
 
 extension Chain {
-    /// A backup exists if its commit and the manifest of that attempt do.
+    /// Lists the chain's backups. A backup exists if both its commit and the winning attempt's manifest exist.
     fileprivate func catalog(width: Int) async throws -> BackupCatalog {
         var highest = try await highest()
         while true {
@@ -231,7 +233,7 @@ extension Chain {
                     catalog.damaged.append(DamagedBackup(chain: name, number: number, error: error))
                 }
             }
-            // The newest may have been removed after a higher commit.
+            // If the newest manifest is missing, check for a newer commit: the backup may have been removed since.
             guard catalog.damaged.last?.error == .missingManifest, case let now = try await self.highest(),
                 now > highest
             else { return catalog }

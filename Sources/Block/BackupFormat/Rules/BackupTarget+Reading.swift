@@ -1,10 +1,11 @@
 import Glibc
 import Wire
 
-/// Reading the data of backups. Every block is compared with its digest before anyone gets it.
+/// Reading the data of backups. Every block is compared with its digest before it is returned.
 extension BackupTarget {
     /// Passes the blocks of a backup that are not zeros to `body`, in order, from the one at `offset` on. `progress`
-    /// counts blocks. With `skip`, a damaged block is no failure: `skip` gets its bytes of the image, and the reason.
+    /// counts blocks. If `skip` is given, it receives the byte range and the error of each damaged block, and reading
+    /// continues.
     package func read(
         _ backup: StoredBackup, from offset: UInt64 = 0, skip: ((Range<UInt64>, BackupError) -> Void)? = nil,
         progress: (_ done: UInt64, _ total: UInt64) -> Void = { _, _ in },
@@ -22,8 +23,8 @@ extension BackupTarget {
                 switch result {
                 case .success(let content): try await body(range.lowerBound, content)
                 case .failure(let error):
-                    // The blocks of a backup that is being removed are not damaged.
-                    guard let skip, case let failure = await explained(error, backup), failure.errno != ENOENT else {
+                    // Do not skip blocks that are missing because the backup was removed.
+                    guard let skip, case let failure = await annotated(error, backup), failure.errno != ENOENT else {
                         throw error
                     }
                     skip(range, failure)
@@ -33,7 +34,7 @@ extension BackupTarget {
             }
             precondition(done == blocks.count, "\(done) of the \(blocks.count) blocks of \(backup) were read")
         } catch let error as BackupError {
-            throw await explained(error, backup)
+            throw await annotated(error, backup)
         }
     }
 
@@ -45,7 +46,7 @@ extension BackupTarget {
         let total = backups.reduce(0) { $0 + UInt64($1.head.blocks) }
         var failures: [StoredBackup: BackupError] = [:]
         var done: UInt64 = 0
-        // A backup shares blocks only with its neighbours, so the results for the one before are enough.
+        // Cache only the previous backup's results, because a backup inherits blocks only from its predecessor.
         var known: [BlockEntry: BackupError?] = [:]
         for backup in backups.sorted(by: { ($0.chain, $0.attempt.number) < ($1.chain, $1.attempt.number) }) {
             let (chain, head) = (self[backup.chain], backup.head)
@@ -68,9 +69,9 @@ extension BackupTarget {
                 guard let first = errors.first else { continue }
                 throw errors.count == 1 ? first : .damaged("\(first), and \(errors.count - 1) more cannot be read")
             } catch let error as BackupError {
-                guard error.isUnreadable else { throw error.about(backup.description) }
-                let failure = await explained(error, backup)
-                // One that was removed meanwhile is no longer a backup.
+                guard error.isUnreadable else { throw error.withContext(backup.description) }
+                let failure = await annotated(error, backup)
+                // Do not report a backup that was removed during the check.
                 if failure.errno != ENOENT { failures[backup] = failure }
             }
         }
@@ -84,17 +85,17 @@ extension BackupTarget {
         return manifest.blocks
     }
 
-    /// Names the backup, and tells damage from a removal.
-    private func explained(_ error: BackupError, _ backup: StoredBackup) async -> BackupError {
+    /// Adds the backup's name to the error. Returns ENOENT instead if the backup was removed.
+    private func annotated(_ error: BackupError, _ backup: StoredBackup) async -> BackupError {
         let path = self[backup.chain].path(backup.attempt.manifest)
         do {
             if error.kind == .damaged, try await store.read(path, first: 1) == nil {
                 return BackupError(errno: ENOENT, "\(backup) was removed meanwhile", kind: .damaged)
             }
         } catch {
-            // The first error says more.
+            // Report the original error, which is more useful.
         }
-        return error.about(backup.description)
+        return error.withContext(backup.description)
     }
 }
 

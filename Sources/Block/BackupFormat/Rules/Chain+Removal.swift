@@ -1,16 +1,17 @@
 import Glibc
 
-/// Removing backups, and collecting their blocks. Both are safe without a lock, however long a worker is paused.
+/// Backup removal and garbage collection. Both are safe without a lock, however long a worker is paused.
 ///
-/// A manifest names only blocks of its own attempt, and blocks that the manifest before it names. So a block that no
-/// backup up to the highest names is never needed again, provided that the highest itself was read.
+/// A manifest references only its own blocks and those of the previous manifest. So a block is garbage if no committed
+/// manifest references it, provided that the scan has read the newest one.
 extension Chain {
-    /// Removes the manifests of a number. False if one is still locked.
+    /// Removes all manifests with this backup number. False if one is still locked.
     func removeBackup(_ number: UInt64) async throws -> Bool {
-        // A worker may be building on the newest backup. It must not win the next number once the blocks can go.
+        // End the chain before removing its newest backup. Otherwise a running worker could commit a backup that
+        // references the deleted blocks.
         if try await highest() == number {
             let end = Commit(attempt: Attempt(number: number + 1, id: target.environment.random()), isEnd: true)
-            do { _ = try await win(end) } catch let error as BackupError where error.errno == ENOSPC {
+            do { _ = try await tryCommit(end) } catch let error as BackupError where error.errno == ENOSPC {
                 throw BackupError(
                     errno: ENOSPC,
                     "\(target.label) is full, and removing an image's newest backup needs a few KiB: free these first")
@@ -25,32 +26,34 @@ extension Chain {
         return isRemoved
     }
 
-    /// Ends a chain whose last backup is unfinished, and deletes the blocks of that. False if there is none.
+    /// Ends a chain whose last backup is unfinished, and deletes that backup's blocks. Returns false if nothing was
+    /// deleted.
     func abandonUnfinished() async throws -> Bool {
         let next = try await highest() + 1
         let attempts = try await store.list(path("blocks")).sorted().compactMap(Attempt.init)
         guard let unfinished = attempts.first(where: { $0.number == next }) else { return false }
-        _ = try await win(Commit(attempt: unfinished, isEnd: true))
-        return try await collect() == nil
+        _ = try await tryCommit(Commit(attempt: unfinished, isEnd: true))
+        return try await collectGarbage() == nil
     }
 
     /// Deletes the blocks and manifests that no backup needs. Locked ones stay for a later call. Deletes nothing if a
     /// backup cannot be read, and returns that backup.
-    func collect() async throws -> DamagedBackup? {
+    func collectGarbage() async throws -> DamagedBackup? {
         var missing: UInt64?
-        for _ in 0..<BackupLimits.rounds {
+        for _ in 0..<BackupLimits.conflictRetries {
             let highest = try await highest()
-            switch try await survey(upTo: highest) {
+            switch try await scanReferences(upTo: highest) {
             case .damaged(let backup): return backup
             case .changed: continue
             case .newestMissing:
-                // It is removed only after a higher commit, which the next round finds.
+                // A removal writes a higher commit first. If the retry finds none, the manifest is lost.
                 if missing == highest { return DamagedBackup(chain: name, number: highest, error: .missingManifest) }
                 missing = highest
             case .complete(let needed, let lost, let listed):
                 precondition(
                     lost.allSatisfy { $0.number <= highest }, "one of \(lost) can still commit after \(highest)")
-                // A manifest whose removal a power cut undoes would come back without its blocks.
+                // Make earlier removals durable first. Otherwise a power cut could restore a manifest whose blocks are
+                // deleted.
                 try await store.sync([path("commits"), path("manifests")])
                 for attempt in lost { _ = try await store.remove(path(attempt.manifest)) }
                 let written = try await store.list(path("blocks")).sorted().compactMap(Attempt.init)
@@ -66,7 +69,8 @@ extension Chain {
             errno: EBUSY, "\(target.label): the listings of \(name) keep changing, or are incomplete: try again")
     }
 
-    /// A share that has just come back may list a folder as empty, so the names are asked for one by one.
+    /// Whether any of the attempts has a manifest. Reads each by name, because a share that has just reconnected may
+    /// list a folder as empty.
     private func hasManifest(_ attempts: [Attempt]) async throws -> Bool {
         var isFound = false
         try await pipeline(attempts, width: target.environment.width) {
@@ -77,9 +81,9 @@ extension Chain {
         return isFound
     }
 
-    private enum Survey {
-        /// The indices of the blocks that backups name, the attempts that have a manifest but lost their number, and
-        /// all that have a manifest.
+    private enum ReferenceScan {
+        /// `needed` has the referenced block indices of each attempt. `listed` has all attempts with a manifest, and
+        /// `lost` has those among them that did not commit.
         case complete(needed: [Attempt: Set<UInt64>], lost: [Attempt], listed: Set<Attempt>)
         /// A manifest was listed, and has vanished.
         case changed
@@ -87,7 +91,7 @@ extension Chain {
         case damaged(DamagedBackup)
     }
 
-    private func survey(upTo highest: UInt64) async throws -> Survey {
+    private func scanReferences(upTo highest: UInt64) async throws -> ReferenceScan {
         var needed: [Attempt: Set<UInt64>] = [:]
         var lost: [Attempt] = []
         let numbers = try await numbers(upTo: highest)
@@ -110,7 +114,7 @@ extension Chain {
         return .complete(needed: needed, lost: lost, listed: Set(numbers.flatMap(\.attempts)))
     }
 
-    /// The numbers up to the highest that have manifests, and the highest itself.
+    /// The backup numbers up to `highest` that have manifests. Always includes `highest`, unless the chain is empty.
     func numbers(upTo highest: UInt64) async throws -> [(number: UInt64, attempts: [Attempt])] {
         let found = try await attempts().filter { $0.number <= highest }
         return found.last?.number ?? 0 == highest ? found : found + [(highest, [])]

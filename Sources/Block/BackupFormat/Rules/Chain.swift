@@ -1,18 +1,18 @@
 import Wire
 
-/// The commits, manifests and blocks in one folder.
+/// A sequence of incremental backups of one image. Its commits, manifests and blocks are in one folder.
 struct Chain: Sendable {
     let name: ChainName
     let target: BackupTarget
 
     var store: any BackupStore { target.store }
 
-    /// A name within the folder, as a name at the target.
+    /// Converts a path within the chain's folder to a path within the target.
     func path(_ inner: String) -> String { "\(name)/\(inner)" }
-    /// See `Packing`.
+    /// See `BackupCodec`.
     func label(_ inner: String) -> String { "\(name.id)/\(inner)" }
 
-    /// Reads something once more if it seems damaged, because the download may be at fault.
+    /// Retries a read once if the data is damaged, because the download may have corrupted it.
     private func retryingOnDamage<Value>(_ read: () async throws -> Value) async throws -> Value {
         do { return try await read() } catch let error as BackupError where error.isUnreadable {
             return try await read()
@@ -26,10 +26,10 @@ struct Chain: Sendable {
         try await store.list(path("commits")).compactMap(Commit.number).max() ?? 0
     }
 
-    /// The commit of a number that is known to have one.
+    /// Reads a commit. A missing commit counts as damage.
     func commit(_ number: UInt64) async throws -> Commit {
         try await retryingOnDamage {
-            let bytes = try await store.read(path(Commit.name(number)), first: BackupLimits.noteBytes)
+            let bytes = try await store.read(path(Commit.name(number)), first: BackupLimits.controlFileBytes)
             guard let commit = bytes.flatMap({ Commit($0, number: number) }) else {
                 throw BackupError.damaged("its commit is \(bytes == nil ? "missing" : "damaged")")
             }
@@ -37,14 +37,14 @@ struct Chain: Sendable {
         }
     }
 
-    /// Tries to win a number, and returns the commit that has won it.
+    /// Tries to write the commit for a backup number. Returns the winning commit, which may be another worker's.
     ///
-    /// Only reading tells that. A refusal may answer a repeated request whose first answer was lost. A success may have
-    /// added a version above a delete marker.
-    func win(_ own: Commit) async throws -> Commit {
+    /// The commit is read back, because the result of the write is unreliable. A retried write can fail although its
+    /// first try succeeded. A write can also succeed on top of a delete marker that hides an older commit.
+    func tryCommit(_ own: Commit) async throws -> Commit {
         precondition(own.attempt.number > 0, "commit numbers begin at 1")
         let name = path(Commit.name(own.attempt.number))
-        do { _ = try await store.claim(name, with: own.encoded) } catch let failure as BackupError {
+        do { _ = try await store.createExclusively(name, with: own.encoded) } catch let failure as BackupError {
             guard let winner = try? await commit(own.attempt.number) else { throw failure }
             try await store.sync([path("commits"), self.name.description, "."])
             return winner
@@ -54,7 +54,7 @@ struct Chain: Sendable {
 
     // MARK: Manifests
 
-    /// The attempts that have a manifest, whether they have won or not, by number.
+    /// All attempts that have a manifest, committed or not, grouped by backup number.
     func attempts() async throws -> [(number: UInt64, attempts: [Attempt])] {
         let all = try await store.list(path("manifests")).compactMap(Attempt.init).sorted { $0.id < $1.id }
         return Dictionary(grouping: all, by: \.number).sorted { $0.key < $1.key }.map { ($0, $1) }
@@ -69,33 +69,33 @@ struct Chain: Sendable {
                 guard let more = try await store.read(name, first: needed) else { return nil }
                 bytes = more
             }
-            return try Manifest.head(bytes, target.packing, label: label(attempt.manifest), path: name)
+            return try Manifest.head(bytes, target.codec, label: label(attempt.manifest), path: name)
         }
     }
 
-    /// Nil if it does not exist.
+    /// Nil if the manifest does not exist.
     func manifest(_ attempt: Attempt) async throws -> Manifest? {
         try await retryingOnDamage {
             let name = path(attempt.manifest)
             guard let bytes = try await store.read(name, first: BackupLimits.manifestBytes) else { return nil }
-            return try Manifest(bytes, target.packing, label: label(attempt.manifest), path: name)
+            return try Manifest(bytes, target.codec, label: label(attempt.manifest), path: name)
         }
     }
 
     // MARK: Blocks
 
-    /// The contents of a block, after they were compared with its digest.
+    /// Reads a block, and verifies its digest.
     func read(_ block: BlockEntry, count: Int) async throws -> Bytes {
         try await retryingOnDamage { try await readOnce(block, count: count) }
     }
 
     private func readOnce(_ block: BlockEntry, count: Int) async throws -> Bytes {
         let name = path(block.name)
-        guard let stored = try await store.read(name, first: Packing.bound(count)) else {
+        guard let stored = try await store.read(name, first: BackupCodec.bound(count)) else {
             throw BackupError.damaged("block \(name) is missing")
         }
-        guard let content = target.packing.unpack(stored, label: label(block.name), atMost: count),
-            content.count == count, target.packing.digest(content) == block.digest
+        guard let content = target.codec.unpack(stored, label: label(block.name), atMost: count),
+            content.count == count, target.codec.digest(content) == block.digest
         else { throw BackupError.damaged("block \(name) is damaged") }
         return content
     }

@@ -1,16 +1,16 @@
 import Glibc
 import Wire
 
-/// The snapshot that a backup shows.
+/// The snapshot that a backup reads.
 package protocol BackupSource: Sendable {
     /// Passes the ranges that have data to `body`, in order, from `offset` on.
     func rangesWithData(from offset: UInt64, _ body: (Range<UInt64>) -> Void) async throws
-    /// Passes the ranges below `end` that may differ from the hidden snapshot with this token to `body`, in order. That
-    /// includes what a resize has cut off in between. False if there is no such earlier snapshot.
+    /// Passes the ranges below `end` that may differ from the hidden snapshot with this token to `body`, in order. They
+    /// include ranges that a resize has truncated since then. False if there is no such earlier snapshot.
     func rangesChanged(since token: String, below end: UInt64, _ body: (Range<UInt64>) -> Void) async throws -> Bool
     /// Nil if nothing is stored in the range.
     func read(_ range: Range<UInt64>) async throws -> Bytes?
-    /// Throws unless the snapshot still exists, and the one with this token, too.
+    /// Throws if the snapshot, or the base snapshot with this token, was removed.
     func requireSnapshots(base token: String?) async throws
 }
 
@@ -19,35 +19,35 @@ extension ImageBackups {
     package struct Written: Sendable {
         package var backup: StoredBackup
         /// True if another worker has made the backup.
-        package var wasDone = false
-        /// The token of the backup before, whose hidden snapshot is no longer needed.
-        package var formerToken: String?
+        package var alreadyExisted = false
+        /// The token of the previous backup, whose hidden snapshot is no longer needed.
+        package var previousToken: String?
         package var findings: [BackupFinding] = []
     }
 
-    /// Makes a backup, unless the image has one that `isDone` accepts. `progress` gets the blocks that are done and all
-    /// that have to be read, and `sent` the bytes of each upload. With `isFull`, it shares no block with another.
+    /// Makes a backup, unless the image has one that `isDone` accepts. `progress` receives the completed and total
+    /// block counts, and `sent` the size of each upload. With `isFull`, no existing block is reused.
     package func write(
         _ subject: BackupSubject, from source: any BackupSource, isFull: Bool = false, isDone: (BackupHead) -> Bool,
         progress: (_ done: UInt64, _ total: UInt64) -> Void = { _, _ in }, sent: (Int) -> Void = { _ in }
     ) async throws -> Written {
-        guard ChainName.isPart(keeper.imageID) else {
+        guard ChainName.isValidComponent(recordStore.imageID) else {
             throw BackupError.invalid("the image's id has special characters: back up a copy of it")
         }
         var (isFullOfLeftovers, hasReclaimed) = (false, false)
-        for _ in 0..<BackupLimits.rounds {
-            // The record is read first, and replaced only if it is unchanged. So it has every attempt of this cluster
-            // that can have won one of the commits which are read in between.
-            let old = try await keeper.record()
+        for _ in 0..<BackupLimits.conflictRetries {
+            // Read the record before the commits, and update it by compare-and-swap. This guarantees that the record
+            // lists every commit of this cluster that is seen here.
+            let old = try await recordStore.record()
             var (record, base) = try await next(after: try old.map(ImageRecord.init), isFull: isFull)
             if let done = try await catalog(record).backups.last(where: { isDone($0.head) }) {
-                return Written(backup: done, wasDone: true)
+                return Written(backup: done, alreadyExisted: true)
             }
-            precondition(!isFull || base == nil, "a full backup of \(keeper.name) has a base")
+            precondition(!isFull || base == nil, "a full backup of \(recordStore.name) has a base")
             let attempt = Attempt(number: (base?.attempt.number ?? 0) + 1, id: target.environment.random())
-            let hasRivals = record.attempts.contains { Attempt($0)?.number == attempt.number }
+            let hasOtherAttempts = record.attempts.contains { Attempt($0)?.number == attempt.number }
             record.add(attempt)
-            guard try await keeper.replaceRecord(old, with: JSON.encode(record)) else { continue }
+            guard try await recordStore.replaceRecord(old, with: JSON.encode(record)) else { continue }
             let chain = chain(record.chains[record.chains.count - 1])
             let head = BackupHead(
                 backup: subject, path: chain.path(attempt.manifest), id: record.id, sequence: record.sequence,
@@ -55,27 +55,28 @@ extension ImageBackups {
             let upload = Upload(chain: chain, attempt: attempt, source: source, base: base?.manifest)
             if isFullOfLeftovers, !hasReclaimed {
                 hasReclaimed = true
-                try await upload.giveUpNumber(head)
+                try await upload.reclaimInterruptedAttempts(head)
                 continue
             }
             let result: BackupHead?
             do { result = try await upload.run(head, progress, sent) } catch let error as BackupError {
                 // The blocks of interrupted attempts may be what fills the target.
-                guard error.errno == ENOSPC, hasRivals, !hasReclaimed else { throw error }
+                guard error.errno == ENOSPC, hasOtherAttempts, !hasReclaimed else { throw error }
                 isFullOfLeftovers = true
                 continue
             }
             guard let made = result else { continue }
-            // Workers that were killed have left blocks. If this fails, a later removal deletes them.
-            if hasRivals { _ = try? await chain.collect() }
+            // Delete the blocks of interrupted attempts. If this fails, a later removal deletes them.
+            if hasOtherAttempts { _ = try? await chain.collectGarbage() }
             return Written(
                 backup: StoredBackup(chain: chain.name, attempt: attempt, head: made),
-                formerToken: base?.manifest.head.token, findings: findings(record))
+                previousToken: base?.manifest.head.token, findings: findings(record))
         }
         throw BackupError(errno: EBUSY, "others keep backing up the image to \(target.label): try again")
     }
 
-    /// The record whose last chain gets the next backup, and the newest backup of that chain.
+    /// Chooses the chain for the next backup, and starts a new one if necessary. Returns the updated record and the
+    /// base backup, if there is one.
     private func next(
         after record: ImageRecord?, isFull: Bool
     ) async throws -> (ImageRecord, (attempt: Attempt, manifest: Manifest)?) {
@@ -95,7 +96,8 @@ extension ImageBackups {
         return (record, nil)
     }
 
-    /// A backup is protected only while its oldest block is locked. Each new one gets at least half the retention.
+    /// Whether the base's blocks stay locked for at least half the retention period. A backup is protected only while
+    /// its oldest block is locked.
     private func isLockedLongEnough(_ base: BackupHead) -> Bool {
         guard let retention = target.protection.retentionSeconds else { return true }
         return base.lockedUntil ?? 0 >= target.environment.now() + retention / 2

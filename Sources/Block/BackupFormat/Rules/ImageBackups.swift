@@ -3,18 +3,20 @@ import Wire
 
 /// The backups that one image of this cluster has at a target.
 package struct ImageBackups: Sendable {
-    let keeper: any RecordKeeper
+    let recordStore: any ImageRecordStore
     let target: BackupTarget
 
-    package init(of keeper: any RecordKeeper, at target: BackupTarget) { (self.keeper, self.target) = (keeper, target) }
+    package init(of recordStore: any ImageRecordStore, at target: BackupTarget) {
+        (self.recordStore, self.target) = (recordStore, target)
+    }
 
     func chain(_ id: String) -> Chain {
-        target[ChainName(clusterID: keeper.clusterID, imageID: keeper.imageID, id: id)]
+        target[ChainName(clusterID: recordStore.clusterID, imageID: recordStore.imageID, id: id)]
     }
 
     /// The backups in the image's own chains.
     package func catalog() async throws -> BackupCatalog {
-        try await catalog(try await keeper.record().map(ImageRecord.init))
+        try await catalog(try await recordStore.record().map(ImageRecord.init))
     }
 
     func catalog(_ record: ImageRecord?) async throws -> BackupCatalog {
@@ -28,16 +30,16 @@ package struct ImageBackups: Sendable {
         package var findings: [BackupFinding] = []
     }
 
-    /// Removes the backups that `expired` chooses from all, but never the newest, and then collects. Locked ones stay
+    /// Removes the backups that `expired` selects, except the newest, and then collects garbage. Locked backups stay
     /// until a later call.
     package func prune(_ expired: ([StoredBackup]) -> [StoredBackup]) async throws -> Pruned {
-        guard let bytes = try await keeper.record() else { return Pruned() }
+        guard let bytes = try await recordStore.record() else { return Pruned() }
         var record = try ImageRecord(bytes)
         let catalog = try await catalog(record)
         var pruned = Pruned(newest: catalog.backups.last, findings: findings(record))
-        // The next backup leaves a chain in which a copy of the cluster has written. Until then, nothing is removed.
+        // Remove nothing if a copy of the cluster has written to the chain. The next backup starts a new chain.
         if case .foreign = try await state(of: record, needsManifest: false) { return pruned }
-        // A backup that cannot be read may be the newest, or be counted on in place of those that expire.
+        // Expire nothing while a backup is damaged, because retention cannot tell which good backups are still needed.
         if catalog.damaged.isEmpty {
             for backup in expired(catalog.backups) where backup != catalog.backups.last {
                 precondition(
@@ -48,16 +50,16 @@ package struct ImageBackups: Sendable {
         var emptied: Set<String> = []
         for id in record.chains {
             let chain = chain(id)
-            if let damaged = try await chain.collect() {
-                pruned.findings.append(damaged.finding(of: keeper.name, at: target))
+            if let damaged = try await chain.collectGarbage() {
+                pruned.findings.append(damaged.finding(of: recordStore.name, at: target))
             } else if id != record.chains.last, try await chain.isEmpty() {
                 emptied.insert(id)
             }
         }
         if !emptied.isEmpty {
             record.chains.removeAll(where: emptied.contains)
-            precondition(!record.chains.isEmpty, "pruning has dropped the active chain of \(keeper.name)")
-            _ = try await keeper.replaceRecord(bytes, with: JSON.encode(record))
+            precondition(!record.chains.isEmpty, "pruning has dropped the active chain of \(recordStore.name)")
+            _ = try await recordStore.replaceRecord(bytes, with: JSON.encode(record))
         }
         return pruned
     }
@@ -69,12 +71,12 @@ package struct ImageBackups: Sendable {
         return [
             BackupFinding(
                 .foreignCommit,
-                "a copy of this cluster also backs up '\(keeper.name)' to \(target.label); this cluster has left chain "
+                "a copy of this cluster also backs up '\(recordStore.name)' to \(target.label); this cluster has left chain "
                     + "\(foreign.chain) to it, and continues with id \(record.id): give each cluster its own target")
         ]
     }
 
-    /// What the newest commit of the image's last chain allows.
+    /// The state of the image's active chain, according to its newest commit.
     enum ChainState {
         case empty
         /// The next backup may build on this one. The manifest is nil if it was not asked for.
@@ -87,12 +89,12 @@ package struct ImageBackups: Sendable {
     func state(of record: ImageRecord, needsManifest: Bool) async throws -> ChainState {
         let chain = chain(record.chains[record.chains.count - 1])
         let highest = try await chain.highest()
-        // The target has lost commits, so their numbers could be won again.
+        // If the target has lost commits, close the chain so that their numbers are not reused.
         guard highest >= record.highest else { return .closed }
         guard highest > 0 else { return .empty }
         do {
             let commit = try await chain.commit(highest)
-            // Anyone may end a chain, to remove its newest backup.
+            // Any cluster may write an end commit, so the commit before it shows who owns the chain.
             let newest = commit.isEnd && highest > 1 ? try await chain.commit(highest - 1) : commit
             if newest.attempt.number >= record.highest, !record.attempts.contains(newest.attempt.description) {
                 return .foreign
@@ -119,10 +121,10 @@ extension BackupTarget {
 
     /// Removes backups, and frees the space that only they have used. Throws EPERM for one that is still locked.
     /// Returns the damaged backups that keep space from being freed.
-    package func remove(_ chosen: BackupCatalog) async throws -> [DamagedBackup] {
+    package func remove(_ selected: BackupCatalog) async throws -> [DamagedBackup] {
         try await requireWritable()
-        // Checked first, so that a chain is not ended for nothing.
-        for backup in chosen.backups {
+        // Check the locks first, because even a failed removal can end the chain.
+        for backup in selected.backups {
             let until = backup.head.locks.first { $0.number == backup.attempt.number }?.until ?? 0
             guard until > environment.now() else { continue }
             throw BackupError(
@@ -131,8 +133,8 @@ extension BackupTarget {
             )
         }
         let numbers =
-            chosen.backups.map { ($0.chain, $0.attempt.number, $0.head.name) }
-            + chosen.damaged.map { ($0.chain, $0.number, $0.name) }
+            selected.backups.map { ($0.chain, $0.attempt.number, $0.head.name) }
+            + selected.damaged.map { ($0.chain, $0.number, $0.name) }
         for (chain, number, name) in numbers where try await !self[chain].removeBackup(number) {
             throw BackupError(
                 errno: EPERM,
@@ -140,17 +142,17 @@ extension BackupTarget {
         }
         var damaged: [DamagedBackup] = []
         for chain in Set(numbers.map(\.0)).sorted() {
-            if let backup = try await self[chain].collect() { damaged.append(backup) }
+            if let backup = try await self[chain].collectGarbage() { damaged.append(backup) }
         }
         return damaged
     }
 
-    /// The backups that a cluster has made of other images than these.
+    /// The cluster's backups of all images except `imageIDs`.
     package func catalog(ofCluster clusterID: String, except imageIDs: Set<String>) async throws -> BackupCatalog {
         try await catalog(of: try await chains().filter { $0.clusterID == clusterID && !imageIDs.contains($0.imageID) })
     }
 
-    /// Deletes the unfinished backups that a cluster has begun of other images than these. False if there are none.
+    /// Deletes the cluster's unfinished backups of all images except `imageIDs`. False if there are none.
     package func abandonUnfinished(ofCluster clusterID: String, except imageIDs: Set<String>) async throws -> Bool {
         var hasFreed = false
         for chain in try await chains() where chain.clusterID == clusterID && !imageIDs.contains(chain.imageID) {
@@ -159,10 +161,10 @@ extension BackupTarget {
         return hasFreed
     }
 
-    /// Finishes interrupted removals: collects in the chains of an image, and in those that have no backup any more.
-    package func collect(for image: Name, in catalog: BackupCatalog) async throws {
+    /// Finishes interrupted removals: collects garbage in the image's chains, and in all chains without backups.
+    package func collectGarbage(for image: Name, in catalog: BackupCatalog) async throws {
         try await requireWritable()
         let others = Set(catalog.backups.map(\.chain)).subtracting(catalog.matching(image: image).backups.map(\.chain))
-        for chain in try await chains() where !others.contains(chain) { _ = try await self[chain].collect() }
+        for chain in try await chains() where !others.contains(chain) { _ = try await self[chain].collectGarbage() }
     }
 }

@@ -1,22 +1,22 @@
 import Glibc
 import Wire
 
-/// Where an image keeps its record for one target. The rules need nothing else of a cluster.
-package protocol RecordKeeper: Sendable {
+/// Stores an image's `ImageRecord` for one target. It is the only cluster state that this module uses.
+package protocol ImageRecordStore: Sendable {
     var clusterID: String { get }
     var imageID: String { get }
     /// The image's full name.
     var name: Name { get }
     /// Nil before the first backup.
     func record() async throws -> Bytes?
-    /// False, without a change, if the record is not `old` any more.
+    /// Compare-and-swap: returns false and changes nothing if the record differs from `old`.
     func replaceRecord(_ old: Bytes?, with new: Bytes) async throws -> Bool
 }
 
-/// What an image remembers of its backups at one target, as JSON. A copy of the cluster has a copy of this, but does not
-/// learn of later attempts. So each of the two notices the commits of the other.
+/// An image's chains and recent attempts at one target, stored in the cluster as JSON. A commit that is not listed here
+/// must come from a copy of the cluster.
 struct ImageRecord: Codable, Sendable {
-    /// A commit that was not ours.
+    /// A commit that a copy of the cluster has written.
     struct Foreign: Codable, Sendable {
         var chain: String
         var time: UInt64
@@ -29,7 +29,7 @@ struct ImageRecord: Codable, Sendable {
     var chains: [String]
     /// The highest number that the last chain is known to have.
     var highest: UInt64 = 0
-    /// The attempts in the last chain from that number on, as `N.ATTEMPT`.
+    /// The attempts in the last chain from number `highest` on, as `N.ATTEMPT`.
     var attempts: [String] = []
     /// How many attempts were begun.
     var sequence: UInt64 = 0
@@ -46,13 +46,13 @@ struct ImageRecord: Codable, Sendable {
 
     mutating func begin(chain: String) { (chains, highest, attempts) = (chains + [chain], 0, []) }
 
-    /// Adds an attempt for the next number, and forgets those that can no longer have the newest commit.
+    /// Adds an attempt for the next number, and drops the attempts that are older than the newest commit.
     mutating func add(_ attempt: Attempt) {
         precondition(attempt.number > highest, "attempt \(attempt) reuses a number: \(highest) is committed")
         highest = attempt.number - 1
         let known = attempts.compactMap(Attempt.init)
-        let (before, rivals) = (known.filter { $0.number == highest }, known.filter { $0.number > highest })
-        attempts = (before + rivals.suffix(BackupLimits.recordedAttempts) + [attempt]).map(\.description)
+        let (before, competing) = (known.filter { $0.number == highest }, known.filter { $0.number > highest })
+        attempts = (before + competing.suffix(BackupLimits.recordedAttempts) + [attempt]).map(\.description)
         sequence += 1
     }
 }

@@ -6,7 +6,7 @@ struct Upload: Sendable {
     let chain: Chain
     let attempt: Attempt
     let source: any BackupSource
-    /// The manifest of the number before.
+    /// The previous backup's manifest; nil for the first backup of a chain.
     let base: Manifest?
 
     private var target: BackupTarget { chain.target }
@@ -14,9 +14,9 @@ struct Upload: Sendable {
     /// The blocks to read.
     private struct Plan {
         var indices: [Range<UInt64>] = []
-        /// The base's blocks below this index stay, unless they are read.
+        /// Below this index, blocks outside `indices` are reused from the base.
         var unchangedBelow: UInt64 = 0
-        /// The hidden snapshot that was compared.
+        /// The token of the hidden snapshot that the diff is based on.
         var baseToken: String?
 
         /// Ranges of bytes must be added in order.
@@ -31,7 +31,7 @@ struct Upload: Sendable {
         }
     }
 
-    /// Returns the complete head; nil if another attempt has won the number.
+    /// Returns the complete head; nil if another attempt has committed first.
     func run(
         _ head: BackupHead, _ progress: (UInt64, UInt64) -> Void, _ sent: (Int) -> Void
     ) async throws -> BackupHead? {
@@ -43,37 +43,39 @@ struct Upload: Sendable {
             try await writeBlocks(plan, into: &manifest, progress, sent)
             checkReferences(of: manifest)
             manifest.head.locks = locks(of: manifest, began: began)
-            let bytes = try manifest.encode(target.packing, label: chain.label(attempt.manifest))
+            let bytes = try manifest.encode(target.codec, label: chain.label(attempt.manifest))
             try await chain.store.write(bytes, as: chain.path(attempt.manifest))
             sent(bytes.count)
             let folders = [attempt.blocks, "blocks", "manifests"].map(chain.path) + [chain.name.description, "."]
             try await chain.store.sync(folders)
-            // What was read from a snapshot during its removal may be wrong.
+            // Check the snapshots before committing: reads during a snapshot's removal may return wrong data.
             try await source.requireSnapshots(base: plan.baseToken)
         } catch {
-            if (error as? BackupError)?.isAway != true { await discard() }
+            if (error as? BackupError)?.isUnavailable != true { await discard() }
             throw error
         }
-        // If this throws, the commit may still arrive, so everything stays.
-        if try await chain.win(Commit(attempt: attempt)) == Commit(attempt: attempt) { return manifest.head }
+        // If this throws, the commit may still arrive, so the uploaded objects must not be deleted.
+        if try await chain.tryCommit(Commit(attempt: attempt)) == Commit(attempt: attempt) { return manifest.head }
         await discard()
         return nil
     }
 
-    /// Instead of `run`, takes the number without new data, and collects the blocks of all attempts at it. The base moves to
-    /// this number, so that the next backup can still build on it. A chain without a base ends.
-    func giveUpNumber(_ head: BackupHead) async throws {
+    /// Frees the space of interrupted attempts. Commits a copy of the base under this number, which turns their blocks
+    /// into garbage. Without a base, it ends the chain instead.
+    func reclaimInterruptedAttempts(_ head: BackupHead) async throws {
         checkInvariants(of: head)
         if var manifest = base {
             (manifest.head.path, manifest.head.sequence) = (head.path, head.sequence)
             manifest.head.locks = locks(of: manifest, began: target.environment.now())
-            let bytes = try manifest.encode(target.packing, label: chain.label(attempt.manifest))
+            let bytes = try manifest.encode(target.codec, label: chain.label(attempt.manifest))
             try await chain.store.write(bytes, as: chain.path(attempt.manifest))
             try await chain.store.sync([chain.path("manifests")])
         }
         let commit = Commit(attempt: attempt, isEnd: base == nil)
-        if try await chain.win(commit) == commit, base != nil { _ = try await chain.removeBackup(attempt.number - 1) }
-        _ = try await chain.collect()
+        if try await chain.tryCommit(commit) == commit, base != nil {
+            _ = try await chain.removeBackup(attempt.number - 1)
+        }
+        _ = try await chain.collectGarbage()
     }
 
     private func checkInvariants(of head: BackupHead) {
@@ -126,16 +128,16 @@ struct Upload: Sendable {
                 manifest.head.addedBytes += UInt64(bytes)
                 sent(bytes)
             }
-            try Self.requireRoom(for: manifest.blocks.count)
+            try Self.checkBlockLimit(for: manifest.blocks.count)
             done += 1
             progress(done, total)
         }
         precondition(done == total, "\(done) of \(total) planned blocks were processed")
         manifest.blocks += unchanged
-        try Self.requireRoom(for: manifest.blocks.count)
+        try Self.checkBlockLimit(for: manifest.blocks.count)
     }
 
-    private static func requireRoom(for blocks: Int) throws {
+    private static func checkBlockLimit(for blocks: Int) throws {
         guard blocks > BackupLimits.blocks else { return }
         let limit = (BackupLimits.blocks * BackupLimits.blockBytes) >> 40
         throw BackupError(errno: EFBIG, "the image has more than \(limit) TiB of data, the limit of a backup")
@@ -146,9 +148,9 @@ struct Upload: Sendable {
         guard let content = try await source.read(range) else { return nil }
         try await target.rateLimit.admit(content.count)
         guard !content.isAllZero else { return nil }
-        let block = BlockEntry(index: index, attempt: attempt, digest: target.packing.digest(content))
+        let block = BlockEntry(index: index, attempt: attempt, digest: target.codec.digest(content))
         if let former = base?.block(at: index), former.digest == block.digest { return (former, 0) }
-        let stored = target.packing.pack(content, label: chain.label(block.name))
+        let stored = target.codec.pack(content, label: chain.label(block.name))
         try await chain.store.write(stored, as: chain.path(block.name))
         return (block, stored.count)
     }
@@ -160,14 +162,14 @@ struct Upload: Sendable {
             + [.init(number: attempt.number, until: began + retention)]
     }
 
-    /// Deletes what an attempt has written that cannot win any more. The collector gets what this leaves.
+    /// Deletes the objects of this attempt, which can no longer commit. Garbage collection deletes any that remain.
     private func discard() async {
         let delete: @Sendable () async throws -> Void = {
             _ = try await chain.store.remove(chain.path(attempt.manifest))
             try await chain.deleteBlocks(of: attempt)
         }
         if !Task.isCancelled { try? await delete() }
-        // In a task of its own, which is not cancelled.
+        // Use a new task, which does not inherit the cancellation.
         if Task.isCancelled { _ = try? await Task { try await within(BackupLimits.discardTime, delete) }.value }
     }
 }

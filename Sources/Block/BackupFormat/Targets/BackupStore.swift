@@ -9,15 +9,15 @@ package protocol BackupStore: Sendable {
     func read(_ name: String, first count: Int) async throws -> Bytes?
     /// Stores bytes under a name that nobody else writes. A failure may leave a part of them.
     func write(_ bytes: Bytes, as name: String) async throws
-    /// Stores all bytes or none, durably, if the name does not exist. False if it does.
-    func claim(_ name: String, with bytes: Bytes) async throws -> Bool
+    /// Creates the object atomically and durably. Returns false if it already exists.
+    func createExclusively(_ name: String, with bytes: Bytes) async throws -> Bool
     /// The names of the files and folders directly in a folder, in any order; none if it does not exist.
     func list(_ folder: String) async throws -> [String]
     /// Removes all versions of a name, if it exists. False if it is still locked.
     func remove(_ name: String) async throws -> Bool
     /// Removes a folder if it is empty.
     func removeFolder(_ folder: String) async throws
-    /// Makes it durable which names these folders have.
+    /// Makes the directory entries of these folders durable.
     func sync(_ folders: [String]) async throws
 }
 

@@ -3,7 +3,7 @@ import Wire
 
 /// An open target. Several tasks may use it at once, and share its rate limit.
 package final class BackupTarget: Sendable {
-    /// What tests replace.
+    /// The clock, the random numbers and the sizes, which tests can replace.
     package struct Environment: Sendable {
         /// Seconds since 1970.
         package var now: @Sendable () -> UInt64 = { UInt64(time(nil)) }
@@ -15,11 +15,11 @@ package final class BackupTarget: Sendable {
     }
 
     package let name: String
-    /// The target in messages.
+    /// The target's display name for messages.
     package let label: String
     package let environment: Environment
     let store: any BackupStore
-    let packing: Packing
+    let codec: BackupCodec
     let protection: Protection
     let rateLimit: RateLimit
     private let isReadOnly: Bool
@@ -30,7 +30,7 @@ package final class BackupTarget: Sendable {
     ) throws {
         (name, label, isReadOnly) = (settings.name, settings.label, settings.isReadOnly)
         (self.store, self.protection, self.environment) = (store, protection, environment)
-        packing = try Packing(key: settings.key)
+        codec = try BackupCodec(key: settings.key)
         rateLimit = RateLimit(bytesPerSecond: settings.bytesPerSecond)
     }
 
@@ -47,24 +47,24 @@ package final class BackupTarget: Sendable {
     }
 
     package func probe() async throws {
-        let found = try await store.read(Marker.name, first: BackupLimits.noteBytes)
+        let found = try await store.read(Marker.name, first: BackupLimits.controlFileBytes)
         if isReadOnly {
-            // Somebody may have destroyed the marker after its lock had expired, so the backups decide.
-            if let found, (try? Marker.check(found, packing, of: label)) != nil { return }
+            // The marker may be damaged after its lock has expired. Accept the target if its backups are readable.
+            if let found, (try? Marker.check(found, codec, of: label)) != nil { return }
             guard try await catalog().backups.isEmpty, let found else { return }
-            return try Marker.check(found, packing, of: label)
+            return try Marker.check(found, codec, of: label)
         }
         if let found {
-            try Marker.check(found, packing, of: label)
+            try Marker.check(found, codec, of: label)
         } else if try await !chains().isEmpty {
             // Checks the key.
             _ = try await catalog()
         }
-        // A server that ignores the condition replaces the marker with the same bytes. With versioning, radosgw ignores
-        // it. That is safe there, because the oldest version of a commit wins.
-        let marker = found ?? Marker.encoded(for: packing)
-        let isWritten = try await store.claim(Marker.name, with: marker)
-        if isWritten, !protection.isVersioned, try await store.claim(Marker.name, with: marker) {
+        // Test If-None-Match by writing the same marker twice. Versioned buckets need no test, because the oldest
+        // version of a commit wins. radosgw ignores the condition in such buckets.
+        let marker = found ?? Marker.encoded(for: codec)
+        let isWritten = try await store.createExclusively(Marker.name, with: marker)
+        if isWritten, !protection.isVersioned, try await store.createExclusively(Marker.name, with: marker) {
             if found == nil { _ = try? await store.remove(Marker.name) }
             throw BackupError(
                 errno: EOPNOTSUPP,
@@ -80,19 +80,19 @@ package final class BackupTarget: Sendable {
             throw BackupError(
                 errno: EROFS, "\(label) is read-only: `nacre backup target set TARGET --no-read-only` changes that")
         }
-        try Marker.check(try await marker(), packing, of: label)
+        try Marker.check(try await marker(), codec, of: label)
     }
 
     func marker() async throws -> Bytes {
-        guard let bytes = try await store.read(Marker.name, first: BackupLimits.noteBytes) else {
+        guard let bytes = try await store.read(Marker.name, first: BackupLimits.controlFileBytes) else {
             throw BackupError(
                 errno: ENOENT, "\(label) lacks the file '\(Marker.name)': mount its share, or check its location",
-                kind: .away)
+                kind: .unavailable)
         }
         return bytes
     }
 
-    /// The folders of all images.
+    /// All chains at the target.
     func chains() async throws -> [ChainName] { try await store.list("").compactMap(ChainName.init).sorted() }
 
     subscript(chain: ChainName) -> Chain { Chain(name: chain, target: self) }

@@ -62,7 +62,7 @@ private final class Thread {
         let failure = pthread_create(
             &thread, nil,
             { pointer in
-                // The peer of a socket may close it. Signals that end the program are for other threads.
+                // Block SIGPIPE from closed sockets, and leave termination signals to other threads.
                 var signals = sigset_t()
                 sigemptyset(&signals)
                 for number in [SIGPIPE, SIGINT, SIGTERM, SIGHUP] { sigaddset(&signals, number) }

@@ -2,7 +2,7 @@ import Glibc
 import Wire
 
 /// A target in a bucket. With versioning, only the oldest version of a name counts, and delete markers do not. So
-/// nobody who lacks the right to delete a version can change a backup.
+/// changing a backup requires the permission to delete versions.
 struct BucketStore: BackupStore {
     private struct Version {
         var id: String
@@ -16,12 +16,12 @@ struct BucketStore: BackupStore {
     /// True if versions can be locked, even without a default retention.
     private var hasObjectLock: Bool
 
-    /// Asks the bucket how it protects objects, because that may have changed since the target was added. The settings
-    /// count if the server does not tell.
+    /// Asks the bucket how it protects objects, because that may have changed since the target was added. Falls back to
+    /// the stored settings if the server does not report this.
     init(_ settings: TargetSettings, bucket: String, prefix: String) async throws {
         (client, self.prefix) = (try S3Client(settings, bucket: bucket), prefix)
         (protection, hasObjectLock) = (settings.protection, settings.protection.retentionSeconds != nil)
-        // A server that is away from the start is reported at once.
+        // Use fewer retries for the first request, so that an unreachable server is reported quickly.
         let tries = client.tries
         client.tries = 4
         if let versioning = try await configuration("versioning") {
@@ -37,12 +37,12 @@ struct BucketStore: BackupStore {
         protection.retentionSeconds = days > 0 ? days * 86_400 : nil
     }
 
-    /// Nil if the bucket has none, or the server does not tell.
+    /// Reads a bucket configuration; nil if it is absent, forbidden or not supported.
     private func configuration(_ name: String) async throws -> XMLElement? {
         let response = try await client.send(.init(query: [(name, "")]))
         if response.isSuccess { return response.document }
-        let isUntold = ["AccessDenied", "ObjectLockConfigurationNotFoundError"].contains(response.code)
-        guard isUntold || response.status == 501 || response.status == 405 else {
+        let isUnreported = ["AccessDenied", "ObjectLockConfigurationNotFoundError"].contains(response.code)
+        guard isUnreported || response.status == 501 || response.status == 405 else {
             throw client.failure(response, "to show its \(name) configuration")
         }
         return nil
@@ -72,7 +72,7 @@ struct BucketStore: BackupStore {
         guard response.isSuccess else { throw client.failure(response, "to write \(name)") }
     }
 
-    func claim(_ name: String, with bytes: Bytes) async throws -> Bool {
+    func createExclusively(_ name: String, with bytes: Bytes) async throws -> Bool {
         let response = try await client.send(
             .init(method: "PUT", key: prefix + name, headers: ["if-none-match": "*"], body: bytes))
         // With versions, the oldest one wins, so the condition is not needed.
@@ -99,7 +99,7 @@ struct BucketStore: BackupStore {
         return Array(names)
     }
 
-    /// The newest first.
+    /// The versions of an object, newest first.
     private func versions(of name: String) async throws -> [Version] {
         var versions: [Version] = []
         try await forEachEntry(beginningWith: prefix + name) { entry in
@@ -136,7 +136,7 @@ struct BucketStore: BackupStore {
     }
 
     func remove(_ name: String) async throws -> Bool {
-        // The oldest version goes last, so that a newer one never takes its place.
+        // Delete the oldest version last. Otherwise reads would return a newer version.
         let queries = protection.isVersioned ? try await versions(of: name).map { [("versionId", $0.id)] } : [[]]
         for query in queries {
             let response = try await client.send(.init(method: "DELETE", key: prefix + name, query: query))

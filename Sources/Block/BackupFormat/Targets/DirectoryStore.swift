@@ -5,9 +5,10 @@ import Wire
 /// local disk if the share is unmounted during a backup.
 final class DirectoryStore: BackupStore {
     private let root: Int32
-    /// The target in messages.
+    /// The target's display name for messages.
     private let label: String
-    /// What root creates gets the owner of the directory, so that the service can remove it.
+    /// The directory's owner, if this process runs as root. New files get this owner, so that the service can remove
+    /// them.
     private let owner: (user: uid_t, group: gid_t)?
 
     private init(_ path: String, label: String, create: Bool) throws {
@@ -18,7 +19,7 @@ final class DirectoryStore: BackupStore {
         guard root >= 0 else {
             guard errno == ENOENT else { throw Self.failure(label, "the directory \(path) cannot be opened") }
             throw BackupError(
-                errno: ENOENT, "\(label): the directory \(path) does not exist: mount its share", kind: .away)
+                errno: ENOENT, "\(label): the directory \(path) does not exist: mount its share", kind: .unavailable)
         }
         var status = stat()
         owner = geteuid() == 0 && fstat(root, &status) == 0 ? (status.st_uid, status.st_gid) : nil
@@ -57,7 +58,7 @@ final class DirectoryStore: BackupStore {
         try await Self.call(label) { [self] in try create(name, bytes) }
     }
 
-    func claim(_ name: String, with bytes: Bytes) async throws -> Bool {
+    func createExclusively(_ name: String, with bytes: Bytes) async throws -> Bool {
         try await Self.call(label) { [self] in
             let temporary = "\(name).\(UInt64.random(in: 0...UInt64.max).digits).new"
             try create(temporary, bytes)
@@ -85,7 +86,7 @@ final class DirectoryStore: BackupStore {
             while true {
                 errno = 0
                 guard let entry = readdir(listing) else { break }
-                // An entry may be shorter than its type.
+                // Do not copy `d_name`: the entry may be shorter than `dirent`.
                 let start = UnsafeRawPointer(entry) + (MemoryLayout<dirent>.offset(of: \.d_name) ?? 0)
                 let name = String(cString: start.assumingMemoryBound(to: CChar.self))
                 if name != ".", name != ".." { names.append(name) }
@@ -116,7 +117,7 @@ final class DirectoryStore: BackupStore {
         if descriptor < 0, errno == ENOENT { return }
         guard descriptor >= 0 else { throw failure("syncing", folder) }
         defer { close(descriptor) }
-        // Some file systems for shares cannot sync a folder, and need not.
+        // Some network file systems return EINVAL, because their directory changes are already synchronous.
         guard fsync(descriptor) == 0 || errno == EINVAL else { throw failure("syncing", folder) }
     }
 
@@ -162,7 +163,7 @@ final class DirectoryStore: BackupStore {
         guard let output = try await within(time, { try await BlockingCall<Output>.run { _ in try body() } }) else {
             throw BackupError(
                 errno: ETIMEDOUT, "\(label) has not answered for \(time.components.seconds) s: check its share",
-                kind: .away)
+                kind: .unavailable)
         }
         return output
     }
@@ -179,9 +180,10 @@ final class DirectoryStore: BackupStore {
     private static func failure(_ label: String, _ what: @autoclosure () -> String) -> BackupError {
         let code = errno
         if code == ENOSPC || code == EDQUOT { return .full(label, errno: code) }
-        let isAway = [ESTALE, ENOTCONN, EHOSTDOWN, EHOSTUNREACH, ETIMEDOUT].contains(code)
+        let isUnavailable = [ESTALE, ENOTCONN, EHOSTDOWN, EHOSTUNREACH, ETIMEDOUT].contains(code)
         return BackupError(
-            errno: code, "\(label): \(what()): \(String(cString: strerror(code)))", kind: isAway ? .away : .other)
+            errno: code, "\(label): \(what()): \(String(cString: strerror(code)))",
+            kind: isUnavailable ? .unavailable : .other)
     }
 }
 

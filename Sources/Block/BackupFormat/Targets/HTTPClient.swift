@@ -26,7 +26,7 @@ final class HTTPClient: Sendable {
         deinit { nacre_http_free(handle) }
     }
 
-    /// What libcurl's callbacks use.
+    /// The state of one request, shared with libcurl's callbacks.
     private final class Transfer {
         var head: [String] = []
         var received: [UInt8] = []

@@ -7,10 +7,10 @@ import Wire
 struct S3Client: Sendable {
     struct Request: Sendable {
         var method = "GET"
-        /// Nil for the bucket.
+        /// The object key; nil for a request to the bucket itself.
         var key: String?
         var query: [(name: String, value: String)] = []
-        /// With names in lower case.
+        /// Header names must be in lower case.
         var headers: [String: String] = [:]
         var body: Bytes?
         var limit = BackupLimits.documentBytes
@@ -18,7 +18,7 @@ struct S3Client: Sendable {
 
     struct Response: Sendable {
         var status: Int
-        /// In lower case.
+        /// The header lines, in lower case.
         var head: [String]
         var body: Bytes
 
@@ -36,14 +36,14 @@ struct S3Client: Sendable {
         }
     }
 
-    /// The target in messages.
+    /// The target's display name for messages.
     let label: String
     private let endpoint: S3Endpoint
     private let bucket: String
     private let region: String
     private let credentials: S3Credentials
     private let http: HTTPClient
-    /// How often a request is sent. The pauses double, so ten tries take about a minute.
+    /// The maximum number of tries for a request. The pauses double, so ten tries take about a minute.
     var tries = 10
 
     init(_ settings: TargetSettings, bucket: String) throws {
@@ -56,7 +56,7 @@ struct S3Client: Sendable {
         }
         (self.endpoint, self.bucket, self.credentials) = (try S3Endpoint(endpoint), bucket, credentials)
         region = settings.region ?? "us-east-1"
-        // Both become part of a header.
+        // The region and the access key become part of the Authorization header.
         guard (region + credentials.accessKey).utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
             throw BackupError.invalid("\(label): the region or the access key has spaces or special characters")
         }
@@ -74,27 +74,27 @@ struct S3Client: Sendable {
         let query = request.query.map { "\($0.name)=\(PercentCoding.encode($0.value))" }.joined(separator: "&")
         let url = endpoint.origin + PercentCoding.encode(path, keepsSlashes: true) + (query.isEmpty ? "" : "?" + query)
         var reason = ""
-        for round in 0..<tries {
-            if round > 0 { try await Task.sleep(for: .milliseconds(Int.random(in: 50...75) << round)) }
+        for attempt in 0..<tries {
+            if attempt > 0 { try await Task.sleep(for: .milliseconds(Int.random(in: 50...75) << attempt)) }
             let headers = signedHeaders(request, path)
             switch try await http.send(request.method, url, headers: headers, body: request.body, limit: request.limit)
             {
             case .response(let status, let head, let body):
                 var response = Response(status: status, head: head, body: body)
-                // A server may fail after it has sent its status. Only an object can have any contents.
+                // A success status may carry an error document. Object data is exempt, because it can contain anything.
                 let isObject = request.method == "GET" && request.key != nil
                 if response.isSuccess, !isObject, response.document?.name == "Error" { response.status = 500 }
                 guard response.isTemporary else { return response }
-                reason = Self.words(response)
+                reason = Self.summary(response)
             case .failure(let text, let isFinal):
-                reason = Self.clean(text)
+                reason = Self.sanitized(text)
                 if isFinal {
                     throw BackupError(errno: EPROTO, "\(label): \(endpoint.origin) cannot be used: \(reason)")
                 }
             }
         }
         throw BackupError(
-            errno: EHOSTUNREACH, "\(label) is not available at \(endpoint.origin): \(reason)", kind: .away)
+            errno: EHOSTUNREACH, "\(label) is not available at \(endpoint.origin): \(reason)", kind: .unavailable)
     }
 
     /// The signature covers the body through `Content-MD5`, which saves a third digest of each block.
@@ -137,24 +137,24 @@ struct S3Client: Sendable {
         case "RequestTimeTooSkewed":
             return BackupError(errno: EACCES, "\(label): its clock differs too much from this host's: set the clocks")
         case "AuthorizationHeaderMalformed", "PermanentRedirect", "TemporaryRedirect":
-            let right = response.document?["Region"].map { " It is in '\(Self.clean($0.text))'." } ?? ""
+            let right = response.document?["Region"].map { " It is in '\(Self.sanitized($0.text))'." } ?? ""
             return .invalid("\(label) refuses the region '\(region)' (\(code)): check --region and --endpoint.\(right)")
         default:
             let isDenied = response.status == 401 || response.status == 403
             return BackupError(
                 errno: isDenied ? EACCES : EIO,
-                "\(label) refuses \(action) (\(Self.words(response)))"
+                "\(label) refuses \(action) (\(Self.summary(response)))"
                     + (isDenied ? ": check the credentials and their permissions" : ""))
         }
     }
 
-    private static func words(_ response: Response) -> String {
+    private static func summary(_ response: Response) -> String {
         let parts = ["HTTP \(response.status)", response.code, response.document?["Message"]?.text ?? ""]
-        return clean(parts.filter { !$0.isEmpty }.joined(separator: ", "))
+        return sanitized(parts.filter { !$0.isEmpty }.joined(separator: ", "))
     }
 
-    /// A server's text, fit for one line.
-    private static func clean(_ text: String) -> String {
+    /// Reduces a server's message to one short line of printable ASCII.
+    private static func sanitized(_ text: String) -> String {
         String(text.unicodeScalars.prefix(200).map { (0x20..<0x7f).contains($0.value) ? Character($0) : " " })
     }
 }

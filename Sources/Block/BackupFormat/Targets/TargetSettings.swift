@@ -22,12 +22,12 @@ package struct TargetSettings: Sendable {
     package var isReadOnly = false
     /// How many bytes of images may be backed up each second; 0 for no limit.
     package var bytesPerSecond: UInt64 = 0
-    /// What the probe has found.
+    /// The bucket's versioning and retention, as of the last probe.
     package var protection = Protection()
 
     package init(name: String, location: String) { (self.name, self.location) = (name, location) }
 
-    /// The target in messages.
+    /// The target's display name for messages.
     var label: String { "target '\(name)'" }
 
     /// With `create`, a missing directory is created.

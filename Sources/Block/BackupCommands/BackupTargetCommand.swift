@@ -14,7 +14,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
         discussion: "The monitors keep their credentials and keys.",
         subcommands: [Add.self, List.self, Key.self, Change.self, Remove.self])
 
-    /// What can change after a target was added.
+    /// The settings that can be changed after a target was added.
     struct Access: ParsableArguments {
         @Option(help: ArgumentHelp("The S3 server, such as https://s3.example.org.", valueName: "url"))
         var endpoint: String?
@@ -65,7 +65,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
             guard target.accessKey != nil, let url = target.endpoint else {
                 throw CommandError(errno: EINVAL, "\(target.location) needs --endpoint URL and --credentials FILE")
             }
-            // Listings show the URL.
+            // The URL must not contain credentials, because listings show it.
             guard !url.utf8.contains(UInt8(ascii: "@")) else {
                 throw CommandError(errno: EINVAL, "the endpoint has a user in it: give keys with --credentials")
             }
@@ -122,14 +122,14 @@ struct BackupTargetCommand: AsyncParsableCommand {
                 target.encryptionKey = isNewKey ? BackupKey.generate().text : try keyFile.map(BackupKeyFile.read)
                 let monitors = ClusterConnection(cluster: cluster).silent
                 let arguments = ["name": name, "location": target.location]
-                // The probe ties the location to the key, so it comes after the monitors' checks.
+                // Let the monitors validate the target first, because the probe binds the location to the key.
                 try await monitors.send(
                     "backup target add", arguments.merging(["dry-run": "true"]) { $1 }, input: target.json())
                 if isNewKey, let keyFile, let key = target.encryptionKey {
                     try BackupKeyFile.create(keyFile, with: key)
                 }
                 do { try await target.probe() } catch let error as BackupError where error.kind == .wrongKey {
-                    // The new key has encrypted nothing, and could be taken for the right one.
+                    // Delete the unused new key, so that nobody mistakes it for the target's key.
                     if isNewKey, let keyFile { unlink(keyFile) }
                     throw error
                 } catch let error as BackupError
@@ -137,7 +137,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
                 {
                     throw BackupError(errno: error.errno, "\(error). If you only want to restore, add --read-only")
                 }
-                // The key is shown first, in case the monitors' answer is lost.
+                // Print the key first, in case the monitors' reply is lost.
                 let added = Added(
                     target: BackupTargetReport(target), key: isNewKey && keyFile == nil ? target.encryptionKey : nil)
                 clientOptions.output.show(added, as: XMLNames("target")) { added in
@@ -150,7 +150,8 @@ struct BackupTargetCommand: AsyncParsableCommand {
             }
         }
 
-        /// Services run in another directory, and one location must not become two targets.
+        /// The location as a canonical URL or absolute path. Services have another working directory, and two spellings
+        /// must not become two targets.
         private func normalLocation() throws(CommandError) -> String {
             if location.lowercased().hasPrefix("s3://") {
                 return "s3://" + location.dropFirst("s3://".count).split(separator: "/").joined(separator: "/")
@@ -239,7 +240,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
                 var target = try await monitors.backupTarget(named: name)
                 try access.apply(to: &target)
                 target.isReadOnly = readOnly ?? target.isReadOnly
-                // The rate limit can change while the target is away.
+                // A new rate limit needs no probe, so it can be set while the target is unavailable.
                 if access.isForS3 || readOnly == false { try await target.probe() }
                 try await monitors.send("backup target set", ["name": name], input: target.json())
             }
@@ -258,7 +259,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
             try await clientOptions.rbd { cluster in
                 let monitors = ClusterConnection(cluster: cluster).silent
                 _ = try await monitors.sendChange("backup target rm", arguments.merging(["dry-run": "true"]) { $1 })
-                // The target goes last, so that an interrupted command can be repeated.
+                // Remove the target last, so that an interrupted command can be repeated.
                 try await Backups.releaseSnapshots(ofTarget: name, in: cluster)
                 clientOptions.output.printMessage(try await monitors.sendChange("backup target rm", arguments))
             }
@@ -267,7 +268,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
 }
 
 extension BackupTargetRecord {
-    /// Checks that the target can be used, and notes how its bucket protects objects.
+    /// Checks that the target can be used, and records its bucket's versioning and retention.
     fileprivate mutating func probe() async throws {
         let found = try await BackupTarget.probe(try TargetSettings(self))
         (isVersioned, retentionSeconds) = (found.isVersioned, found.retentionSeconds)

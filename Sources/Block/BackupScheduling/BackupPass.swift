@@ -5,10 +5,10 @@ import Reports
 import Wire
 
 /// One pass of a service over the due jobs of a target. It runs them one at a time.
-struct BackupRound: Sendable {
+struct BackupPass: Sendable {
     enum Event: Sendable {
-        /// The target was opened, or this is why it cannot be.
-        case reached(problem: String?)
+        /// The result of opening the target. `problem` is nil on success.
+        case targetOpened(problem: String?)
         /// A job of the schedule with this id begins.
         case began(schedule: String)
         case sent(bytes: UInt64)
@@ -20,9 +20,9 @@ struct BackupRound: Sendable {
     /// The schedules of the target.
     let records: [BackupScheduleRecord]
     let log: @Sendable (String) -> Void
-    let note: @Sendable (Event) -> Void
+    let onEvent: @Sendable (Event) -> Void
 
-    /// After this time, no further job begins, so that the next round sees new jobs and new settings.
+    /// After this time, no further job begins, so that the next pass sees new jobs and new settings.
     private static let duration: Duration = .seconds(60)
 
     /// Returns true if due jobs are left.
@@ -34,19 +34,19 @@ struct BackupRound: Sendable {
             guard !Task.isCancelled, .now < end else { return true }
             let failures: [RBDError]
             do {
-                failures = try await schedule.workOff(job) {
+                failures = try await schedule.runIfDue(job) {
                     try await run(job, among: all, of: schedule, for: $0, backups)
                 }
             } catch {
                 failures = [error]
             }
             for failure in failures where !Task.isCancelled { log("\(job.label) to \(target): \(failure)") }
-            note(.ended(isFailure: !failures.isEmpty && !Task.isCancelled))
+            onEvent(.ended(isFailure: !failures.isEmpty && !Task.isCancelled))
             if !failures.isEmpty, await open() == nil { return false }
         }
         for schedule in Dictionary(jobs.map { ($0.schedule.record.id, $0.schedule) }, uniquingKeysWith: { $1 }).values {
             do {
-                try await pruneFormerRun(of: schedule, backups)
+                try await prunePreviousRun(of: schedule, backups)
                 try await expireRemovedImages(of: schedule, backups)
             } catch {
                 if !Task.isCancelled { log("old backups stay at \(target): \(error)") }
@@ -55,26 +55,28 @@ struct BackupRound: Sendable {
         return false
     }
 
-    /// Once a pool's run is complete, removes the backups that its jobs have spared.
-    private func pruneFormerRun(of schedule: BackupSchedule, _ backups: Backups) async throws {
+    /// Once a pool's run is complete, prunes the previous run, which the jobs had to keep until now.
+    private func prunePreviousRun(of schedule: BackupSchedule, _ backups: Backups) async throws {
         let jobs = try await schedule.jobs()
         guard jobs.count > 1, let time = jobs.compactMap(schedule.lastRun).max(),
             jobs.allSatisfy({ $0.progress.done >= time })
         else { return }
-        for job in jobs where try await !isCopy(job) {
+        for job in jobs where try await !isNonPrimary(job) {
             _ = try await prune(job.scope, of: schedule, at: time, sparing: time, backups)
         }
     }
 
     private func expireRemovedImages(of schedule: BackupSchedule, _ backups: Backups) async throws {
-        guard let kept = schedule.record.keepRemovedSeconds else { return }
-        let removed = try await backups.ofRemovedImages(
-            in: schedule.place, except: schedule.otherNamespaces, schedule: schedule.tag, keep: schedule.keep)
+        guard let retention = schedule.record.keepRemovedSeconds else { return }
+        let removed = try await backups.backupsOfRemovedImages(
+            in: schedule.poolSpec, except: schedule.otherNamespaces, schedule: schedule.tag, keep: schedule.keep)
         let (times, now) = (try await schedule.removalTimes(of: Set(removed.keys)), UInt64(Images.systemTime().seconds))
         for (id, catalog) in removed {
             // A copy of this cluster may still make backups of the image.
             let last = catalog.backups.map(\.head.time).reduce(times[id] ?? now, max)
-            guard last + kept <= now, catalog.backups.allSatisfy({ $0.head.lockedUntil ?? 0 <= now }) else { continue }
+            guard last + retention <= now, catalog.backups.allSatisfy({ $0.head.lockedUntil ?? 0 <= now }) else {
+                continue
+            }
             guard try await exists(schedule) else { return }
             _ = try await backups.remove(catalog)
             for backup in catalog.backups { log("removed \(backup) from \(target), because its image is gone") }
@@ -86,15 +88,16 @@ struct BackupRound: Sendable {
             let record: BackupTargetRecord = try await cluster.report(BackupTargetRecord.fetchCommand, ["name": target])
             let opened = try await BackupTarget.open(try TargetSettings(record))
             try await opened.requireWritable()
-            note(.reached(problem: nil))
+            onEvent(.targetOpened(problem: nil))
             return Backups(cluster, opened)
         } catch {
-            if !Task.isCancelled { note(.reached(problem: "\(error)")) }
+            if !Task.isCancelled { onEvent(.targetOpened(problem: "\(error)")) }
             return nil
         }
     }
 
-    /// Short intervals come first, then the jobs that have waited longest. The survey reports what cannot be read.
+    /// Short intervals come first, then the jobs that have waited longest. Unreadable schedules are skipped here, and
+    /// reported by the status scan.
     private func dueJobs() async -> [(schedule: BackupSchedule, job: BackupJob, all: [BackupJob])] {
         var due: [(schedule: BackupSchedule, job: BackupJob, all: [BackupJob])] = []
         for record in records {
@@ -103,7 +106,7 @@ struct BackupRound: Sendable {
             else { continue }
             guard jobs.contains(where: schedule.isDue) else { continue }
             var own: [BackupJob] = []
-            for job in jobs where (try? await isCopy(job)) != true { own.append(job) }
+            for job in jobs where (try? await isNonPrimary(job)) != true { own.append(job) }
             due += jobs.filter(schedule.isDue).map { (schedule, $0, own) }
         }
         return due.sorted {
@@ -115,21 +118,22 @@ struct BackupRound: Sendable {
     private func run(
         _ job: BackupJob, among all: [BackupJob], of schedule: BackupSchedule, for time: UInt64, _ backups: Backups
     ) async throws -> BackupOutcome? {
-        note(.began(schedule: schedule.record.id))
-        guard try await !isCopy(job) else { return nil }
+        onEvent(.began(schedule: schedule.record.id))
+        guard try await !isNonPrimary(job) else { return nil }
         let scope = job.scope, name = schedule.backupName(for: time)
         let check = try await verifyIfDue(job, scope, of: schedule, at: time, backups)
         // Images that were created after the scheduled time are not part of the run.
         let count = all.filter { $0.progress.done <= time }.reduce(0) { $0 + $1.imageCount }
         let results = try await backups.create(
             scope, name: name, run: ScheduledRun(schedule: schedule.tag, time: time), isFull: check.isInherited,
-            pool: schedule.record.subject == nil ? .init(name: Name(schedule.place.description), images: count) : nil)
+            pool: schedule.record.subject == nil ? .init(name: Name(schedule.poolSpec.description), images: count) : nil
+        )
         for result in results {
-            note(.sent(bytes: result.bytesSent))
-            guard result.failure == nil, !result.wasDone else { continue }
+            onEvent(.sent(bytes: result.bytesSent))
+            guard result.failure == nil, !result.alreadyExisted else { continue }
             log("backed up \(result.image) to \(target) as \(name): sent \(Layout.bytes(result.bytesSent))")
         }
-        // The last complete run of a pool stays until there is another.
+        // Keep the pool's last complete run until a newer run is complete.
         let complete = all.filter { $0.key != job.key }.map(\.progress.done).min()
         guard let failure = results.compactMap(\.failure).first else {
             var outcome = try await prune(scope, of: schedule, at: time, sparing: complete, backups)
@@ -137,20 +141,21 @@ struct BackupRound: Sendable {
             outcome?.problems += check.failures.map { .init(.backupDamaged, "\(job.label) to \(target): \($0)") }
             return outcome
         }
-        // The target may be full of backups that are no longer kept.
-        if !failure.isAway { _ = try? await prune(scope, of: schedule, at: time, sparing: complete, backups) }
+        // Prune even after a failure, because expired backups may have filled the target.
+        if !failure.isUnavailable { _ = try? await prune(scope, of: schedule, at: time, sparing: complete, backups) }
         throw failure
     }
 
-    /// True if another site of a mirror writes to all images of the job.
-    private func isCopy(_ job: BackupJob) async throws -> Bool {
+    /// True if all images of the job are non-primary copies in a mirror.
+    private func isNonPrimary(_ job: BackupJob) async throws -> Bool {
         let images = try await cluster.images(in: job.spec.place), groups = ImageGroups(images, pool: images.poolID)
         let names = job.isGroup ? try await groups.images(of: job.spec.image) : [job.spec.image]
         for name in names where try await images.info(name).header.mirror?.role ?? .primary == .primary { return false }
         return !names.isEmpty
     }
 
-    /// After damage, every run checks again, until the damaged backups are gone.
+    /// Verifies the job's backups if that is due. After damage is found, every run verifies them until the damaged
+    /// backups are gone.
     private func verifyIfDue(
         _ job: BackupJob, _ scope: BackupScope, of schedule: BackupSchedule, at time: UInt64, _ backups: Backups
     ) async throws -> (verified: UInt64?, failures: [BackupError], isInherited: Bool) {
@@ -160,7 +165,7 @@ struct BackupRound: Sendable {
         do {
             let (failures, isInherited) = try await backups.verify(scope)
             return (failures.isEmpty ? time : nil, failures, isInherited)
-        } catch let error as BackupError where !error.isAway {
+        } catch let error as BackupError where !error.isUnavailable {
             return (nil, [error], false)
         }
     }

@@ -3,7 +3,7 @@ import RBD
 import Reports
 
 /// The state of all schedules, as the cluster has recorded it. It needs no access to a target.
-struct BackupSurvey: Sendable {
+struct BackupStatusScan: Sendable {
     private(set) var problems: [ServiceReport.Problem] = []
     private var newest: [(image: String, target: String, time: UInt64)] = []
 

@@ -20,16 +20,17 @@ package struct BackupKey: Sendable {
 
     package var text: String { bytes.hexadecimal }
 
-    /// The key for one purpose.
+    /// Derives a subkey for one purpose.
     fileprivate func derived(_ purpose: String) -> Bytes { Digest.hmac(Bytes(purpose), key: bytes) }
 }
 
-/// Turns contents into stored bytes: a zstd frame, which is sealed if there is a key. A sealed object is a random nonce,
-/// the ciphertext and the tag. Its label, `CHAIN/NAME`, chooses the key and is authenticated.
-struct Packing: Sendable {
+/// Compresses objects with zstd, and encrypts them if the target has a key. An encrypted object consists of a random
+/// nonce, the ciphertext and the tag. The object's label, `CHAIN/NAME`, is authenticated, and its subkey is derived
+/// from it.
+struct BackupCodec: Sendable {
     private let key: BackupKey?
     private let digestKey: Bytes?
-    /// Tells keys apart without revealing them. Zeros without a key.
+    /// A fingerprint of the key. Zeros without a key.
     let keyCheck: Bytes
 
     /// The fastest level that still uses entropy coding.
@@ -43,7 +44,7 @@ struct Packing: Sendable {
         keyCheck = key?.derived("check")[0..<8] ?? Bytes(repeating: 0, count: 8)
     }
 
-    /// Throws unless something with this key check was written with our key.
+    /// Throws unless the stored fingerprint `check` matches this key.
     func requireKey(_ check: Bytes, of subject: String) throws {
         guard check != keyCheck else { return }
         let text =
@@ -61,20 +62,21 @@ struct Packing: Sendable {
         BlockDigest(digestKey.map { Digest.hmac(content, key: $0) } ?? Digest.of(content))
     }
 
-    /// The most bytes that are stored for `count` bytes of content.
+    /// The maximum stored size of `count` bytes of content.
     static func bound(_ count: Int) -> Int { nacre_zstd_bound(count) + AESGCM.nonceSize + AESGCM.tagSize }
 
     func pack(_ content: Bytes, label: String) -> Bytes {
         var count = 0
-        let room = Bytes(count: nacre_zstd_bound(content.count)) { output in
+        let compressed = Bytes(count: nacre_zstd_bound(content.count)) { output in
             count = content.withUnsafeBytes {
                 nacre_zstd_compress(output.baseAddress, output.count, $0.baseAddress, $0.count, Self.level)
             }
         }
         precondition(count >= 0, "libzstd does not compress \(content.count) bytes")
-        guard let key else { return room[0..<count] }
+        guard let key else { return compressed[0..<count] }
         let nonce = Bytes.unguessable(AESGCM.nonceSize)
-        let sealed = AESGCM.seal(room[0..<count], header: Bytes(label), key: key.derived("seal \(label)"), nonce: nonce)
+        let sealed = AESGCM.seal(
+            compressed[0..<count], header: Bytes(label), key: key.derived("seal \(label)"), nonce: nonce)
         return .encoding(capacity: nonce.count + sealed.count) {
             $0.writeRaw(nonce)
             $0.writeRaw(sealed)

@@ -14,11 +14,13 @@ package struct ChainName: Hashable, Comparable, Sendable, CustomStringConvertibl
     /// Nil for a folder that is not a chain.
     init?(_ text: String) {
         let parts = text.split(atByte: ".", omittingEmptySubsequences: false)
-        guard parts.count == 3, parts.allSatisfy(Self.isPart), UInt64(digits: parts[2]) != nil else { return nil }
+        guard parts.count == 3, parts.allSatisfy(Self.isValidComponent), UInt64(digits: parts[2]) != nil else {
+            return nil
+        }
         self.init(clusterID: parts[0], imageID: parts[1], id: parts[2])
     }
 
-    static func isPart(_ text: String) -> Bool {
+    static func isValidComponent(_ text: String) -> Bool {
         !text.isEmpty && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-" || $0 == "_") }
     }
 
@@ -28,7 +30,8 @@ package struct ChainName: Hashable, Comparable, Sendable, CustomStringConvertibl
     func isOfSameImage(as other: Self) -> Bool { clusterID == other.clusterID && imageID == other.imageID }
 }
 
-/// An attempt to win a number of a chain: `N.ATTEMPT`.
+/// One worker's attempt to commit backup number N of a chain, written as `N.ATTEMPT`. Several attempts may compete for
+/// a number, and the first commit wins.
 package struct Attempt: Hashable, Sendable, CustomStringConvertible {
     package var number: UInt64
     /// Random.
@@ -59,7 +62,7 @@ struct Commit: Hashable, Sendable {
 
     static func name(_ number: UInt64) -> String { "commits/\(number.padded(to: 10))" }
 
-    /// The number that a name in `commits` stands for.
+    /// Parses a file name in `commits`; nil if it is not a commit number.
     static func number(_ text: String) -> UInt64? {
         UInt64(text).flatMap { $0 > 0 && text.utf8.count == 10 && $0.padded(to: 10) == text ? $0 : nil }
     }
@@ -69,9 +72,9 @@ struct Commit: Hashable, Sendable {
 
 extension Commit {
     init?(_ bytes: Bytes, number: UInt64) {
-        let words = String(bytes).dropLast().split(atByte: " ")
-        guard words.count == 2, let id = UInt64(digits: words[1]) else { return nil }
-        self.init(attempt: Attempt(number: number, id: id), isEnd: words[0] == "end")
+        let fields = String(bytes).dropLast().split(atByte: " ")
+        guard fields.count == 2, let id = UInt64(digits: fields[1]) else { return nil }
+        self.init(attempt: Attempt(number: number, id: id), isEnd: fields[0] == "end")
         guard encoded == bytes else { return nil }
     }
 }

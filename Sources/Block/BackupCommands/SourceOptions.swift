@@ -9,7 +9,7 @@ import Wire
 
 extension BackupError: ServiceError {}
 
-/// The target that a command reads: one that the cluster knows, or a location with what it needs.
+/// The target that a command reads: either a name that the cluster knows, or a location with its credentials.
 struct SourceOptions: ParsableArguments {
     @Argument(
         help: ArgumentHelp(
@@ -26,7 +26,7 @@ struct SourceOptions: ParsableArguments {
     @Option(help: ArgumentHelp("For a location: a file with the key of its encrypted backups.", valueName: "file"))
     var keyFile: String?
 
-    /// Asks the cluster only for a target's name.
+    /// Opens the target. Connects to the cluster only if the target is given by name.
     func open(_ clientOptions: ClientOptions) async throws -> BackupTarget {
         let ofS3 = [("endpoint", endpoint), ("region", region), ("credentials", credentials), ("ca-file", caFile)]
         if credentials == nil { try refuse([("profile", profile)], "it needs --credentials FILE") }
@@ -59,7 +59,7 @@ struct SourceOptions: ParsableArguments {
             let target = try await open(clientOptions)
             return (target, try await target.catalog())
         } catch let error as BackupError {
-            throw error.about(scope.subject)
+            throw error.withContext(scope.subject)
         }
     }
 
@@ -69,8 +69,8 @@ struct SourceOptions: ParsableArguments {
     }
 }
 
-/// Which of an image's backups are meant.
-struct ChoiceOptions: ParsableArguments {
+/// The options that select among an image's backups.
+struct BackupSelector: ParsableArguments {
     @Option(help: ArgumentHelp("The backup's name, as `nacre backup ls` shows it.", valueName: "name")) var at: Name?
     @Option(
         help: ArgumentHelp(
@@ -78,7 +78,7 @@ struct ChoiceOptions: ParsableArguments {
             valueName: "id"))
     var imageId: String?
 
-    /// All backups that match, of one name of an image or of all. Throws if something is named, and has none.
+    /// The backups that match the options and the image, if one is given. Throws if a filter matches nothing.
     func matches(in catalog: BackupCatalog, image spec: String?) throws -> BackupCatalog {
         let image = try spec.map(Name.init(ofImage:))
         let found = catalog.matching(image: image, name: at, id: imageId)
@@ -89,7 +89,7 @@ struct ChoiceOptions: ParsableArguments {
     }
 }
 
-/// What a command on an image can take instead.
+/// The options that select a group or a pool instead of one image.
 struct ScopeOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp("Instead of an image: all images of this group, as [pool/]group.", valueName: "group-spec"))
@@ -110,12 +110,12 @@ struct ScopeOptions: ParsableArguments {
 }
 
 extension BackupScope {
-    /// Its backup, in messages.
+    /// How error messages refer to a backup of this scope.
     var subject: String {
         switch self {
         case .image(let spec): "backup of '\(spec)'"
         case .group(let spec): "backup of group '\(spec)'"
-        case .pool(let place): "backup of pool '\(place)'"
+        case .pool(let poolSpec): "backup of pool '\(poolSpec)'"
         }
     }
 }
@@ -135,7 +135,7 @@ extension ImageSpec {
 }
 
 extension Name {
-    /// The full name of an image, as backups have it.
+    /// Parses an image spec into the full name that manifests store.
     init(ofImage text: String) throws { self.init(try ImageSpec(withoutSnapshot: text).description) }
 }
 

@@ -12,7 +12,7 @@ struct ModelImage: Sendable {
     var snapshots: [(token: String, content: [UInt8])] = []
     var record: Bytes?
 
-    /// Few values, so that blocks often get an earlier content again.
+    /// Uses few distinct values, so that blocks often return to an earlier content.
     mutating func change(_ random: inout Seeded) {
         if random.oneIn(4) {
             content = Array(content.prefix(Int.random(in: 1...18, using: &random)))
@@ -27,19 +27,19 @@ struct ModelImage: Sendable {
 }
 
 /// What a worker sees of an image. A snapshot that is removed shows wrong data, and no changes.
-private struct ModelAccess: RecordKeeper, BackupSource {
+private struct ModelAccess: ImageRecordStore, BackupSource {
     let image: Shared<ModelImage>
-    let stepping: any Stepping
+    let scheduler: any StepScheduler
     var token = ""
     var size: UInt64 = 0
     let clusterID = "cluster"
     let imageID = "image"
-    let name = World.image
+    let name = BackupFixture.image
 
-    func record() async throws -> Bytes? { try await stepping.step { image.value.record } }
+    func record() async throws -> Bytes? { try await scheduler.step { image.value.record } }
 
     func replaceRecord(_ old: Bytes?, with new: Bytes) async throws -> Bool {
-        try await stepping.step {
+        try await scheduler.step {
             image.change { image in
                 guard image.record == old else { return false }
                 image.record = new
@@ -53,21 +53,21 @@ private struct ModelAccess: RecordKeeper, BackupSource {
     func rangesChanged(since base: String, below end: UInt64, _ body: (Range<UInt64>) -> Void) async throws -> Bool {
         let tokens = image.value.snapshots.map(\.token)
         guard tokens.prefix(while: { $0 != token }).contains(base) else { return false }
-        let image = try await stepping.step { self.image.value }
+        let image = try await scheduler.step { self.image.value }
         guard let before = image.snapshot(base), let now = image.snapshot(token) else { return true }
         for index in 0..<Int(end) where before[index] != now[index] { body(UInt64(index)..<UInt64(index + 1)) }
         return true
     }
 
     func read(_ range: Range<UInt64>) async throws -> Bytes? {
-        try await stepping.step {
+        try await scheduler.step {
             image.value.snapshot(token).map { Bytes(range.map(Int.init).map($0.element)) }
                 ?? Bytes(repeating: 9, count: range.count)
         }
     }
 
     func requireSnapshots(base: String?) async throws {
-        let image = try await stepping.step { self.image.value }
+        let image = try await scheduler.step { self.image.value }
         guard image.snapshot(token) == nil || base.map(image.snapshot) == .some(nil) else { return }
         throw BackupError(errno: ESTALE, "a snapshot was removed")
     }
@@ -77,14 +77,14 @@ extension Array {
     fileprivate func element(_ index: Int) -> Element { self[index] }
 }
 
-/// A target, an image, and what must be true of them.
-struct World: Sendable {
+/// A simulated target and image, with checks of their invariants.
+struct BackupFixture: Sendable {
     static let image: Name = "vms/db"
 
     struct Facts: Sendable {
         var random: Seeded
         var now: UInt64 = 1_000_000
-        /// What each backup that was begun must restore.
+        /// The expected content of each backup that was started.
         var contents: [Name: [UInt8]] = [:]
         /// Backups that a worker has reported as made, and those that a worker has chosen for removal.
         var acknowledged: Set<Name> = []
@@ -102,14 +102,14 @@ struct World: Sendable {
         try await target().probe()
     }
 
-    /// An independent world in the same state.
-    func copy() -> World {
+    /// An independent copy of the fixture.
+    func copy() -> BackupFixture {
         var copy = self
         (copy.files, copy.image, copy.facts) = (Shared(files.value), Shared(image.value), Shared(facts.value))
         return copy
     }
 
-    func target(_ stepping: any Stepping = Undisturbed()) throws -> BackupTarget {
+    func target(_ scheduler: any StepScheduler = ImmediateScheduler()) throws -> BackupTarget {
         var settings = TargetSettings(name: "offsite", location: "")
         settings.key = key
         var environment = BackupTarget.Environment()
@@ -117,14 +117,14 @@ struct World: Sendable {
         environment.now = { facts.value.now }
         environment.random = { facts.change { $0.random.next() } }
         return try BackupTarget(
-            settings, store: MemoryStore(files: files, stepping: stepping), protection: protection,
+            settings, store: MemoryStore(files: files, scheduler: scheduler), protection: protection,
             environment: environment)
     }
 
     /// Changes the image, and backs it up. `change` replaces the random change.
     @discardableResult
     func backUp(
-        _ stepping: any Stepping = Undisturbed(), change: ((inout ModelImage) -> Void)? = nil
+        _ scheduler: any StepScheduler = ImmediateScheduler(), change: ((inout ModelImage) -> Void)? = nil
     ) async throws -> ImageBackups.Written {
         let (name, content) = facts.change { facts in
             let name = Name("b\(facts.contents.count)")
@@ -136,14 +136,14 @@ struct World: Sendable {
             facts.contents[name] = content
             return (name, content)
         }
-        let access = ModelAccess(image: image, stepping: stepping, token: name.text, size: UInt64(content.count))
+        let access = ModelAccess(image: image, scheduler: scheduler, token: name.text, size: UInt64(content.count))
         var subject = BackupSubject(
             name: name, time: facts.value.now, image: .init(name: Self.image, size: access.size))
         subject.token = name.text
-        let written = try await ImageBackups(of: access, at: try target(stepping)).write(
+        let written = try await ImageBackups(of: access, at: try target(scheduler)).write(
             subject, from: access, isDone: { $0.name == name })
         facts.change { _ = $0.acknowledged.insert(name) }
-        try await stepping.step {
+        try await scheduler.step {
             image.change { image in
                 if let own = image.snapshots.firstIndex(where: { $0.token == name.text }) {
                     image.snapshots.removeFirst(own)
@@ -153,19 +153,21 @@ struct World: Sendable {
         return written
     }
 
-    /// A retention that keeps nothing.
+    /// Prunes with a retention policy that expires all backups.
     @discardableResult
-    func prune(_ stepping: any Stepping = Undisturbed()) async throws -> ImageBackups.Pruned {
-        let access = ModelAccess(image: image, stepping: stepping)
-        return try await ImageBackups(of: access, at: try target(stepping)).prune { backups in
+    func prune(_ scheduler: any StepScheduler = ImmediateScheduler()) async throws -> ImageBackups.Pruned {
+        let access = ModelAccess(image: image, scheduler: scheduler)
+        return try await ImageBackups(of: access, at: try target(scheduler)).prune { backups in
             facts.change { $0.doomed.formUnion(backups.dropLast().map(\.head.name)) }
             return backups
         }
     }
 
     /// Removes a backup by hand.
-    func remove(_ stepping: any Stepping = Undisturbed(), _ choose: ([StoredBackup]) -> StoredBackup?) async throws {
-        let target = try target(stepping)
+    func remove(_ scheduler: any StepScheduler = ImmediateScheduler(), _ choose: ([StoredBackup]) -> StoredBackup?)
+        async throws
+    {
+        let target = try target(scheduler)
         let catalog = try await target.catalog()
         guard let name = choose(catalog.backups)?.head.name else { return }
         facts.change { _ = $0.doomed.insert(name) }

@@ -2,9 +2,9 @@ import RADOS
 import RBD
 import Wire
 
-/// What schedules do apart from making and pruning backups.
+/// Scheduled maintenance: verification, and cleanup after removed images.
 extension Backups {
-    /// Reads all backups of the images. Returns what is wrong, and whether the next backup would inherit it.
+    /// Reads all backups of the images. Returns the errors, and whether the next backup would inherit damaged blocks.
     package func verify(_ scope: BackupScope) async throws -> (failures: [BackupError], isInherited: Bool) {
         var (failures, isInherited) = ([BackupError](), false)
         for (_, image) in try await Self.images(in: scope, of: cluster, for: target.name) {
@@ -16,16 +16,18 @@ extension Backups {
         return (failures, isInherited)
     }
 
-    /// The backups that a pool's schedule has made of images that this cluster no longer has, by the ids of the images. An
-    /// image in the trash still exists, and so does one that was migrated. Images with a damaged backup are left out,
-    /// because that may be a recent one. A restored image continues the history of its origin, so `keep` protects that.
-    package func ofRemovedImages(in place: PoolSpec, except namespaces: Set<Name>, schedule: String, keep: Retention)
+    /// The scheduled backups of removed images, by image id. Trashed and migrated images do not count as removed.
+    /// Images with a damaged backup are skipped, because its age is unknown. If an image was restored, only the backups
+    /// that `keep` has expired are returned.
+    package func backupsOfRemovedImages(
+        in poolSpec: PoolSpec, except namespaces: Set<Name>, schedule: String, keep: Retention
+    )
         async throws
         -> [String: BackupCatalog]
     {
-        var present = try await imageIDs(in: place)
+        var present = try await imageIDs(in: poolSpec)
         var successors: [String: ClusterImage] = [:]
-        for (_, found) in try await Self.images(in: .pool(place), of: cluster, for: target.name) {
+        for (_, found) in try await Self.images(in: .pool(poolSpec), of: cluster, for: target.name) {
             let image = try found.get()
             if let former = image.idBeforeMigration { present.insert(former) }
             for origin in try await image.origins() ?? [] { successors[origin] = image }
@@ -34,7 +36,8 @@ extension Backups {
         var removed: [String: BackupCatalog] = [:]
         for id in Set(catalog.backups.map(\.chain.imageID)) {
             var own = catalog.matching(id: id)
-            guard own.damaged.isEmpty, let name = own.backups.last?.head.image.name, name.dropping("\(place)/") != nil,
+            guard own.damaged.isEmpty, let name = own.backups.last?.head.image.name,
+                name.dropping("\(poolSpec)/") != nil,
                 case let spec = try ImageSpec(parsing: name.text), !namespaces.contains(spec.place.namespace),
                 try await Images(pool: cluster.pool(named: spec.pool, namespace: spec.place.namespace))
                     .header(of: id, spec.image) == nil
@@ -51,7 +54,8 @@ extension Backups {
         return removed
     }
 
-    /// Frees the space of interrupted backups whose images are gone. No later backup would take their numbers.
+    /// Frees the space of interrupted backups whose images are gone. Garbage collection would otherwise wait forever
+    /// for a later commit.
     func abandonUnfinishedOfRemovedImages() async throws -> Bool {
         var present: Set<String> = []
         for pool in try await cluster.pools() { present.formUnion(try await imageIDs(in: PoolSpec(pool: pool.name))) }
@@ -61,8 +65,8 @@ extension Backups {
 
     private func imageIDs(in pool: PoolSpec) async throws -> Set<String> {
         var ids: Set<String> = []
-        for place in try await Self.places(of: .pool(pool), in: cluster) {
-            ids.formUnion(try await cluster.images(in: place).identities().map(\.id))
+        for poolSpec in try await Self.poolSpecs(of: .pool(pool), in: cluster) {
+            ids.formUnion(try await cluster.images(in: poolSpec).identities().map(\.id))
         }
         return ids
     }
