@@ -17,7 +17,7 @@ import Wire
         var random = Seeded("damaged files of a target")
         let original = try await fixture(key: isEncrypted ? .generate() : nil)
         var outcomes: Set<Bool> = []
-        for _ in 0..<Seeded.conflictRetries(15) * 10 {
+        for _ in 0..<Seeded.rounds(15) * 10 {
             let fixture = original.copy(), name = random.pick(fixture.files.value.contents.keys.sorted())
             let damaged = Bytes(random.mutated(try #require(fixture.files.value.contents[name]).array))
             fixture.files.change { $0.contents[name] = damaged }
@@ -40,7 +40,7 @@ import Wire
         let name = try #require(original.files.value.names(containing: "/manifests/").last)
         let manifest = try #require(original.files.value.contents[name])
         var counts: Set<Int> = []
-        for _ in 0..<Seeded.conflictRetries(15) * 20 {
+        for _ in 0..<Seeded.rounds(15) * 20 {
             let fixture = original.copy(), changed = try replacingHead(of: manifest, with: Bytes(random.mutated(json)))
             fixture.files.change { $0.contents[name] = changed }
             let target = try fixture.target(), backups = try await target.catalog().backups

@@ -56,7 +56,7 @@ import Testing
 
     @Test func workersInRandomOrderWithFaultsAndPowerCuts() async throws {
         let first = Seeded.ofThisRun("workersInRandomOrderWithFaultsAndPowerCuts")
-        for seed in first..<first + UInt64(Seeded.conflictRetries(40)) {
+        for seed in first..<first + UInt64(Seeded.rounds(40)) {
             var random = Seeded(seed: seed)
             let fixture = try await fixture(seed, key: seed % 4 == 0 ? .generate() : nil)
             var (workers, begun) = ([Worker](), 0)
