@@ -15,7 +15,8 @@ extension ObjectStore {
             journal >= StoreLimits.smallestJournal && journal <= StoreLimits.largestJournal,
             "a journal of \(journal) bytes")
         precondition(
-            options.keptLength <= StoreLimits.maxKeptJournalBytes, "\(options.keptLength) bytes behind the journal")
+            options.deferredLength <= StoreLimits.maxDeferredJournalBytes,
+            "\(options.deferredLength) bytes behind the journal")
         if let capacity = options.capacity, capacity.rawValue < unitSize {
             throw StoreError(
                 .noSpace, "a store of \(capacity.rawValue) bytes is too small: give it at least \(unitSize)")
@@ -23,7 +24,7 @@ extension ObjectStore {
         let superblock = Superblock(
             version: options.hasNewestFormat ? Superblock.newestVersion : Superblock.previousVersion,
             identity: identity,
-            journalLength: journal, keptLength: options.keptLength,
+            journalLength: journal, deferredLength: options.deferredLength,
             prepared: journal * options.preparedJournalLengths,
             capacity: (options.capacity?.rawValue ?? 0) / unitSize * unitSize, salt: options.salt)
         do throws(DeviceError) {
@@ -93,116 +94,9 @@ extension ObjectStore {
             device: device, keys: keys, superblock: try readSuperblock(device), keyBytesPerSort: options.replaySortBytes
         )
         let superblock = try replay.run()
-        let store = ObjectStore(device: device, keys: keys, options: options, superblock: superblock)
-        store.counters = replay.counters
-        store.kept = replay.kept
-        store.conversion = replay.conversion
-        try store.findUsedUnitsAndHoles()
-        try store.findDamagedObjects()
+        let store = ObjectStore(device: device, keys: keys, options: options, superblock: superblock, replay: replay)
+        try store.loadSpaceAndDamage()
         return store
-    }
-
-    /// Clears the list of damaged objects, after the owner has submitted transactions that record it. Until then, every
-    /// open reports the list, because the first one may have been only a store check, or may have ended early.
-    public func clearDamagedObjects() {
-        guard !lossKeys.isEmpty else { return }
-        log { _, writer in
-            for key in lossKeys { writer.remove(key) }
-        }
-        lossKeys = []
-        damagedObjects = []
-    }
-
-    /// Lists the damaged blocks by object. Candidates are the blocks that replay had to skip, and those beyond the end
-    /// of a truncated file. Each is verified at its current location. A crash may undo a growth, but that affects only
-    /// data that the journal still has.
-    private func findDamagedObjects() throws(StoreError) {
-        var blocks: Set<UInt64> = [], end = UInt64.max
-        try forEach(StoreKeys.lostTag) { key, _ throws(WireError) in
-            blocks.insert(try StoreKeys.number(key))
-            lossKeys.append(key)
-        }
-        try forEach(StoreKeys.cutTag) { key, _ throws(WireError) in
-            end = min(end, try StoreKeys.number(key))
-            lossKeys.append(key)
-        }
-        guard !lossKeys.isEmpty else { return }
-        var found: [UInt64: [UInt64]] = [:]
-        let buffer = BlockBuffer(count: StoreLimits.blockSize)
-        try forEach(StoreKeys.unitTag) { key, value throws(WireError) in
-            let unit = try UnitRecord(value)
-            for within in 0..<StoreLimits.blocksPerUnit where unit.has(within) {
-                let finalBlock = finalBlock(of: within, in: unit)
-                guard finalBlock >= end || blocks.contains(finalBlock) else { continue }
-                let number = try StoreKeys.objectNumber(key)
-                let block = blockNumber(try StoreKeys.unitIndex(key), within)
-                if !isIntact(unit, within, of: number, block, buffer) { found[number, default: []].append(block) }
-            }
-        }
-        guard !found.isEmpty else { return }
-        try forEach(StoreKeys.objectTag) { key, value throws(WireError) in
-            guard let blocks = found[try ObjectRecord(value).number] else { return }
-            damagedObjects.append(DamagedObject(object: try StoreKeys.objectID(key), blocks: blocks))
-        }
-    }
-
-    private func isIntact(
-        _ unit: UnitRecord, _ within: Int, of number: UInt64, _ block: UInt64, _ buffer: BlockBuffer
-    ) -> Bool {
-        do throws(DeviceError) {
-            let location = location(of: finalBlock(of: within, in: unit))
-            try device.readNow(into: buffer.bytes, at: location * UInt64(StoreLimits.blockSize))
-        } catch {
-            return false
-        }
-        let checksum = Checksum.crc32c(UnsafeRawBufferPointer(buffer.bytes))
-        return checksum ^ UnitRecord.seed(object: number, block: block) == unit.checksums[within]
-    }
-
-    func forEach(_ tag: UInt8, removedSingly: Bool = false, _ body: (Bytes, Bytes) throws(WireError) -> Void)
-        throws(StoreError)
-    {
-        var failure: WireError?
-        let first = Bytes([tag])
-        try scan(from: first, to: StoreKeys.end(ofPrefix: first), removedSingly: removedSingly) { key, value in
-            do throws(WireError) {
-                try body(key, value)
-            } catch {
-                failure = error
-            }
-            return failure == nil
-        }
-        if let failure { throw StoreError(.failed, "metadata store: \(failure)") }
-    }
-
-    private func findUsedUnitsAndHoles() throws(StoreError) {
-        addGrownUnits()
-        // The file also contained its holes, and they may be beyond all units in use.
-        var highest = 0
-        try forEach(StoreKeys.holeTag, removedSingly: true) { key, _ throws(WireError) in
-            highest = max(highest, (Int(try StoreKeys.shortNumber(key)) + 1) * StoreLimits.unitsPerHole)
-        }
-        try restoreLength(units: highest)
-        try findUsedExtents()
-        dropFreedJournalBlocks()
-        try findHoles()
-    }
-
-    /// Extends a truncated file, so that it holds `units` units again.
-    func restoreLength(units: Int) throws(StoreError) {
-        guard units > space.units.count else { return }
-        try keys.recordTruncation(at: device.size)
-        do throws(DeviceError) {
-            try device.growNow(to: superblock.dataStart + UInt64(units * StoreLimits.unitSize))
-        } catch {
-            throw StoreError(.noSpace, "\(error)")
-        }
-        addGrownUnits()
-    }
-
-    /// Drops blocks in the journal whose extents replay has freed.
-    private func dropFreedJournalBlocks() {
-        for (finalBlock, _) in kept.all where !isInUse(block: finalBlock) { kept.remove(finalBlock) }
     }
 }
 
@@ -211,7 +105,7 @@ extension KeyValueStore {
     /// shows this.
     func recordTruncation(at size: UInt64) throws(StoreError) {
         var writer = KeyBatchWriter(capacity: 32)
-        writer.put(StoreKeys.cut(size / UInt64(StoreLimits.blockSize)), .empty)
+        writer.put(StoreKeys.truncation(size / UInt64(StoreLimits.blockSize)), .empty)
         let batch = writer.finish()
         do throws(KeyValueError) {
             try write([batch], .atFlush)

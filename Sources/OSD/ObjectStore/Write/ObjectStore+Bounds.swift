@@ -3,8 +3,8 @@ import Storage
 /// Limits on what one transaction may log.
 extension ObjectStore {
     /// Rejects a transaction that would not fit into a record, before any of it is applied or logged. Gives a large
-    /// transaction a record of its own. The estimate is an upper bound for the logged content. Operations without
-    /// content fit into half of a record's slack; the other half makes up for overestimates.
+    /// transaction a record of its own. The estimate is an upper bound for the logged content. Half of a record's slack
+    /// covers operations without content, and the other half covers overestimates.
     func reserveRecordSpace(for transaction: Transaction) throws(StoreError) {
         let limit = StoreLimits.largestTransaction(journal: superblock.journalLength)
         let most = limit + StoreLimits.batchTarget(journal: superblock.journalLength) / 2
@@ -42,14 +42,14 @@ extension ObjectStore {
                         + "was logged. The caller must split it")
             }
         }
-        if let batch = journal.gathering, batch.recordBytes + bytes > limit { closeBatch() }
+        if let batch = journal.currentBatch, batch.recordBytes + bytes > limit { closeBatch() }
     }
 
     /// Whether the transaction overwrites whole units in place, through the journal. Whole units usually go to new
     /// space, but when the store is full, new space is reserved for other writes. False if this is too much for one
     /// record.
     func overwritesUnits(_ transaction: Transaction) -> Bool {
-        guard space.isFull else { return false }
+        guard allocator.space.isFull else { return false }
         let bytes = transaction.operations.reduce(0) { sum, operation in
             if case .write(_, _, let data) = operation { sum + data.count } else { sum }
         }
@@ -67,9 +67,9 @@ extension ObjectStore {
     }
 
     private func loggedBytes(ofCloneOf id: ObjectID, limit: Int) throws(StoreError) -> Int {
-        let object = try cached(id)
+        let object = try workingSet.cached(id)
         guard let record = object.record else { return 0 }
-        try loadUnits(of: object)
+        try workingSet.loadUnits(of: object)
         var bytes = record.attributes.reduce(0) { $0 + $1.name.utf8.count + $1.value.count }
         // The unit's record, and the references to each of its extents.
         for index in 0..<object.unitCount {

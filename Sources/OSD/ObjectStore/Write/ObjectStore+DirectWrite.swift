@@ -21,13 +21,13 @@ extension ObjectStore {
         directWrite.count += buffer.count
         batch.directBuffers.append(buffer)
         batch.directBytes += buffer.count
-        counters.directBytes += UInt64(buffer.count)
+        ownCounters.directBytes += UInt64(buffer.count)
         if buffer.count >= StoreLimits.eagerDirectWriteBytes { beginDirectWrite(batch) }
     }
 
     func beginDirectWrite(_ batch: Batch) {
         batch.outstanding += 1
-        device.write(directWrite.parts, at: directWrite.offset, durable: true, tag: IOTag(.beside, batch.lsn))
+        device.write(directWrite.parts, at: directWrite.offset, durable: true, tag: IOTag(.direct, batch.lsn))
         if directWrite.count >= StoreLimits.eagerDirectWriteBytes { submitToDevice() }
         directWrite = DirectWrite()
     }
