@@ -55,4 +55,21 @@ import Wire
         #expect(try find(at: snap, withKeyFor: "/b").errno == EACCES)
         #expect(try find(at: snap + 1, withKeyFor: "/a").errno == ESTALE)
     }
+
+    @Test(arguments: 1...2) func subvolumeIsCreatedAgainAndKeepsItsRetainedSnapshots(ranks: Int) throws {
+        let world = World(Seeded(seed: 1), ranks: ranks), client = world.addClient()
+        func run(_ command: String, _ more: [String: String] = [:]) throws -> Int32 {
+            try world.command("fs subvolume \(command)", more.merging(["sub_name": "anna"]) { $1 }).errno
+        }
+        #expect(try run("authorized_list") == ENOENT && run("create", ["path": "/anna"]) == 0)
+        try client.call(.mkdir, "anna/old")
+        #expect(try run("snapshot create", ["snap_name": "s"]) == 0 && run("rm", ["retain_snapshots": "true"]) == 0)
+        world.level = ClusterFeature.fileSystems.level
+        #expect(try run("create") == EEXIST)
+        world.level = .newest
+        #expect(try run("create", ["path": "/anna"]) == 0 && run("authorized_list") == 0)
+        #expect(try run("snapshot clone", ["snap_name": "s", "target_sub_name": "copy", "path": "/copy"]) == 0)
+        world.run(seconds: 5)
+        #expect(try client.list("anna").isEmpty && client.list("copy").keys.sorted() == ["old"])
+    }
 }

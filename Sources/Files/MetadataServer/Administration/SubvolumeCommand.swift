@@ -43,6 +43,9 @@ struct SubvolumeCommand {
             try core.awaitMove(of: placement.id, operation)
         }
         if words == "fs subvolume pin" { return try pin(placement) }
+        if words == "fs subvolume create", let placement, placement.state == .retained {
+            return try recreate(at: placement.rank, namespace: placement.namespace)
+        }
         if let placement, source == nil { return .elsewhere(placement) }
         switch words {
         case "fs subvolume create": return try create()
@@ -57,6 +60,7 @@ struct SubvolumeCommand {
         case "authorize": return CephReport(try namespaces())
         case "subvolume authorize":
             return CephReport([Name(try core.describe(try complete().root)), try complete().namespace])
+        case "subvolume authorized_list": _ = try complete()
         case "subvolumegroup info": return try groupInfo()
         case "subvolumegroup pin": try pinGroup()
         case "subvolumegroup resize": try resizeGroup()
@@ -186,16 +190,10 @@ struct SubvolumeCommand {
     private func create() throws -> Outcome {
         let (name, group, size) = (try name("sub_name"), try groupName, try size("size"))
         let isIsolated = arguments["namespace_isolated"] != nil
-        guard let existing = find(name, in: group) else {
-            let rank = core.emptiestRank
-            var new = try add(name, to: group, at: arguments["path"], root: try directory(), isIsolated: isIsolated)
-            new.quotaBytes = size ?? 0
-            try tree.put(new)
-            return try core.dispatch(new: new.id, to: rank)
-        }
+        guard let existing = find(name, in: group) else { return try createNew(at: core.emptiestRank) }
+        if existing.state == .retained { return try recreate(at: 0, namespace: existing.namespace) }
         guard existing.state == .complete else {
-            throw FileError(
-                EEXIST, "subvolume '\(name)' exists as an unfinished clone, or for its snapshots: remove it first")
+            throw FileError(EEXIST, "subvolume '\(name)' exists as an unfinished clone: remove it first")
         }
         guard !isIsolated || !existing.namespace.isEmpty,
             try arguments["path"].map({
@@ -204,6 +202,25 @@ struct SubvolumeCommand {
         else { throw FileError(EEXIST, "subvolume '\(name)' exists with another path, or without isolation") }
         if let size { try setQuota(of: existing, to: size) }
         return .done(nil)
+    }
+
+    private func createNew(at rank: Int, namespace: Name = "") throws -> Outcome {
+        let isIsolated = arguments["namespace_isolated"] != nil
+        var new = try add(
+            try name("sub_name"), to: try groupName, at: arguments["path"], root: try directory(), isIsolated: isIsolated)
+        if isIsolated, !namespace.isEmpty { new.namespace = namespace }
+        new.quotaBytes = try size("size") ?? 0
+        try tree.put(new)
+        return try core.dispatch(new: new.id, to: rank)
+    }
+
+    /// Creates an empty subvolume with the name of a retained one. Both must be on one rank, which lists their snapshots.
+    private func recreate(at rank: Int, namespace: Name) throws -> Outcome {
+        guard core.environment.level.supports(.restoredSubvolumes) else {
+            throw FileError(
+                EEXIST, "subvolume '\(try name("sub_name"))' has retained snapshots: remove them, or finish the upgrade")
+        }
+        return try createNew(at: rank, namespace: namespace)
     }
 
     private func pin(_ placement: Placement?) throws -> Outcome {

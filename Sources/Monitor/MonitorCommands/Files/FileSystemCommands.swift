@@ -134,8 +134,8 @@ package enum FileSystemCommands {
     // MARK: Keys
 
     package static let authorizeWords = ["fs", "authorize"]
-    /// The changes whose input comes from a metadata server.
-    package static let preparedWords = [authorizeWords, SubvolumeKeyCommands.authorizeWords]
+    /// The commands that go to a metadata server first. Its reply becomes their input.
+    package static let preparedWords = [authorizeWords, SubvolumeKeyCommands.authorizeWords, SubvolumeKeyCommands.listWords]
 
     struct Authorize: ClusterCommand {
         typealias Answer = [EntityReport]

@@ -9,6 +9,7 @@ package enum SubvolumeKeyCommands {
     static let all: [any ClusterCommand.Type] = [Authorize.self, Deauthorize.self, List.self]
     package static let authorizeWords = ["fs", "subvolume", "authorize"]
     static let deauthorizeWords = ["fs", "subvolume", "deauthorize"]
+    static let listWords = ["fs", "subvolume", "authorized_list"]
     static var idHelp: ArgumentHelp { ArgumentHelp("The name of the key, without client.", valueName: "id") }
 
     private static let monitorCapability = "allow r"
@@ -105,12 +106,15 @@ package enum SubvolumeKeyCommands {
 
     struct List: RelayedCommand {
         static let entry = CommandEntry(
-            "fs subvolume authorized_list", "Show the keys that were given access to a subvolume.", .read(list))
+            "fs subvolume authorized_list", "Show the keys that were given access to a subvolume.", .change(list))
         @OptionGroup var subvolume: SubvolumeArguments
         @OptionGroup var group: GroupOption
     }
 
-    static func list(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    /// Changes nothing. It takes the path of `authorize`, so that a metadata server first checks that the subvolume exists.
+    static func list(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
         let subvolume = try subvolume(arguments, view.records)
         let rows = view.records.subvolumeKeys.flatMap { key in
             key.grants.filter { $0.subvolume == subvolume }.map { JSONFields([(key.id, $0.rights)]) }
