@@ -11,6 +11,7 @@ import Wire
 /// | 0, `x`, subvolume | a `Subvolume` that is moving to another rank |
 /// | 0, `p`, subvolume | `Placement`, only at rank 0 |
 /// | 0, `u`, subvolume | `Usage` |
+/// | 0, `q`, group name | `GroupQuota` |
 /// | 0, `n` | the next free range |
 /// | 1, inode | empty: the inode needs a cut or a purge |
 /// | 2, range, `i`, index | a generation and an `Inode` |
@@ -33,6 +34,7 @@ package enum RowKey {
     package static let sessions = Bytes([0, 0x73])
     package static let subvolumes = Bytes([0, 0x76])
     package static let placements = Bytes([0, 0x70])
+    package static let groupQuotas = Bytes([0, 0x71])
     package static let nextRange = Bytes([0, 0x6e])
     package static let work = Bytes([1])
 
@@ -41,6 +43,7 @@ package enum RowKey {
     package static func leaving(_ id: UInt32) -> Bytes { Bytes([0, 0x78]).appending(UInt64(id), bytes: 3) }
     package static func placement(_ id: UInt32) -> Bytes { placements.appending(UInt64(id), bytes: 3) }
     package static func work(inRange range: UInt32) -> Bytes { work.appending(UInt64(range), bytes: 3) }
+    package static func groupQuota(_ group: Name) -> Bytes { Bytes(joining: [groupQuotas, Bytes(group.text)]) }
     package static func usage(_ id: UInt32) -> Bytes { Bytes([0, 0x75]).appending(UInt64(id), bytes: 3) }
     package static func work(_ inode: InodeNumber) -> Bytes { work.appending(inode.rawValue, bytes: 6) }
 

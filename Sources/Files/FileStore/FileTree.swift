@@ -20,6 +20,8 @@ package final class FileTree {
     private var undo: [() -> Void] = []
     /// The subvolumes with a quota whose usage has changed. The server empties this.
     package var changedQuotas: Set<UInt32> = []
+    /// For each subvolume in a group with a quota: the size to which it may grow. See `updateGroupLimits`.
+    var groupLimits: [UInt32: UInt64] = [:]
     /// Receives a description of each row that cannot be read.
     package var reportDamage: (String) -> Void = { _ in }
 
@@ -104,7 +106,7 @@ package final class FileTree {
         var usage = try usage(of: subvolume.id)
         change(&usage)
         try store.set(RowKey.usage(subvolume.id), to: usage.encoded)
-        if subvolume.quotaBytes > 0 || subvolume.quotaFiles > 0 { changedQuotas.insert(subvolume.id) }
+        if subvolume.quotaBytes > 0 || subvolume.quotaFiles > 0 || groupLimits[subvolume.id] != nil { changedQuotas.insert(subvolume.id) }
     }
 
     package func newRange() throws -> UInt32 {

@@ -48,6 +48,8 @@ final class ModelClient {
     var isStuck = false
     private(set) var renewals = 0
     private(set) var recalls = 0
+    /// The byte quotas that the server has announced, by the roots of the subvolumes.
+    private(set) var quotas: [InodeNumber: UInt64] = [:]
     /// Changes each message before it is sent.
     var tamper: ((inout CephMessage) -> Void)?
     private let root: String
@@ -213,6 +215,9 @@ final class ModelClient {
                 if operation == .renewed { renewals += 1 }
                 if operation == .recall { recalls += 1 }
             case .fileReply: try handleReply(message, from: rank)
+            case .quota:
+                let root = InodeNumber(message.front.number(at: 0, bytes: 8).byteSwapped)
+                quotas[root] = message.front.number(at: 46, bytes: 8).byteSwapped
             case .fileForward: try handleForward(message)
             case .capability: try handleCapability(message, from: rank)
             default: break

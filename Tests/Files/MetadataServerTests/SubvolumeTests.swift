@@ -72,4 +72,35 @@ import Wire
         world.run(seconds: 5)
         #expect(try client.list("anna").isEmpty && client.list("copy").keys.sorted() == ["old"])
     }
+
+    @Test(arguments: 1...2) func subvolumesShareTheQuotaOfTheirGroup(ranks: Int) throws {
+        let world = World(Seeded(seed: 1), ranks: ranks), client = world.addClient()
+        func run(_ command: String, _ more: [String: String]) throws -> Int32 {
+            try world.command("fs \(command)", more.merging(["group_name": "g"]) { $1 }).errno
+        }
+        world.level = ClusterFeature.fileSystems.level
+        #expect(try run("subvolumegroup create", ["size": "100"]) == ENOTSUP)
+        world.level = .newest
+        #expect(try run("subvolumegroup create", ["size": "100"]) == 0)
+        var roots: [InodeNumber] = []
+        for (name, quota, size) in [("a", "inf", 30 as UInt32), ("b", "90", 50)] {
+            #expect(try run("subvolume create", ["sub_name": name, "size": quota]) == 0)
+            roots.append(try client.call(.getattr, "volumes/g/\(name)").inode)
+            try client.call(.mknod, "volumes/g/\(name)/file")
+            try client.call(.setattr, "volumes/g/\(name)/file", arguments: [28: size, 44: 0x20])
+        }
+        func quotas() -> [UInt64?] {
+            world.run(seconds: 10)
+            return roots.map { client.quotas[$0] }
+        }
+        for rank in 0..<ranks { world.startServer(rank) }
+        #expect(quotas() == [50, 70])
+        #expect(try run("subvolumegroup resize", ["new_size": "40"]) == 0 && quotas() == [1, 10])
+        #expect(try run("subvolume snapshot create", ["sub_name": "a", "snap_name": "s"]) == 0)
+        let clone = ["sub_name": "a", "snap_name": "s", "target_sub_name": "c", "target_group_name": "g"]
+        #expect(try run("subvolume snapshot clone", clone) == EDQUOT)
+        #expect(try run("subvolumegroup resize", ["new_size": "200"]) == 0 && quotas() == [150, 90])
+        #expect(try run("subvolumegroup resize", ["new_size": "inf"]) == 0 && quotas() == [0, 90])
+        #expect(try run("subvolumegroup resize", ["new_size": "79", "no_shrink": "true"]) == EINVAL)
+    }
 }

@@ -45,9 +45,7 @@ extension MetadataCore {
                 evictClients(of: "client.\(arguments["auth_id"] ?? "")", mounting: path.text, then: answer)
             }
         case (_, .clients): answer(CephReport(encoding: clientSummaries), nil)
-        case (_, .subvolumes):
-            let summaries = tree.subvolumes.values.map { (Int($0.id), Placement.Summary($0)) }
-            answer(CephReport(encoding: SubvolumeSummaries(all: Dictionary(uniqueKeysWithValues: summaries))), nil)
+        case (_, .subvolumes): summarizeSubvolumes(storing: arguments["quotas"], then: answer)
         case (_, .survey): survey(Int(arguments["sender"] ?? "") ?? 0) { answer(nil, nil) }
         case (_, let stage?) where stage != .record:
             guard let placement = try? Placement(json: Bytes(arguments["placement"] ?? "")) else {
@@ -62,6 +60,17 @@ extension MetadataCore {
         }
     }
 
+    private func summarizeSubvolumes(storing quotas: String?, then answer: @escaping Answer) {
+        var report: CephReport?
+        perform { [self] _ in
+            if let quotas { try tree.replaceGroupQuotas(with: try [GroupQuota](json: Bytes(quotas))) }
+            tree.updateGroupLimits()
+            report = CephReport(encoding: try SubvolumeSummaries(of: tree))
+        } then: {
+            answer(report, $0)
+        }
+    }
+
     /// Executes a command about subvolumes. `source` is the record of a clone's source that another rank has.
     private func execute(
         _ words: String, _ arguments: [String: String], source: Subvolume? = nil, then answer: @escaping Answer
@@ -72,6 +81,7 @@ extension MetadataCore {
                 .execute(words)
         } then: { [self] error in
             guard error == nil else { return answer(nil, error) }
+            tree.updateGroupLimits()
             switch outcome {
             case .done(let report): answer(report, nil)
             case .moving(let id, let destination): finishMove(of: id, to: destination, then: answer)

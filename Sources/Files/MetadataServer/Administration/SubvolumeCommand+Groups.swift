@@ -39,34 +39,70 @@ extension SubvolumeCommand {
             throw FileError(ENOTEMPTY, "subvolume group '\(name)' is not empty: remove its subvolumes first")
         }
         try core.require(.entries(of: parent), .links(of: number), for: operation)
+        try tree.setQuota(ofGroup: name, to: nil)
+        core.placing.surveys = [:]
         try core.removeEntry(
             Bytes(name.text), in: parent, of: number, at: core.environment.wallNanoseconds, by: operation)
     }
 
-    /// The usage is left out if other ranks have a part of it.
+    /// Nil if the group has members on other ranks but no quota, because rank 0 does not track their usage then.
+    private func usedBytes(ofGroup name: Name) throws -> UInt64? {
+        if let quota = try tree.quota(ofGroup: name) { return try tree.totalUsage(of: quota) }
+        return tree.placements.values.contains { $0.group == name } ? nil : try tree.localUsage(ofGroup: name)
+    }
+
     func groupInfo() throws -> CephReport {
         let name = try name("group_name"), inode = try tree.existingInode(try group(name).number)
-        let used = try tree.subvolumes.values.filter { $0.group == name && !$0.isRemoved }
-            .reduce(UInt64(0)) { $0 &+ (try tree.usage(of: $1.id).bytes) }
-        let known: UInt64? = tree.placements.values.contains { $0.group == name } ? nil : used
         let fields: JSONFields = [
             "uid": inode.uid, "gid": inode.gid, "mode": inode.mode, "data_pool": dataPool,
             "created_at": Self.time(inode.born), "atime": Self.time(inode.accessed), "mtime": Self.time(inode.modified),
-            "ctime": Self.time(inode.changed), "bytes_used": known, "bytes_quota": "infinite",
-            "bytes_pcent": "undefined",
+            "ctime": Self.time(inode.changed),
         ]
-        return CephReport(fields)
+        let usage = Self.usageFields(try usedBytes(ofGroup: name), quota: try tree.quota(ofGroup: name)?.bytes ?? 0)
+        return CephReport(fields.with(JSONFields(usage)))
     }
 
-    func refuseGroupQuota(_ key: String) throws {
-        guard try size(key) ?? 0 == 0 else {
-            throw FileError(ENOTSUP, "a group cannot have a quota: give one to each of its subvolumes")
+    /// Sets the quota of a group, or removes it if `bytes` is 0. Returns the group's usage.
+    @discardableResult
+    func setQuota(ofGroup name: Name, to bytes: UInt64) throws -> UInt64 {
+        guard bytes == 0 || core.environment.level.supports(.restoredSubvolumes) else {
+            throw FileError(ENOTSUP, "a quota for a group needs a newer format level: finish the upgrade")
         }
+        var quota = GroupQuota(group: name, bytes: bytes)
+        quota.usage = try remoteUsage(ofGroup: name)
+        try tree.setQuota(ofGroup: name, to: bytes == 0 ? nil : quota)
+        core.placing.surveys = [:]
+        return try tree.totalUsage(of: quota)
     }
 
-    func resizeGroup() throws {
-        _ = try group(try name("group_name"))
-        try refuseGroupQuota("new_size")
+    /// The bytes that a group uses on each other rank. Throws `Blocked` until these ranks have replied.
+    private func remoteUsage(ofGroup name: Name) throws -> [Int: UInt64] {
+        let members = tree.placements.values.filter { $0.group == name }
+        guard !members.isEmpty else { return [:] }
+        guard let sizes = try operation.remoteSizes?.get() else {
+            core.fetchSizes(of: members) { [core, operation] in
+                operation.remoteSizes = $0
+                core.enqueue(operation)
+            }
+            throw Operation.Blocked()
+        }
+        return Dictionary(members.map { ($0.rank, sizes[$0.id]?.bytes ?? 0) }, uniquingKeysWith: &+)
+    }
+
+    func resizeGroup() throws -> CephReport {
+        let (name, size) = (try name("group_name"), try size("new_size") ?? 0)
+        _ = try group(name)
+        let used = try setQuota(ofGroup: name, to: size)
+        guard arguments["no_shrink"] == nil || size == 0 || size >= used else {
+            throw FileError(EINVAL, "subvolume group '\(name)' uses \(used) bytes: give at least that size")
+        }
+        return Self.resizeReport(used, quota: size)
+    }
+
+    /// The server copies clones itself, so no client enforces the quota for them.
+    func checkSpaceForClone(inGroup name: Name) throws {
+        guard let quota = try tree.quota(ofGroup: name), try tree.totalUsage(of: quota) >= quota.bytes else { return }
+        throw FileError(EDQUOT, "subvolume group '\(name)' has reached its quota: resize it, or remove files")
     }
 
     /// Accepts the settings that describe what happens anyway.

@@ -63,6 +63,7 @@ extension SubvolumeCommand {
                     ENOTSUP, "restoring a subvolume in place needs a newer format level: finish the upgrade")
             }
         }
+        if !isInPlace { try checkSpaceForClone(inGroup: group) }
         let root = Inode(mode: S_IFDIR | 0o700, uid: 0, gid: 0, time: core.environment.wallNanoseconds)
         let path = arguments["path"] ?? (isInPlace ? source.formerPath : nil)
         var clone = try add(name, to: group, at: path, root: root, isIsolated: !source.namespace.isEmpty)

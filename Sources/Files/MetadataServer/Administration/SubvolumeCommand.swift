@@ -63,9 +63,9 @@ struct SubvolumeCommand {
         case "subvolume authorized_list": _ = try complete()
         case "subvolumegroup info": return try groupInfo()
         case "subvolumegroup pin": try pinGroup()
-        case "subvolumegroup resize": try resizeGroup()
+        case "subvolumegroup resize": return try resizeGroup()
         case "subvolumegroup create":
-            try refuseGroupQuota("size")
+            if let size = try size("size") { try setQuota(ofGroup: try name("group_name"), to: size) }
             _ = try createGroup(try name("group_name"), like: try directory())
         case "subvolumegroup ls": return Self.names(try groups())
         case "subvolumegroup exist":
@@ -287,9 +287,8 @@ struct SubvolumeCommand {
         tree.changedQuotas.insert(subvolume.id)
     }
 
-    private func usage(of subvolume: Subvolume, quota: UInt64) throws -> [(String, any JSONPart)] {
-        let used = try tree.usage(of: subvolume.id).bytes
-        guard quota > 0 else {
+    static func usageFields(_ used: UInt64?, quota: UInt64) -> [(String, any JSONPart)] {
+        guard quota > 0, let used else {
             return [("bytes_used", used), ("bytes_quota", "infinite"), ("bytes_pcent", "undefined")]
         }
         return [
@@ -305,11 +304,12 @@ struct SubvolumeCommand {
             throw FileError(EINVAL, "subvolume '\(subvolume.name)' uses \(used) bytes: give at least that size")
         }
         try setQuota(of: subvolume, to: size)
-        // Ceph gives a number here even without a quota.
-        let fields = try usage(of: subvolume, quota: size).map {
-            JSONFields([$0.0 == "bytes_quota" ? ($0.0, size) : $0])
-        }
-        return CephReport(fields)
+        return Self.resizeReport(used, quota: size)
+    }
+
+    /// As in Ceph, the quota is a number here even if there is none.
+    static func resizeReport(_ used: UInt64, quota: UInt64) -> CephReport {
+        CephReport(usageFields(used, quota: quota).map { JSONFields([$0.0 == "bytes_quota" ? ($0.0, quota) : $0]) })
     }
 
     var dataPool: Name { FileSystemPool(of: core.fileSystem?.name ?? "", .data).name }
@@ -337,7 +337,8 @@ struct SubvolumeCommand {
             "data_pool": dataPool, "pool_namespace": subvolume.namespace, "created_at": Self.time(subvolume.created),
             "atime": Self.time(root.accessed), "mtime": Self.time(root.modified), "ctime": Self.time(root.changed),
         ]
-        return CephReport(common.with(fields).with(JSONFields(try usage(of: subvolume, quota: subvolume.quotaBytes))))
+        let usage = Self.usageFields(try tree.usage(of: subvolume.id).bytes, quota: subvolume.quotaBytes)
+        return CephReport(common.with(fields).with(JSONFields(usage)))
     }
 
     private func remove() throws {

@@ -129,7 +129,10 @@ extension MetadataCore {
             number, try tree.existingInode(number, at: snapshot?.generation), in: try tree.subvolume(of: number),
             dataPool: dataPool)
         (view.snapshot, view.time) = (snapshot, snapshot?.created ?? environment.wallNanoseconds)
-        if number == view.subvolume.root, snapshot == nil { view.usage = try tree.usage(of: view.subvolume.id) }
+        if number == view.subvolume.root, snapshot == nil {
+            view.usage = try tree.usage(of: view.subvolume.id)
+            view.subvolume = tree.withEffectiveQuota(view.subvolume)
+        }
         return view
     }
 

@@ -239,6 +239,7 @@ extension MetadataCore {
 
     private func activate() {
         state = .active
+        tree.updateGroupLimits()
         environment.log("serves file system '\(fileSystem?.name ?? "")' with \(sessions.count) client(s)")
         environment.requestBeacon()
         for (_, link) in links.sorted(by: { $0.key < $1.key }) { drainSoon(link) }

@@ -125,7 +125,7 @@ extension MetadataCore {
         for id in tree.changedQuotas.sorted() {
             guard let subvolume = tree.subvolumes[id], let usage = try? tree.usage(of: id) else { continue }
             for capability in capabilities[subvolume.root] {
-                send(subvolume.quotaMessage(usage), over: capability.session.link)
+                send(tree.withEffectiveQuota(subvolume).quotaMessage(usage), over: capability.session.link)
             }
         }
         tree.changedQuotas = []

@@ -129,6 +129,7 @@ package final class MetadataCore {
         guard now - lastSecond >= 1000 else { return }
         lastSecond = now
         watchSessions()
+        if state == .active { tree.updateGroupLimits() }
         if rank == 0, state == .active { watchPlacements() }
     }
 

@@ -31,6 +31,8 @@ final class Operation {
     fileprivate(set) var loads = 0
     /// The result of its request for a snap id.
     var snap: Result<UInt64, FileError>?
+    /// The sizes of subvolumes that it has requested from other ranks.
+    var remoteSizes: Result<[UInt32: SubvolumeSummaries.Size], FileError>?
     /// The lock that it asks for, and whether another one was in its way.
     var lock: (inode: InodeNumber, lock: FileLock)?
     var hasWaitedForLock = false

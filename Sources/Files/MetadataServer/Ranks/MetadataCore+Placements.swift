@@ -103,11 +103,13 @@ extension MetadataCore {
             placing.usedRanks = max(used, 1 + (tree.placements.values.map(\.highestRank).max() ?? 0))
         }
         drainRanks()
+        let limitedGroups = Set(((try? tree.groupQuotas()) ?? []).map(\.group))
         // A command may have changed a subvolume although its answer was lost.
         for (rank, placements) in Dictionary(grouping: tree.placements.values, by: \.rank).sorted(by: {
             $0.key < $1.key
         }) {
-            let interval: UInt64 = placements.contains { $0.state == .removing } ? 3000 : 60_000
+            let isChanging = placements.contains { $0.state == .removing || limitedGroups.contains($0.group) }
+            let interval: UInt64 = isChanging ? 3000 : 60_000
             if placing.surveys[rank].map({ now - $0 >= interval }) ?? true, !failedRanks.contains(rank) { survey(rank) }
         }
     }
@@ -159,11 +161,13 @@ extension MetadataCore {
     func survey(_ rank: Int, then done: @escaping () -> Void = {}) {
         placing.surveys[rank] = now
         let settled = tree.placements.values.filter { $0.rank == rank && $0.move == nil }.sorted { $0.id < $1.id }
-        call(rank: rank, RankCall.subvolumes.rawValue) { [self] result in
-            guard let summaries = try? result.decoded(SubvolumeSummaries.self).get().all else {
+        call(rank: rank, RankCall.subvolumes.rawValue, rank > 0 ? (try? quotaArguments()) ?? [:] : [:]) { [self] result in
+            guard let report = try? result.decoded(SubvolumeSummaries.self).get() else {
                 placing.surveys[rank] = nil
                 return done()
             }
+            let summaries = report.all
+            perform { [self] _ in try recordGroupUsage(report, of: rank) }
             let changed = settled.filter { summaries[Int($0.id)] != tree.placements[$0.id]?.summary }
             runConcurrently(changed, limit: 16) { [self] asked, followed in
                 perform { [self] in
@@ -174,6 +178,39 @@ extension MetadataCore {
             } then: { _ in
                 done()
             }
+        }
+    }
+
+    /// Asks the ranks of these subvolumes for their sizes.
+    func fetchSizes(
+        of subvolumes: [Placement], then done: @escaping (Result<[UInt32: SubvolumeSummaries.Size], FileError>) -> Void
+    ) {
+        let ranks = Set(subvolumes.map(\.rank)).sorted()
+        let failure = FileError(EAGAIN, "another rank has not reported its usage: see `fs status`, and try again")
+        guard !ranks.contains(where: failedRanks.contains) else { return done(.failure(failure)) }
+        var found: [UInt32: SubvolumeSummaries.Size] = [:]
+        runConcurrently(ranks, limit: ranks.count) { [self] rank, replied in
+            call(rank: rank, RankCall.subvolumes.rawValue) { result in
+                guard let sizes = try? result.decoded(SubvolumeSummaries.self).get().sizes else { return replied(EAGAIN) }
+                for each in subvolumes where each.rank == rank { found[each.id] = sizes[Int(each.id)] }
+                replied(0)
+            }
+        } then: {
+            done($0 == 0 ? .success(found) : .failure(failure))
+        }
+    }
+
+    private func quotaArguments() throws -> [String: String] {
+        var quotas = try tree.groupQuotas()
+        for index in quotas.indices { quotas[index].usage = try tree.currentUsage(of: quotas[index]) }
+        return ["quotas": String(quotas.json())]
+    }
+
+    private func recordGroupUsage(_ report: SubvolumeSummaries, of rank: Int) throws {
+        for var quota in try tree.groupQuotas() {
+            let members = tree.placements.values.filter { $0.group == quota.group }
+            quota.usage[rank] = members.reduce(0) { $0 &+ (report.sizes?[Int($1.id)]?.bytes ?? 0) }
+            try tree.setQuota(ofGroup: quota.group, to: quota)
         }
     }
 

@@ -1,4 +1,5 @@
 import FileFormat
+import FileStore
 import Glibc
 import Reports
 import Wire
@@ -9,7 +10,7 @@ enum RankCall: String {
     case export, `import`, release
     /// The `Subvolume` that the arguments of a command name.
     case record
-    /// The `Placement.Summary` of each subvolume, by its id.
+    /// Returns `SubvolumeSummaries`. The optional argument `quotas` replaces the rank's copies of the group quotas.
     case subvolumes
     /// The only call to rank 0 from another `sender`: a client has changed a quota there.
     case survey
@@ -17,7 +18,25 @@ enum RankCall: String {
     case clients
 }
 
-struct SubvolumeSummaries: Report { var all: [Int: Placement.Summary] }
+/// The reply to `RankCall.subvolumes`, by subvolume id.
+struct SubvolumeSummaries: Report {
+    struct Size: Codable {
+        var bytes: UInt64
+        var inodes: UInt64
+    }
+
+    var all: [Int: Placement.Summary] = [:]
+    /// Nil if the server runs an older release.
+    var sizes: [Int: Size]? = [:]
+
+    init(of tree: FileTree) throws {
+        for subvolume in tree.subvolumes.values {
+            let (id, usage) = (Int(subvolume.id), try tree.usage(of: subvolume.id))
+            all[id] = Placement.Summary(tree.withEffectiveQuota(subvolume))
+            if !subvolume.isRemoved { sizes?[id] = Size(bytes: usage.bytes, inodes: usage.files) }
+        }
+    }
+}
 
 /// The answer to `RankCall.export`.
 struct ExportResult: Report {

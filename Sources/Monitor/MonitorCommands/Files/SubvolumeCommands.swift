@@ -40,7 +40,7 @@ enum SubvolumeCommands {
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
         @OptionGroup var owner: OwnerOptions
-        @Option(help: "Only inf: a group has no quota.") var size: String?
+        @Option(help: "The quota for all its subvolumes, in bytes or with a unit such as 500G.") var size: String?
         @OptionGroup var pool: DataPoolOption
     }
 
@@ -62,10 +62,10 @@ enum SubvolumeCommands {
 
     struct ResizeGroup: RelayedCommand {
         static let entry = CommandEntry(
-            "fs subvolumegroup resize", "Confirm that a group has no quota.", .metadataServer)
+            "fs subvolumegroup resize", "Change the quota of a group.", .metadataServer)
         @Argument(help: FileSystemArgument.help) var volName: String
         @Argument(help: ArgumentHelp("The group.", valueName: "group")) var groupName: String
-        @Argument(help: ArgumentHelp("Only inf.", valueName: "size")) var newSize: String
+        @Argument(help: ArgumentHelp("Bytes, a size such as 500G, or inf.", valueName: "size")) var newSize: String
         @Flag(name: [.long, .customLong("no_shrink")], help: "Refuse a quota below the usage.") var noShrink = false
     }
 
