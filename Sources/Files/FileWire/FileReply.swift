@@ -19,6 +19,16 @@ package struct Grant {
     package init() {}
 }
 
+/// The totals of a directory tree: `ceph.dir.rbytes`, `rfiles` and `rsubdirs`.
+package struct RecursiveTotals {
+    package var bytes: UInt64 = 0
+    package var files: UInt64 = 0
+    /// Includes the top directory.
+    package var directories: UInt64 = 0
+
+    package init() {}
+}
+
 /// An inode with all that a client is told about it.
 package struct InodeView {
     package var number: InodeNumber
@@ -29,6 +39,8 @@ package struct InodeView {
     package var snapshot: Subvolume.Snapshot?
     /// Only for the root of a subvolume.
     package var usage: Usage?
+    /// Only if the client has asked for them.
+    package var totals: RecursiveTotals?
     /// The time that this view shows. Changes below a directory are not tracked, so this is its `rctime`: a backup program
     /// then skips nothing.
     package var time: UInt64 = 0
@@ -99,9 +111,9 @@ package struct InodeView {
             w.writeU32(links)
             w.writeU64(inode.files)
             w.writeU64(inode.subdirectories)
-            w.writeU64(usage?.bytes ?? inode.usedBytes)
-            w.writeU64(usage?.files ?? 0)
-            w.writeU64(0)
+            w.writeU64(totals?.bytes ?? usage?.bytes ?? inode.usedBytes)
+            w.writeU64(totals?.files ?? usage?.files ?? 0)
+            w.writeU64(totals?.directories ?? 0)
             w.writeCephTime(inode.isDirectory ? max(inode.changed, time) : inode.changed)
             encodeRest(into: &w)
         }

@@ -50,6 +50,8 @@ final class ModelClient {
     private(set) var recalls = 0
     /// The byte quotas that the server has announced, by the roots of the subvolumes.
     private(set) var quotas: [InodeNumber: UInt64] = [:]
+    /// `rbytes`, `rfiles` and `rsubdirs` of the last inode in a reply.
+    private(set) var lastTotals: [UInt64] = []
     /// Changes each message before it is sent.
     var tamper: ((inout CephMessage) -> Void)?
     private let root: String
@@ -330,6 +332,8 @@ final class ModelClient {
             grant.limit = try r.readU64()
             _ = try r.readU64()
             let truncateSequence = try r.readU32()
+            _ = try r.readRaw(16 + 16)
+            lastTotals = [try r.readU64(), try r.readU64(), try r.readU64()]
             guard snap == SnapID.head.rawValue, grant.id != 0 else { return (number, size) }
             let file = files[number] ?? File()
             #expect(files[number] == nil || file.rank == rank, "two ranks have given a capability")

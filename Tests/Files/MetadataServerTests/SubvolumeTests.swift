@@ -103,4 +103,24 @@ import Wire
         #expect(try run("subvolumegroup resize", ["new_size": "inf"]) == 0 && quotas() == [0, 90])
         #expect(try run("subvolumegroup resize", ["new_size": "79", "no_shrink": "true"]) == EINVAL)
     }
+
+    @Test(arguments: 1...2) func recursiveTotalsCoverSubdirectoriesAndSubvolumes(ranks: Int) throws {
+        let world = World(Seeded(seed: 1), ranks: ranks), client = world.addClient()
+        for path in ["a", "a/b", "a/b/c"] { try client.call(.mkdir, path) }
+        try world.command("fs subvolume create", ["sub_name": "v", "path": "/a/v"])
+        for (path, size) in [("top", 1 as UInt32), ("a/b/f", 20), ("a/b/c/f", 300), ("a/v/f", 4000)] {
+            try client.call(.mknod, path)
+            try client.call(.setattr, path, arguments: [28: size, 44: 0x20])
+        }
+        try client.call(.link, "a/b/link", "a/b/c/f")
+        try client.call(.makeSnapshot, "/s")
+        try client.call(.unlink, "a/b/f")
+        let expected: [(String, [UInt64])] = [
+            ("a/b", [300, 1, 2]), ("a/v", [4000, 1, 1]), ("a", [4300, 2, 4]), ("", [4301, 3, 5]), ("/s/a", [320, 2, 3]),
+        ]
+        for (path, totals) in expected {
+            try client.call(.getattr, path, arguments: [0: 0x4040])
+            #expect(client.lastTotals == totals, "\(path)")
+        }
+    }
 }

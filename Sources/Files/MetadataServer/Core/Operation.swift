@@ -33,6 +33,8 @@ final class Operation {
     var snap: Result<UInt64, FileError>?
     /// The sizes of subvolumes that it has requested from other ranks.
     var remoteSizes: Result<[UInt32: SubvolumeSummaries.Size], FileError>?
+    /// The result of its `DirectoryScan`.
+    var totals: Result<RecursiveTotals, FileError>?
     /// The lock that it asks for, and whether another one was in its way.
     var lock: (inode: InodeNumber, lock: FileLock)?
     var hasWaitedForLock = false

@@ -43,8 +43,19 @@ extension Request {
         return Outcome(entry: place.entry, target: place)
     }
 
+    /// True if a program reads `ceph.dir.rbytes` or a similar attribute. libcephfs also sets the RSTAT bit for each
+    /// subdirectory that it lists, but with other bits. Those requests must stay cheap.
+    private var wantsTotals: Bool {
+        let rstat = Rights(rawValue: 0x4000), mask = Rights(rawValue: message.argument(UInt32.self))
+        return message.operation == .getattr && mask == (session.isLinux ? rstat : [rstat, .cacheAttributes])
+    }
+
     func getattr() throws -> Outcome {
-        let place = try find(message.path).place
+        let (place, number, inode) = try find(message.path)
+        if wantsTotals, inode.isDirectory, operation.totals == nil {
+            try DirectoryScan(core, for: operation, at: place.snapshot?.generation).start(at: number)
+            throw Operation.Blocked()
+        }
         if message.operation != .lookupSnapshot { try refresh(place, mask: message.argument(UInt32.self)) }
         return Outcome(target: place)
     }

@@ -41,6 +41,7 @@ struct Request {
         }
         if let place = outcome.target, let number = place.target {
             reply.target = try core.view(of: number, at: place.snapshot)
+            reply.target?.totals = try operation.totals?.get()
         }
         // Nothing below needs rows that may not be in memory.
         if earlier == nil, !operation.changed.isEmpty || outcome.realm != nil {
