@@ -36,12 +36,14 @@ final class World {
     /// While true, some calls time out at once, and are executed nevertheless.
     var callsTimeOut = false
     var silentHosts: [CephAddress.Host] = []
+    /// These channels deliver nothing before the given time.
+    var delays: [String: UInt64] = [:]
     private var timers: [(due: UInt64, event: () -> Void)] = []
     private var channels: [String: [() -> Void]] = [:]
 
     /// The sizes are so small that leaves are divided, merged and evicted all the time.
-    init(_ random: Seeded, ranks: Int = 1) {
-        self.random = random
+    init(_ random: Seeded, ranks: Int = 1, omitting rule: CoherenceRule? = nil) {
+        (self.random, limits.omittedRule) = (random, rule)
         (limits.store.leafRows, limits.store.logBytes, limits.store.cacheBytes, limits.store.fewestLeaves) = (
             8, 8000, 4000, 12
         )
@@ -141,7 +143,8 @@ final class World {
 
     /// Runs one event, or lets time pass.
     func step() {
-        if let name = channels.keys.sorted().randomElement(using: &random), Int.random(in: 0..<200, using: &random) > 0
+        let ready = channels.keys.filter { delays[$0] ?? 0 <= now }
+        if let name = ready.sorted().randomElement(using: &random), Int.random(in: 0..<200, using: &random) > 0
         {
             let event = channels[name]?.removeFirst()
             if channels[name]?.isEmpty == true { channels[name] = nil }

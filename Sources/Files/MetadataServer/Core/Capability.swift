@@ -30,6 +30,7 @@ final class Capability {
     /// When the revocation began, if one is in progress.
     var revokedSince: UInt64 = 0
     var pages = Pages.current
+    private let omittedRule: CoherenceRule?
 
     /// Linux fills its page cache for `mmap` even without `Fc`, and trusts those pages once it gets that bit. Only a
     /// revocation of `Fc` drops them.
@@ -46,7 +47,8 @@ final class Capability {
         }
     }
 
-    init(of session: Session, on inode: InodeNumber, id: UInt64, mayWrite: Bool) {
+    init(of session: Session, on inode: InodeNumber, id: UInt64, mayWrite: Bool, omitting rule: CoherenceRule?) {
+        omittedRule = rule
         (self.session, self.inode, self.id, self.mayWrite) = (session, inode, id, mayWrite)
     }
 
@@ -61,19 +63,21 @@ final class Capability {
     /// The bits that the client was told to give up, and may still be using.
     var revoked: Rights { has.subtracting(meant) }
 
+    private func usesGrantTable(_ inode: Inode) -> Bool { inode.isRegular && omittedRule != .grantOnlyKnownSets }
+
     /// The bits for a message that grants.
     func rights(adding available: Rights, for inode: Inode) -> Rights {
-        inode.isRegular ? GrantTable.grow(meant, by: available) : meant.union(available)
+        usesGrantTable(inode) ? GrantTable.grow(meant, by: available) : meant.union(available)
     }
 
     /// The bits for a message that revokes.
     func rights(within allowed: Rights, for inode: Inode) -> Rights {
-        inode.isRegular ? GrantTable.shrink(meant, to: allowed) : meant.intersection(allowed)
+        usesGrantTable(inode) ? GrantTable.shrink(meant, to: allowed) : meant.intersection(allowed)
     }
 
     /// Notes a message with these bits, and returns its content.
     func tell(_ rights: Rights, for inode: Inode) -> Grant {
-        assert(!inode.isRegular || GrantTable.allows(rights, after: meant), "clients cannot work with \(rights)")
+        assert(!usesGrantTable(inode) || GrantTable.allows(rights, after: meant), "clients cannot work with \(rights)")
         sequence &+= 1
         if sequence &- (resizeSequence ?? sequence) > 1 << 30 { resizeSequence = nil }
         (meant, has) = (rights, has.union(rights))
@@ -95,6 +99,7 @@ final class Capability {
     }
 
     private func trackPages() {
+        guard omittedRule != .dropMappedPages else { return pages = .current }
         if pages == .dropping, !has.contains(.cacheData) { pages = .current }
         if session.isLinux, meant.contains(.read), !meant.contains(.cacheData) { pages = .stale }
     }

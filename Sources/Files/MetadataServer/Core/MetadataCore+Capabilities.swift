@@ -38,7 +38,7 @@ extension MetadataCore {
             throw WireError("it claims a capability that its key did not get")
         }
         guard capabilities[inode, session] == nil else { return }
-        let capability = Capability(of: session, on: inode, id: grant.id, mayWrite: mayWrite)
+        let capability = Capability(of: session, on: inode, id: grant.id, mayWrite: mayWrite, omitting: limits.omittedRule)
         capability.restore(grant.rights.intersection(.all))
         capability.wanted = grant.wanted.intersection(.all)
         capability.isWriter = grant.rights.union(grant.wanted).overlaps(.writing)
@@ -92,8 +92,8 @@ extension MetadataCore {
             }
             if pending.overlaps(.content) { pending.formUnion(.content) }
         }
-        return allowed(capability, view, sharing).intersection(useful).subtracting(sharing.conflicts(for: capability))
-            .subtracting(pending)
+        if limits.omittedRule != .awaitConflictingRights { pending.formUnion(sharing.conflicts(for: capability)) }
+        return allowed(capability, view, sharing).intersection(useful).subtracting(pending)
     }
 
     /// How far a client with these bits may write. The limit is durable before the client learns it, so that its data
@@ -180,7 +180,7 @@ extension MetadataCore {
         guard mayAdd, mayGetCapability(session) else { return nil }
         capabilities.lastSerial = capabilities.lastSerial % (UInt64.max >> Capability.serialShift) + 1
         let id = capabilities.lastSerial << Capability.serialShift | signature(inode, mayWrite: mayWrite, of: session)
-        let capability = Capability(of: session, on: inode, id: id, mayWrite: mayWrite)
+        let capability = Capability(of: session, on: inode, id: id, mayWrite: mayWrite, omitting: limits.omittedRule)
         capabilities.add(capability)
         return capability
     }

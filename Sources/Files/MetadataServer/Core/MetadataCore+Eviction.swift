@@ -31,6 +31,7 @@ extension MetadataCore {
 
     /// Evicts the clients that somebody else has blocklisted.
     package func evictBlocklisted() {
+        guard limits.omittedRule != .endBlocklistedSessions else { return }
         for session in sessionsInOrder where CephAddress(session.record.address).map(environment.isBlocklisted) == true
         {
             if session.afterEviction == nil { evict(session, "it is blocklisted") }
@@ -39,6 +40,10 @@ extension MetadataCore {
 
     /// For how long a client has sent nothing although it could.
     func silence(of session: Session) -> UInt64 { session.link.map { $0.isPaused ? 0 : now - $0.heard } ?? 0 }
+
+    private func hasTimedOut(_ session: Session) -> Bool {
+        silence(of: session) >= (limits.omittedRule == .awaitSessionTimeout ? sessionTimeout / 3 : sessionTimeout)
+    }
 
     private func evictSilent(_ session: Session) {
         evict(session, "it has been silent for \(silence(of: session) / 1000) s")
@@ -49,7 +54,7 @@ extension MetadataCore {
         closedTokens = closedTokens.filter { $0.value > now }
         // The clients may be waiting for this server.
         if !store.hasLease || store.stallMilliseconds > 1000 { for link in links.values { link.heard = now } }
-        let late = capabilities.revoking.filter { silence(of: $0.session) >= sessionTimeout }
+        let late = capabilities.revoking.filter { hasTimedOut($0.session) }
         for capability in late.sorted(by: { ($0.session.id, $0.inode) < ($1.session.id, $1.inode) }) {
             enforceRevocation(of: capability)
         }
@@ -73,10 +78,11 @@ extension MetadataCore {
     /// Completes a revocation if its client has been silent for too long.
     func enforceRevocation(of capability: Capability) {
         let session = capability.session
-        guard !capability.revoked.isEmpty, session.afterEviction == nil, silence(of: session) >= sessionTimeout else {
+        guard !capability.revoked.isEmpty, session.afterEviction == nil, hasTimedOut(session) else {
             return
         }
-        guard !capability.revoked.overlaps(.changing), environment.level.supports(.staleSessions) else {
+        let mayHaveChanges = capability.revoked.overlaps(.changing) && limits.omittedRule != .evictSilentWriters
+        guard !mayHaveChanges, environment.level.supports(.staleSessions) else {
             return evictSilent(session)
         }
         if !session.isStale { setStale(true, session) }

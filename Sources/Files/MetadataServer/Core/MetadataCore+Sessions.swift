@@ -88,8 +88,9 @@ extension MetadataCore {
     }
 
     private func refusal(of link: Link, root: String) -> String? {
+        let isBlocklisted = environment.isBlocklisted(link.client.address) && limits.omittedRule != .refuseBlocklistedClients
         // Linux looks for the second word, and then applies `recover_session`.
-        guard sessions[link.client.number]?.afterEviction == nil, !environment.isBlocklisted(link.client.address) else {
+        guard sessions[link.client.number]?.afterEviction == nil, !isBlocklisted else {
             return "it is blocklisted (blacklisted)"
         }
         guard sessions.count < limits.sessions else { return "the server has \(limits.sessions) sessions" }
@@ -168,7 +169,8 @@ extension MetadataCore {
         }
         (state, absent, reconnectDeadline) = (.reconnect, Set(sessions.keys), now + sessionTimeout + Lease.milliseconds)
         if absent.isEmpty { activate() } else { environment.log("waits for \(absent.count) client(s) to reconnect") }
-        // Such a client would claim the bits that it has lost.
+        if limits.omittedRule == .awaitReconnects { reconnectDeadline = now + Lease.milliseconds }
+        guard limits.omittedRule != .evictStaleAtTakeover else { return }
         for session in sessionsInOrder where session.isStale { evict(session, "it was stale at the former server") }
     }
 

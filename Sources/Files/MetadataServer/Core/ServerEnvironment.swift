@@ -75,6 +75,8 @@ package struct ServerLimits: Sendable {
     package var locks = 100_000
     /// The size of the objects that carry a subvolume to another rank.
     package var movePartBytes = 1 << 20
+    /// Only for the negative controls of the simulation.
+    package var omittedRule: CoherenceRule?
 
     package init() {}
 }
