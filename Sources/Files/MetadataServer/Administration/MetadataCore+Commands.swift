@@ -45,7 +45,7 @@ extension MetadataCore {
                 evictClients(of: "client.\(arguments["auth_id"] ?? "")", mounting: path.text, then: answer)
             }
         case (_, .clients): answer(CephReport(encoding: clientSummaries), nil)
-        case (_, .subvolumes): summarizeSubvolumes(storing: arguments["quotas"], then: answer)
+        case (_, .subvolumes): summarizeSubvolumes(arguments, then: answer)
         case (_, .survey): survey(Int(arguments["sender"] ?? "") ?? 0) { answer(nil, nil) }
         case (_, let stage?) where stage != .record:
             guard let placement = try? Placement(json: Bytes(arguments["placement"] ?? "")) else {
@@ -60,10 +60,10 @@ extension MetadataCore {
         }
     }
 
-    private func summarizeSubvolumes(storing quotas: String?, then answer: @escaping Answer) {
+    private func summarizeSubvolumes(_ arguments: [String: String], then answer: @escaping Answer) {
         var report: CephReport?
         perform { [self] _ in
-            if let quotas { try tree.replaceGroupQuotas(with: try [GroupQuota](json: Bytes(quotas))) }
+            if let quotas = try GroupQuota.list(in: arguments) { try tree.replaceGroupQuotas(with: quotas) }
             tree.updateGroupLimits()
             report = CephReport(encoding: try SubvolumeSummaries(of: tree))
         } then: {

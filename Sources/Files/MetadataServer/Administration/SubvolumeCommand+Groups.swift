@@ -71,6 +71,9 @@ extension SubvolumeCommand {
         var quota = GroupQuota(group: name, bytes: bytes)
         quota.usage = try remoteUsage(ofGroup: name)
         try tree.setQuota(ofGroup: name, to: bytes == 0 ? nil : quota)
+        guard GroupQuota.fitInOneCall(try tree.groupQuotas()) else {
+            throw FileError(ENOSPC, "too many subvolume groups have a quota: remove one")
+        }
         core.placing.surveys = [:]
         return try tree.totalUsage(of: quota)
     }

@@ -161,7 +161,8 @@ extension MetadataCore {
     func survey(_ rank: Int, then done: @escaping () -> Void = {}) {
         placing.surveys[rank] = now
         let settled = tree.placements.values.filter { $0.rank == rank && $0.move == nil }.sorted { $0.id < $1.id }
-        call(rank: rank, RankCall.subvolumes.rawValue, rank > 0 ? (try? quotaArguments()) ?? [:] : [:]) { [self] result in
+        let quotas = rank > 0 ? try? quotaArguments(for: rank) : nil
+        call(rank: rank, RankCall.subvolumes.rawValue, quotas ?? [:]) { [self] result in
             guard let report = try? result.decoded(SubvolumeSummaries.self).get() else {
                 placing.surveys[rank] = nil
                 return done()
@@ -200,10 +201,14 @@ extension MetadataCore {
         }
     }
 
-    private func quotaArguments() throws -> [String: String] {
+    /// The receiver needs only the total usage of the other ranks, which it gets as that of rank 0.
+    private func quotaArguments(for rank: Int) throws -> [String: String] {
         var quotas = try tree.groupQuotas()
-        for index in quotas.indices { quotas[index].usage = try tree.currentUsage(of: quotas[index]) }
-        return ["quotas": String(quotas.json())]
+        for index in quotas.indices {
+            let others = try tree.currentUsage(of: quotas[index]).filter { $0.key != rank }
+            quotas[index].usage = [0: others.values.reduce(0, &+)]
+        }
+        return GroupQuota.arguments(for: quotas)
     }
 
     private func recordGroupUsage(_ report: SubvolumeSummaries, of rank: Int) throws {

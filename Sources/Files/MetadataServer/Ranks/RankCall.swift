@@ -10,7 +10,7 @@ enum RankCall: String {
     case export, `import`, release
     /// The `Subvolume` that the arguments of a command name.
     case record
-    /// Returns `SubvolumeSummaries`. The optional argument `quotas` replaces the rank's copies of the group quotas.
+    /// Returns `SubvolumeSummaries`. Its arguments, if any, replace the rank's copies of the group quotas.
     case subvolumes
     /// The only call to rank 0 from another `sender`: a client has changed a quota there.
     case survey
