@@ -3,6 +3,7 @@ import FileFormat
 import FileWire
 import Glibc
 import MetadataServer
+import Reports
 import Testing
 import Wire
 
@@ -122,5 +123,19 @@ import Wire
             try client.call(.getattr, path, arguments: [0: 0x4040])
             #expect(client.lastTotals == totals, "\(path)")
         }
+    }
+
+    @Test func driversCanRepeatCommandsAndRecognizeErrors() throws {
+        let world = World(Seeded(seed: 1))
+        func run(_ command: String, _ more: [String: String] = [:]) throws -> MetadataBeacon.CommandResult {
+            try world.command("fs \(command)", more.merging(["group_name": "g", "sub_name": "v"]) { $1 })
+        }
+        #expect(try run("subvolumegroup create", ["uid": "5", "gid": "6"]).errno == 0)
+        for arguments in [["mode": "700"], ["gid": "7"]] {
+            #expect(try run("subvolume create", arguments).errno == 0)
+            #expect(try run("subvolume snapshot create", ["snap_name": "s"]).errno == 0)
+        }
+        #expect(try run("subvolume info").report?.json.contains(#""uid":5,"gid":7,"mode":16832"#) == true)
+        #expect(try run("clone status", ["clone_name": "v"]).message.contains("not allowed on subvolume"))
     }
 }

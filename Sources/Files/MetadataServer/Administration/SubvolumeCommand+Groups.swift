@@ -108,12 +108,14 @@ extension SubvolumeCommand {
         throw FileError(EDQUOT, "subvolume group '\(name)' has reached its quota: resize it, or remove files")
     }
 
-    /// Accepts the settings that describe what happens anyway.
+    /// Accepts the settings that leave the choice of the rank to the server. It stores nothing.
     func pinGroup() throws {
         _ = try group(try name("group_name"))
         switch (arguments["pin_type"], arguments["pin_setting"]?.lowercased() ?? "") {
         case ("distributed", "1"), ("distributed", "true"), ("export", "-1"): return
-        case ("random", let setting) where Double(setting) == 0: return
+        case ("distributed", "0"), ("distributed", "false"): return
+        case ("export", "0") where core.fileSystem?.wantedRanks == 1: return
+        case ("random", let setting) where Double(setting).map((0.0...1.0).contains) == true: return
         default:
             throw FileError(
                 ENOTSUP,

@@ -23,9 +23,11 @@ extension SubvolumeCommand {
             ?? present
     }
 
+    /// As in Ceph, an existing snapshot is not an error, because drivers repeat the command.
     func createSnapshot() throws {
-        let subvolume = try complete()
-        _ = try core.takeSnapshot(try name("snap_name"), of: subvolume, by: operation)
+        let (subvolume, name) = (try complete(), try name("snap_name"))
+        guard !subvolume.snapshots.contains(where: { $0.name == name }) else { return }
+        _ = try core.takeSnapshot(name, of: subvolume, by: operation)
         core.announceSnapshots(of: subvolume.id)
     }
 
@@ -79,7 +81,10 @@ extension SubvolumeCommand {
 
     func cloneStatus() throws -> CephReport {
         let clone = try subvolume("clone_name")
-        guard let origin = clone.source else { throw FileError(ENOTSUP, "subvolume '\(clone.name)' is no clone") }
+        guard let origin = clone.source else {
+            // Manila deletes a share only if it finds the text "not allowed on subvolume".
+            throw FileError(ENOTSUP, "this command is not allowed on subvolume '\(clone.name)', which is not a clone")
+        }
         let failure = clone.failure == EINTR ? "canceled" : "failed"
         var status: JSONFields = [
             "state": clone.state == .cloning ? "in-progress" : clone.state == .failed ? failure : "complete"

@@ -66,7 +66,7 @@ struct SubvolumeCommand {
         case "subvolumegroup resize": return try resizeGroup()
         case "subvolumegroup create":
             if let size = try size("size") { try setQuota(ofGroup: try name("group_name"), to: size) }
-            _ = try createGroup(try name("group_name"), like: try directory())
+            try applyOwnerAndMode(to: try createGroup(try name("group_name"), like: try directory()))
         case "subvolumegroup ls": return Self.names(try groups())
         case "subvolumegroup exist":
             return Self.value(try groups().isEmpty ? "no subvolumegroup exists" : "subvolumegroup exists")
@@ -120,8 +120,8 @@ struct SubvolumeCommand {
         return size
     }
 
-    /// A new directory with the owner and the mode of the arguments.
-    func directory() throws -> Inode {
+    /// A new directory with the owner and the mode of the arguments. `owner` supplies the default uid and gid.
+    func directory(owner: Inode? = nil) throws -> Inode {
         func number(_ key: String, radix: Int = 10, upTo limit: UInt32 = .max) throws -> UInt32? {
             guard let text = arguments[key], !text.isEmpty else { return nil }
             guard let value = UInt32(text, radix: radix), value <= limit else {
@@ -132,8 +132,18 @@ struct SubvolumeCommand {
         }
         let mode = try number("mode", radix: 8, upTo: 0o7777) ?? 0o755
         return Inode(
-            mode: S_IFDIR | mode, uid: try number("uid") ?? 0, gid: try number("gid") ?? 0,
+            mode: S_IFDIR | mode, uid: try number("uid") ?? owner?.uid ?? 0, gid: try number("gid") ?? owner?.gid ?? 0,
             time: core.environment.wallNanoseconds)
+    }
+
+    /// Applies the owner and the mode that the arguments give to an existing directory.
+    func applyOwnerAndMode(to number: InodeNumber) throws {
+        let old = try tree.existingInode(number)
+        var new = try directory(owner: old)
+        if arguments["mode"] ?? "" == "" { new.mode = old.mode }
+        guard (new.mode, new.uid, new.gid) != (old.mode, old.uid, old.gid) else { return }
+        try core.require(Operation.Need(inode: number, fromAll: [.cacheOwner, .changeOwner]), for: operation)
+        try core.change(number, at: new.born, by: operation) { ($0.mode, $0.uid, $0.gid) = (new.mode, new.uid, new.gid) }
     }
 
     func find(_ name: Name, in group: Name) -> Subvolume? { tree.subvolumes(named: name, in: group).first }
@@ -186,7 +196,7 @@ struct SubvolumeCommand {
 
     // MARK: Subvolumes
 
-    /// An existing subvolume is not an error, and gets the new size.
+    /// An existing subvolume is not an error, and gets the given size, owner and mode.
     private func create() throws -> Outcome {
         let (name, group, size) = (try name("sub_name"), try groupName, try size("size"))
         let isIsolated = arguments["namespace_isolated"] != nil
@@ -200,14 +210,16 @@ struct SubvolumeCommand {
                 try tree.path(of: existing.root) == $0.split(separator: "/").map { Bytes(String($0)) }
             }) ?? true
         else { throw FileError(EEXIST, "subvolume '\(name)' exists with another path, or without isolation") }
+        try applyOwnerAndMode(to: existing.root)
         if let size { try setQuota(of: existing, to: size) }
         return .done(nil)
     }
 
     private func createNew(at rank: Int, namespace: Name = "") throws -> Outcome {
         let isIsolated = arguments["namespace_isolated"] != nil
+        let owner = try groupName == Self.defaultGroup ? nil : tree.existingInode(group(groupName).number)
         var new = try add(
-            try name("sub_name"), to: try groupName, at: arguments["path"], root: try directory(), isIsolated: isIsolated)
+            try name("sub_name"), to: try groupName, at: arguments["path"], root: try directory(owner: owner), isIsolated: isIsolated)
         if isIsolated, !namespace.isEmpty { new.namespace = namespace }
         new.quotaBytes = try size("size") ?? 0
         try tree.put(new)
@@ -301,7 +313,8 @@ struct SubvolumeCommand {
         let (subvolume, size) = (try complete(), try size("new_size") ?? 0),
             used = try tree.usage(of: subvolume.id).bytes
         guard arguments["no_shrink"] == nil || size == 0 || size >= used else {
-            throw FileError(EINVAL, "subvolume '\(subvolume.name)' uses \(used) bytes: give at least that size")
+            // Manila looks for the text "would be lesser than".
+            throw FileError(EINVAL, "the quota would be lesser than the \(used) bytes that subvolume '\(subvolume.name)' uses: give at least that size")
         }
         try setQuota(of: subvolume, to: size)
         return Self.resizeReport(used, quota: size)
