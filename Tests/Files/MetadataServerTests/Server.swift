@@ -59,7 +59,7 @@ final class Server: ServerEnvironment {
     }
 
     func listData(
-        from position: ListingPosition, prefix: String, then: @escaping (Int32, [ObjectName], ListingPosition?) -> Void
+        from position: ListingPosition, prefix: String, at snap: SnapID, then: @escaping (Int32, [ObjectName], ListingPosition?) -> Void
     ) {
         post("listing") { [world] in
             let rest = world.data.keys.sorted().dropFirst(Int(position.reversedHash))

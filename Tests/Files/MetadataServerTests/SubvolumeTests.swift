@@ -138,4 +138,18 @@ import Wire
         #expect(try run("subvolume info").report?.json.contains(#""uid":5,"gid":7,"mode":16832"#) == true)
         #expect(try run("clone status", ["clone_name": "v"]).message.contains("not allowed on subvolume"))
     }
+
+    @Test func cloneOfASparseFileReadsOnlyTheObjectsThatExist() throws {
+        let world = World(Seeded(seed: 1)), client = world.addClient()
+        try world.command("fs subvolume create", ["sub_name": "v", "path": "/v"])
+        let inode = try client.call(.mknod, "v/file").inode
+        client.forgetAll()
+        world.data[inode.objectName(25_599)] = .init(data: [1])
+        world.restart { try $0.update(inode) { ($0.size, $0.reach) = (100 << 30, 100 << 30) } }
+        let arguments = ["sub_name": "v", "snap_name": "s", "target_sub_name": "copy", "path": "/copy"]
+        for command in ["create", "clone"] { try world.command("fs subvolume snapshot \(command)", arguments) }
+        world.run(seconds: 5)
+        let copy = try client.call(.getattr, "copy/file").inode
+        #expect(world.data[copy.objectName(25_599)]?.data == [1] && world.dataRequests < 10)
+    }
 }

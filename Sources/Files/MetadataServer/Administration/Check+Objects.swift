@@ -10,7 +10,7 @@ extension Check {
     /// A position of nil ends it.
     func checkObjects(from position: ListingPosition?, then done: @escaping () -> Void) {
         guard let position else { return done() }
-        core.environment.listData(from: position, prefix: "") { [self] errno, names, next in
+        core.environment.listData(from: position, prefix: "", at: .head) { [self] errno, names, next in
             guard errno == 0 else {
                 note("the data pool cannot be listed: \(String(cString: strerror(errno)))")
                 return done()

@@ -173,35 +173,56 @@ extension MetadataCore {
                 }
             } then: { [self] error in
                 guard error == nil else { return next(error) }
-                let objects = files(in: rows).filter { $0.inode.links > 0 }.lazy.flatMap { file in
-                    (0..<Self.wholeObjects(min(file.inode.size, file.inode.reach)) / FileLimits.objectSize).lazy.map {
-                        (
-                            file: file.number, index: $0,
-                            length: min(file.inode.size - $0 * FileLimits.objectSize, FileLimits.objectSize)
-                        )
-                    }
+                let copies = files(in: rows).filter { $0.inode.links > 0 }.map {
+                    FileCopy($0.inode, from: $0.number, to: counterpart($0.number))
                 }
                 store.whenDurable { [self] in
-                    runConcurrently(objects, limit: 8) { [self] part, copied in
-                        let (from, to) = (
-                            object(part.index, of: part.file, in: source, at: SnapID(snapshot.id)),
-                            object(part.index, of: counterpart(part.file), in: clone)
-                        )
-                        environment.perform([.read(offset: 0, length: UInt32(part.length))], onData: from) {
-                            [self] errno, outputs in
-                            guard errno == 0, let data = outputs.first, !data.isAllZero else {
-                                return copied(errno == ENOENT ? 0 : errno)
-                            }
-                            guard tree.subvolumes[clone.id]?.state == .cloning else { return copied(EINTR) }
-                            environment.perform([.writeFull(data: data)], onData: to) { errno, _ in copied(errno) }
-                        }
-                    } then: { errno in
-                        next(errno == 0 ? nil : FileError(errno))
-                    }
+                    copyData(copies, from: source, at: SnapID(snapshot.id), to: clone) { next($0 == 0 ? nil : FileError($0)) }
                 }
             }
         } then: { error in
             finish(error, usage)
+        }
+    }
+
+    private final class FileCopy {
+        let (source, target): (InodeNumber, InodeNumber)
+        let size: UInt64
+        let range: Range<UInt64>
+        /// The indexes in `range` whose objects may exist.
+        var objects: AnyCollection<UInt64>
+
+        init(_ inode: Inode, from source: InodeNumber, to target: InodeNumber) {
+            (self.source, self.target, size) = (source, target, inode.size)
+            range = 0..<MetadataCore.wholeObjects(min(inode.size, inode.reach)) / FileLimits.objectSize
+            objects = AnyCollection(range)
+        }
+    }
+
+    private func copyData(
+        _ files: [FileCopy], from source: Subvolume, at snap: SnapID, to clone: Subvolume,
+        then done: @escaping (Int32) -> Void
+    ) {
+        func copy(_ part: (file: FileCopy, index: UInt64), then copied: @escaping (Int32) -> Void) {
+            let from = object(part.index, of: part.file.source, in: source, at: snap)
+            let to = object(part.index, of: part.file.target, in: clone)
+            let length = min(part.file.size - part.index * FileLimits.objectSize, FileLimits.objectSize)
+            environment.perform([.read(offset: 0, length: UInt32(length))], onData: from) { [self] errno, outputs in
+                guard tree.subvolumes[clone.id]?.state == .cloning else { return copied(EINTR) }
+                guard errno == 0, let data = outputs.first, !data.isAllZero else {
+                    return copied(errno == ENOENT ? 0 : errno)
+                }
+                environment.perform([.writeFull(data: data)], onData: to) { errno, _ in copied(errno) }
+            }
+        }
+        runConcurrently(files.filter { $0.range.count >= FileWork.listedObjects }, limit: 4) { [self] file, listed in
+            findObjects(file.range, of: file.source, in: source, at: snap) {
+                file.objects = $0
+                listed(0)
+            }
+        } then: { _ in
+            let parts = files.lazy.flatMap { file in file.objects.lazy.map { (file: file, index: $0) } }
+            runConcurrently(parts, limit: 8, copy, then: done)
         }
     }
 

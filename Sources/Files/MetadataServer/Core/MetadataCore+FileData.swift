@@ -78,7 +78,7 @@ extension MetadataCore {
         then done: @escaping (Int32) -> Void
     ) {
         let end = inode.isRegular ? max(first, inode.reach / FileLimits.objectSize, 1) : first
-        func remove(_ indexes: some Collection<UInt64>) {
+        findObjects(first..<end, of: number, in: subvolume) { [self] indexes in
             runConcurrently(
                 indexes, limit: FileWork.requests,
                 { [self] index, removed in
@@ -87,16 +87,24 @@ extension MetadataCore {
                     }
                 }, then: done)
         }
-        guard end - first >= FileWork.listedObjects else { return remove(first..<end) }
-        // The file may be sparse. In a large pool, the listing gives up before it costs more than it can save.
+    }
+
+    /// Calls back with the indexes in `range` whose objects may exist. For a short range, that is all of them, at once.
+    ///
+    /// A long range may be sparse, so it lists the pool. The listing stops before it costs more than it can save.
+    func findObjects(
+        _ range: Range<UInt64>, of number: InodeNumber, in subvolume: Subvolume, at snap: SnapID = .head,
+        then done: @escaping (AnyCollection<UInt64>) -> Void
+    ) {
+        guard range.count >= FileWork.listedObjects else { return done(AnyCollection(range)) }
         let prefix = String(object(0, of: number, in: subvolume).fullName.dropLast(8))
-        var (found, pages) = ([UInt64](), (end - first) / UInt64(FileWork.requests))
+        var (found, pages) = ([UInt64](), range.count / FileWork.requests)
         func list(from position: ListingPosition) {
-            environment.listData(from: position, prefix: prefix) { errno, names, next in
+            environment.listData(from: position, prefix: prefix, at: snap) { errno, names, next in
                 found += names.compactMap { UInt64(String(decoding: $0.bytes.suffix(8), as: UTF8.self), radix: 16) }
                 pages -= 1
-                guard errno == 0, pages > 0 else { return remove(first..<end) }
-                if let next { list(from: next) } else { remove(found.filter { $0 >= first }) }
+                guard errno == 0, pages > 0 else { return done(AnyCollection(range)) }
+                if let next { list(from: next) } else { done(AnyCollection(found.filter(range.contains))) }
             }
         }
         list(from: ListingPosition(0))

@@ -17,7 +17,7 @@ package protocol ServerEnvironment: StoreEnvironment {
     /// Calls back with an errno and some names of the data pool's objects, with their namespaces. `next` is where to go
     /// on, or nil at the end.
     func listData(
-        from position: ListingPosition, prefix: String,
+        from position: ListingPosition, prefix: String, at snap: SnapID,
         then: @escaping (Int32, [ObjectName], _ next: ListingPosition?) -> Void)
     /// Has a rank execute a command. It may do so even if the result says that it has not answered, and even later.
     func call(

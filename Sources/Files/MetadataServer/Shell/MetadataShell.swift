@@ -148,11 +148,11 @@ extension MetadataShell: ServerEnvironment {
     }
 
     func listData(
-        from position: ListingPosition, prefix: String,
+        from position: ListingPosition, prefix: String, at snap: SnapID,
         then done: @escaping (Int32, [ObjectName], ListingPosition?) -> Void
     ) {
         call { [pool = pools?.dataPool] in
-            try await pool?.list(from: position, prefix: Bytes(prefix), at: .head)
+            try await pool?.list(from: position, prefix: Bytes(prefix), at: snap)
         } then: { result in
             guard case .success(let listing?) = result else { return done(EIO, [], nil) }
             done(0, listing.names, listing.next)
