@@ -16,6 +16,11 @@ package enum FileLimits {
     package static let snapshots = 1000
     /// The bytes of a subvolume's record, with its snapshots and their values.
     package static let subvolumeRecord = 512 << 10
+
+    /// Rounds a size up to a multiple of `objectSize`.
+    package static func wholeObjects(_ size: UInt64) -> UInt64 {
+        (size + objectSize - 1) / objectSize * objectSize
+    }
 }
 
 /// Why an operation on a file system fails.

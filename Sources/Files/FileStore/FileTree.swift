@@ -25,9 +25,10 @@ package final class FileTree {
     /// Receives a description of each row that cannot be read.
     package var reportDamage: (String) -> Void = { _ in }
 
-    /// The store must be open.
-    package init(_ store: RowStore) throws {
-        self.store = store
+    package init(_ store: RowStore) { self.store = store }
+
+    /// Decodes the records of the subvolumes. Call it once, after the store has opened.
+    package func load() throws {
         for row in try store.rows(from: RowKey.subvolumes, prefix: RowKey.subvolumes, limit: .max) {
             let subvolume = try Subvolume(json: row.value)
             remember(subvolume.id, subvolume)
@@ -67,6 +68,16 @@ package final class FileTree {
     package func placements(named name: Name, in group: Name) -> [Placement] {
         placements.values.filter { $0.name == name && $0.group == group && $0.state != .removing }
             .sorted { $0.id > $1.id }
+    }
+
+    /// The oldest first, with those from before a restore in place.
+    package func snapshotNames(of subvolume: Subvolume) -> [Name] {
+        subvolumes(named: subvolume.name, in: subvolume.group).reversed().flatMap { $0.snapshots.map(\.name) }
+    }
+
+    package func pendingClones(of snapshot: Subvolume.Snapshot, in subvolume: Subvolume) -> [Subvolume] {
+        let source = Subvolume.Source(subvolume: subvolume.id, snap: snapshot.id)
+        return subvolumes.values.filter { $0.state == .cloning && $0.source == source }.sorted { $0.id < $1.id }
     }
 
     package func subvolumeID(of number: InodeNumber) -> UInt32? { owners[number.range] }

@@ -96,7 +96,8 @@ final class World {
             store.open(rank: rank, mayCreate: false) { isOpen = true }
             run { isOpen }
             #expect(throws: Never.self) {
-                let tree = try FileTree(store)
+                let tree = FileTree(store)
+                try tree.load()
                 try tree.transaction { try change(tree) }
             }
             store.whenDurable { isDurable = true }

@@ -114,7 +114,7 @@ final class Check {
     }
 
     private func run(_ ids: ArraySlice<UInt32>, then done: @escaping () -> Void) {
-        if let finished = subvolume { core.maintain(finished) }
+        if let finished = subvolume { core.subvolumeWorker.maintain(finished) }
         (subvolume, tally) = (ids.first, Tally())
         guard let id = ids.first else { return done() }
         var (checked, recorded): (Subvolume?, Usage) = (nil, Usage())
@@ -136,11 +136,11 @@ final class Check {
         }
     }
 
-    private func check(_ subvolume: Subvolume, _ recorded: Usage, then done: @escaping MetadataCore.Completion) {
+    private func check(_ subvolume: Subvolume, _ recorded: Usage, then done: @escaping Completion) {
         let prefixes = [RowKey.Kind.entry, .inode].flatMap { kind in
             subvolume.ranges.map { RowKey.rows(kind, ofRange: $0) }
         }
-        core.scan(prefixes[...], at: generation) { [self] rows, next in
+        core.scheduler.scan(prefixes[...], at: generation) { [self] rows, next in
             // Each row is counted once, however often the operation runs.
             var rest = rows[...]
             core.perform { [self] _ in
@@ -200,7 +200,7 @@ final class Check {
             return note("the name '\(String(name))' in directory \(directory) has no inode, or no directory") {
                 [self] operation in
                 guard try isUnchanged(row.key) else { return false }
-                try core.require(.entries(of: directory), for: operation)
+                try core.capabilities.require(.entries(of: directory), for: operation)
                 try tree.set(name, in: directory, to: nil)
                 return true
             }
@@ -239,8 +239,8 @@ final class Check {
         if place != nil { faults.append("records a wrong parent") }
         guard !faults.isEmpty else { return }
         note("inode \(number) " + faults.joined(separator: ", and ")) { [self] operation in
-            guard try isUnchanged(row.key), !core.fileWork.inodes.contains(number) else { return false }
-            try core.require(.entries(of: number), .links(of: number), for: operation)
+            guard try isUnchanged(row.key), !core.fileData.busyInodes.contains(number) else { return false }
+            try core.capabilities.require(.entries(of: number), .links(of: number), for: operation)
             try core.change(number, at: inode.changed, by: operation) { inode in
                 (inode.links, inode.files, inode.subdirectories) = (
                     names > 0 ? names : inode.links, contents.files, contents.subdirectories
@@ -261,7 +261,7 @@ final class Check {
                     by: operation)
                 let name = Bytes(number.description)
                 guard try tree.entry(name, in: directory) == nil else { return false }
-                try core.require(.entries(of: directory), .links(of: number), for: operation)
+                try core.capabilities.require(.entries(of: directory), .links(of: number), for: operation)
                 try core.change(number, at: time, by: operation) { $0.links = 1 }
                 try core.addEntry(name, in: directory, for: number, at: time, by: operation)
                 return true

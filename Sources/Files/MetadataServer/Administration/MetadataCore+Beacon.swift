@@ -10,11 +10,11 @@ extension MetadataCore {
         var beacon = MetadataBeacon(server: server)
         (beacon.state, beacon.knownEpoch) = (state, fileSystem?.epoch ?? 0)
         (beacon.running, beacon.results) = (commands.running.sorted(), commands.results)
-        guard let name = fileSystem?.name, openTree != nil else { return beacon }
-        (beacon.statistics, beacon.usedRanks) = (statistics, placing.usedRanks)
+        guard let name = fileSystem?.name, isOpen else { return beacon }
+        (beacon.statistics, beacon.usedRanks) = (statistics, balancer.usedRanks)
         beacon.problems = damage.map { .init(.damage, "\(name): \($0)") }
         beacon.problems += waits(longerThan: sessionTimeout).map { .init(.lateRelease, "\(name): \($0)") }
-        for session in sessionsInOrder where !mayGetCapability(session) {
+        for session in sessions.sortedByID where !capabilities.mayGetCapability(session) {
             beacon.problems.append(
                 .init(.recall, "\(name): \(session.name) keeps \(session.inodes.count) inodes, and can open no more"))
         }
@@ -37,7 +37,7 @@ extension MetadataCore {
             sessions.count, capabilities.count, store.cachedBytes
         )
         (figures.requests, figures.waitingRequests) = (
-            answeredRequests, sessions.values.reduce(0) { $0 + $1.requests.count }
+            answeredRequests, sessions.all.reduce(0) { $0 + $1.requests.count }
         )
         for subvolume in tree.subvolumes.values where subvolume.state != .removing {
             guard let usage = try? tree.usage(of: subvolume.id) else { continue }
@@ -45,14 +45,14 @@ extension MetadataCore {
         }
         figures.removals = tree.subvolumes.values.count { $0.state == .removing }
         figures.waits =
-            waits(longerThan: 1000) + (stalledMoves + delayedRemovals.values.sorted()).prefix(20)
+            waits(longerThan: 1000) + (balancer.stalledMoves + subvolumeWorker.delayedRemovals.values.sorted()).prefix(20)
             + absent.sorted().prefix(20).compactMap { sessions[$0].map { "all wait for \($0.name) to reconnect" } }
         return figures
     }
 
     /// The oldest request of a client, and what it waits for. Programs may wait for each other's locks for any time.
     package var oldestWait: DaemonReport.Wait? {
-        let requests = sessions.values.lazy.flatMap(\.requests.values).filter { !$0.hasWaitedForLock }
+        let requests = sessions.all.lazy.flatMap(\.requests.values).filter { !$0.hasWaitedForLock }
         guard let oldest = requests.min(by: { $0.arrival < $1.arrival }) else { return nil }
         let reason = "\(oldest.session?.name ?? "") waits for \(cause(of: oldest))"
         return .init(seconds: (now - oldest.arrival) / 1000, reason: reason)
@@ -63,7 +63,7 @@ extension MetadataCore {
             if let holder = capabilities[need.inode].first(where: { $0.has != $0.meant }) {
                 return "\(holder.session.name) to release \(shortPath(of: need.inode))"
             }
-            if fileWork.inodes.contains(need.inode) { return "the objects of \(shortPath(of: need.inode))" }
+            if fileData.busyInodes.contains(need.inode) { return "the objects of \(shortPath(of: need.inode))" }
         }
         return "the server: see `nacre fs status`"
     }
@@ -79,7 +79,7 @@ extension MetadataCore {
             let wanting = capabilities[capability.inode].filter {
                 !$0.meant.isSuperset(of: $0.wanted.intersection([.read, .write]))
             }
-            let others = ((waiting[capability.inode] ?? []).compactMap(\.session) + wanting.map(\.session)).filter {
+            let others = (capabilities.operations(waitingFor: capability.inode).compactMap(\.session) + wanting.map(\.session)).filter {
                 $0 !== capability.session
             }
             let names = Set(others.map(\.name)).sorted().prefix(5).joined(separator: ", ")

@@ -19,7 +19,7 @@ struct ClientSummary: Report {
 /// `fs client ls` and `fs client evict`. A client has a session with each rank that it has used.
 extension MetadataCore {
     var clientSummaries: [ClientSummary] {
-        sessionsInOrder.map { session in
+        sessions.sortedByID.map { session in
             let state =
                 if session.afterEviction != nil { "killing" } else if absent.contains(session.id) {
                     "reconnecting"

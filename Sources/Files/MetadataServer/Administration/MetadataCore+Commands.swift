@@ -4,6 +4,9 @@ import Glibc
 import Reports
 import Wire
 
+/// Receives the result of a command.
+typealias Answer = (CephReport?, FileError?) -> Void
+
 /// The commands that the monitors have passed on.
 struct CommandState {
     /// Those that wait for the end of a takeover.
@@ -46,12 +49,12 @@ extension MetadataCore {
             }
         case (_, .clients): answer(CephReport(encoding: clientSummaries), nil)
         case (_, .subvolumes): summarizeSubvolumes(arguments, then: answer)
-        case (_, .survey): survey(Int(arguments["sender"] ?? "") ?? 0) { answer(nil, nil) }
+        case (_, .survey): balancer.survey(Int(arguments["sender"] ?? "") ?? 0) { answer(nil, nil) }
         case (_, let stage?) where stage != .record:
             guard let placement = try? Placement(json: Bytes(arguments["placement"] ?? "")) else {
                 return answer(nil, FileError(EINVAL, "the placement cannot be read"))
             }
-            transfer(stage, placement, then: answer)
+            transfer.execute(stage, placement, then: answer)
         default:
             execute(words, arguments) { report, error in
                 let isForced = error?.errno == ENOENT && words.hasSuffix(" rm") && arguments["force"] != nil
@@ -84,45 +87,22 @@ extension MetadataCore {
             tree.updateGroupLimits()
             switch outcome {
             case .done(let report): answer(report, nil)
-            case .moving(let id, let destination): finishMove(of: id, to: destination, then: answer)
+            case .moving(let id, let destination): balancer.finishMove(of: id, to: destination, then: answer)
             case .elsewhere(let placement) where words == SubvolumeCommand.cloneWords:
-                pass(RankCall.record.rawValue, arguments, to: placement) { [self] result in
+                balancer.pass(RankCall.record.rawValue, arguments, to: placement) { [self] result in
                     switch result.decoded(Subvolume.self) {
                     case .success(let record): execute(words, arguments, source: record, then: answer)
                     case .failure(let error): answer(nil, error)
                     }
                 }
             case .elsewhere(let placement):
-                pass(words, arguments, to: placement) { [self] result in
+                balancer.pass(words, arguments, to: placement) { [self] result in
                     guard SubvolumeCommand.summaryChanges.contains(words) else {
                         return answer(result.report, result.error)
                     }
-                    survey(placement.rank) { answer(result.report, result.error) }
+                    balancer.survey(placement.rank) { answer(result.report, result.error) }
                 }
             }
-        }
-    }
-
-    private func pass(
-        _ words: String, _ arguments: [String: String], to placement: Placement,
-        then done: @escaping (MetadataBeacon.CommandResult) -> Void
-    ) {
-        placing.commands[placement.id, default: 0] += 1
-        call(rank: placement.rank, words, arguments) { [self] result in
-            placing.commands[placement.id] = placing.commands[placement.id].flatMap { $0 > 1 ? $0 - 1 : nil }
-            done(result)
-        }
-    }
-
-    private func finishMove(of id: UInt32, to destination: Int, then answer: @escaping Answer) {
-        perform { [self] operation in
-            try awaitMove(of: id, operation)
-            guard tree.placements[id]?.rank ?? 0 != destination, let error = placing.obstacles[id]?.error else {
-                return
-            }
-            throw FileError(error.errno, "the subvolume cannot move: \(error)")
-        } then: {
-            answer(nil, $0)
         }
     }
 
@@ -136,5 +116,28 @@ extension MetadataCore {
                     report: report ?? CephReport(JSONText(json: ""), text: "")))
             environment.requestBeacon()
         }
+    }
+
+    /// Why a subvolume cannot leave this rank now, or nil if it can.
+    func obstacle(toMoving subvolume: Subvolume) throws -> String? {
+        let isInside = { [tree] (number: InodeNumber) in tree.subvolumeID(of: number) == subvolume.id }
+        if let user = capabilities.holder(where: { isInside($0.inode) }) {
+            guard silence(of: user) < staleTimeout else {
+                evict(user, "it is silent, and keeps a subvolume from moving")
+                return "\(user.name) is silent, and is being evicted: try again"
+            }
+            return "\(user.name) uses it, or has files of it cached: unmount it there"
+        }
+        if isFull { return "a pool of the file system is full: free space first" }
+        let isCloned = subvolume.snapshots.contains { !tree.pendingClones(of: $0, in: subvolume).isEmpty }
+        if isCloned || subvolume.state == .cloning { return "a clone is being copied: try again later" }
+        let hasWork = try subvolume.ranges.map(RowKey.work(inRange:)).contains {
+            try !store.rows(from: $0, prefix: $0, limit: 1).isEmpty
+        }
+        let isBusy =
+            hasWork || subvolume.state == .removing || subvolumeWorker.busySubvolumes.contains(subvolume.id)
+            || commands.check?.subvolume == subvolume.id || fileData.busyInodes.contains(where: isInside)
+            || capabilities.awaitedInodes.contains(where: isInside)
+        return isBusy ? "it is being checked, or files are being removed: try again later" : nil
     }
 }

@@ -38,9 +38,9 @@ extension SubvolumeCommand {
         guard try tree.isEmpty(number), members(of: name).isEmpty else {
             throw FileError(ENOTEMPTY, "subvolume group '\(name)' is not empty: remove its subvolumes first")
         }
-        try core.require(.entries(of: parent), .links(of: number), for: operation)
+        try core.capabilities.require(.entries(of: parent), .links(of: number), for: operation)
         try tree.setQuota(ofGroup: name, to: nil)
-        core.placing.surveys = [:]
+        core.balancer.pollAllRanksSoon()
         try core.removeEntry(
             Bytes(name.text), in: parent, of: number, at: core.environment.wallNanoseconds, by: operation)
     }
@@ -74,7 +74,7 @@ extension SubvolumeCommand {
         guard GroupQuota.fitInOneCall(try tree.groupQuotas()) else {
             throw FileError(ENOSPC, "too many subvolume groups have a quota: remove one")
         }
-        core.placing.surveys = [:]
+        core.balancer.pollAllRanksSoon()
         return try tree.totalUsage(of: quota)
     }
 
@@ -83,9 +83,9 @@ extension SubvolumeCommand {
         let members = tree.placements.values.filter { $0.group == name }
         guard !members.isEmpty else { return [:] }
         guard let sizes = try operation.remoteSizes?.get() else {
-            core.fetchSizes(of: members) { [core, operation] in
+            core.balancer.fetchSizes(of: members) { [core, operation] in
                 operation.remoteSizes = $0
-                core.enqueue(operation)
+                core.scheduler.enqueue(operation)
             }
             throw Operation.Blocked()
         }

@@ -9,7 +9,7 @@ extension SubvolumeCommand {
     private func snapshotIndex(in subvolume: Subvolume) throws -> Int {
         let name = try name("snap_name")
         guard let index = subvolume.snapshots.firstIndex(where: { $0.name == name }) else {
-            throw MetadataCore.noSnapshot(name)
+            throw SnapshotManager.noSnapshot(name)
         }
         return index
     }
@@ -27,19 +27,19 @@ extension SubvolumeCommand {
     func createSnapshot() throws {
         let (subvolume, name) = (try complete(), try name("snap_name"))
         guard !subvolume.snapshots.contains(where: { $0.name == name }) else { return }
-        _ = try core.takeSnapshot(name, of: subvolume, by: operation)
-        core.announceSnapshots(of: subvolume.id)
+        _ = try core.snapshots.takeSnapshot(name, of: subvolume, by: operation)
+        core.snapshots.announceSnapshots(of: subvolume.id)
     }
 
     func removeSnapshot() throws {
         let subvolume = try ownerOfSnapshot()
-        try core.removeSnapshot(try name("snap_name"), of: subvolume, by: operation)
-        core.announceSnapshots(of: subvolume.id)
+        try core.snapshots.removeSnapshot(try name("snap_name"), of: subvolume, by: operation)
+        core.snapshots.announceSnapshots(of: subvolume.id)
     }
 
     func snapshotInfo() throws -> CephReport {
         let subvolume = try ownerOfSnapshot(), snapshot = subvolume.snapshots[try snapshotIndex(in: subvolume)]
-        let clones = core.pendingClones(of: snapshot, in: subvolume).map { ["name": $0.name] as JSONFields }
+        let clones = tree.pendingClones(of: snapshot, in: subvolume).map { ["name": $0.name] as JSONFields }
         let fields: JSONFields = [
             "created_at": Self.time(snapshot.created), "data_pool": dataPool,
             "has_pending_clones": clones.isEmpty ? "no" : "yes",
@@ -75,8 +75,8 @@ extension SubvolumeCommand {
         (clone.quotaBytes, clone.quotaFiles) = (source.quotaBytes, source.quotaFiles)
         clone.ranges += try source.ranges.dropFirst().map { _ in try tree.newRange() }
         try tree.put(clone)
-        core.maintain(clone.id)
-        return try core.dispatch(new: clone.id, to: rank)
+        core.subvolumeWorker.maintain(clone.id)
+        return try core.balancer.dispatch(new: clone.id, to: rank)
     }
 
     func cloneStatus() throws -> CephReport {

@@ -40,7 +40,7 @@ struct SubvolumeCommand {
                     EAGAIN,
                     "subvolume '\(placement.name)' belongs to rank \(placement.rank), which has no server: start one")
             }
-            try core.awaitMove(of: placement.id, operation)
+            try core.balancer.awaitMove(of: placement.id, operation)
         }
         if words == "fs subvolume pin" { return try pin(placement) }
         if words == "fs subvolume create", let placement, placement.state == .retained {
@@ -79,7 +79,7 @@ struct SubvolumeCommand {
         case "subvolume resize": return try resize()
         case "subvolume rm": try remove()
         case "subvolume snapshot create": try createSnapshot()
-        case "subvolume snapshot ls": return Self.names(core.snapshotNames(of: try subvolume()))
+        case "subvolume snapshot ls": return Self.names(tree.snapshotNames(of: try subvolume()))
         case "subvolume snapshot info": return try snapshotInfo()
         case "subvolume snapshot rm": try removeSnapshot()
         case "clone status": return try cloneStatus()
@@ -142,7 +142,7 @@ struct SubvolumeCommand {
         var new = try directory(owner: old)
         if arguments["mode"] ?? "" == "" { new.mode = old.mode }
         guard (new.mode, new.uid, new.gid) != (old.mode, old.uid, old.gid) else { return }
-        try core.require(Operation.Need(inode: number, fromAll: [.cacheOwner, .changeOwner]), for: operation)
+        try core.capabilities.require(Operation.Need(inode: number, fromAll: [.cacheOwner, .changeOwner]), for: operation)
         try core.change(number, at: new.born, by: operation) { ($0.mode, $0.uid, $0.gid) = (new.mode, new.uid, new.gid) }
     }
 
@@ -200,7 +200,7 @@ struct SubvolumeCommand {
     private func create() throws -> Outcome {
         let (name, group, size) = (try name("sub_name"), try groupName, try size("size"))
         let isIsolated = arguments["namespace_isolated"] != nil
-        guard let existing = find(name, in: group) else { return try createNew(at: core.emptiestRank) }
+        guard let existing = find(name, in: group) else { return try createNew(at: core.balancer.emptiestRank) }
         if existing.state == .retained { return try recreate(at: 0, namespace: existing.namespace) }
         guard existing.state == .complete else {
             throw FileError(EEXIST, "subvolume '\(name)' exists as an unfinished clone: remove it first")
@@ -223,7 +223,7 @@ struct SubvolumeCommand {
         if isIsolated, !namespace.isEmpty { new.namespace = namespace }
         new.quotaBytes = try size("size") ?? 0
         try tree.put(new)
-        return try core.dispatch(new: new.id, to: rank)
+        return try core.balancer.dispatch(new: new.id, to: rank)
     }
 
     /// Creates an empty subvolume with the name of a retained one. Both must be on one rank, which lists their snapshots.
@@ -240,8 +240,8 @@ struct SubvolumeCommand {
         guard arguments["pin_type"] == "export" else {
             throw FileError(ENOTSUP, "'\(Text.short(arguments["pin_type"] ?? ""))' is no kind of pin here: give export")
         }
-        guard let rank = Int(setting), core.usableRanks.contains(rank) else {
-            let ranks = core.usableRanks.map(String.init).joined(separator: ", ")
+        guard let rank = Int(setting), core.balancer.usableRanks.contains(rank) else {
+            let ranks = core.balancer.usableRanks.map(String.init).joined(separator: ", ")
             throw FileError(
                 EINVAL, "'\(Text.short(setting))' is no active rank: give one of \(ranks), or raise max_mds")
         }
@@ -250,10 +250,10 @@ struct SubvolumeCommand {
         guard tree.subvolumes(named: name, in: group).count + tree.placements(named: name, in: group).count == 1 else {
             throw FileError(EBUSY, "subvolume '\(name)' has snapshots from before it was restored: remove them first")
         }
-        guard core.placing.commands[id] == nil else {
+        guard !core.balancer.hasForwardedCommands(for: id) else {
             throw FileError(EBUSY, "another command for the subvolume is running: try again")
         }
-        try core.beginMove(of: id, to: rank)
+        try core.balancer.beginMove(of: id, to: rank)
         return .moving(id, to: rank)
     }
 
@@ -279,7 +279,7 @@ struct SubvolumeCommand {
         guard try tree.entry(entry, in: parent) == nil else {
             throw FileError(EEXIST, "'\(String(entry))' exists in \(try core.describe(parent)): choose another name")
         }
-        try core.require(.entries(of: parent), for: operation)
+        try core.capabilities.require(.entries(of: parent), for: operation)
         var subvolume = Subvolume(id: try tree.newRange(), group: group, name: name, created: root.born)
         if isIsolated { subvolume.namespace = Name("fsvolumens_\(subvolume.id)") }
         try tree.put(subvolume)
@@ -356,7 +356,7 @@ struct SubvolumeCommand {
 
     private func remove() throws {
         var subvolume = try subvolume()
-        guard core.snapshotNames(of: subvolume).isEmpty || arguments["retain_snapshots"] != nil else {
+        guard tree.snapshotNames(of: subvolume).isEmpty || arguments["retain_snapshots"] != nil else {
             throw FileError(
                 ENOTEMPTY, "subvolume '\(subvolume.name)' has snapshots: add --retain-snapshots, or remove them")
         }
@@ -366,7 +366,7 @@ struct SubvolumeCommand {
             subvolume.formerPath = try core.describe(subvolume.root)
         }
         if core.rank == 0 {
-            try core.require(.entries(of: root.parent), for: operation)
+            try core.capabilities.require(.entries(of: root.parent), for: operation)
             try core.removeEntry(
                 root.name, in: root.parent, of: subvolume.root, unlinks: false, at: core.environment.wallNanoseconds,
                 by: operation)
@@ -382,7 +382,7 @@ struct SubvolumeCommand {
                 ($0.quotaBytes, $0.quotaFiles) = (subvolume.quotaBytes, subvolume.quotaFiles)
             }
         }
-        core.announceRemoval(of: subvolume.id)
-        core.maintain(subvolume.id)
+        core.capabilities.announceRemoval(of: subvolume.id)
+        core.subvolumeWorker.maintain(subvolume.id)
     }
 }

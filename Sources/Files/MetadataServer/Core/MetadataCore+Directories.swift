@@ -5,6 +5,17 @@ import Wire
 
 /// The changes of directories that requests and commands have in common. Callers first wait for `Need.entries`.
 extension MetadataCore {
+    /// Changes an inode on behalf of an operation, at this time.
+    func change(
+        _ number: InodeNumber, at time: UInt64, by operation: Operation, _ body: (inout Inode) throws -> Void = { _ in }
+    ) throws {
+        try tree.update(number) { inode in
+            (inode.changed, inode.changeCount) = (time, inode.changeCount &+ 1)
+            try body(&inode)
+        }
+        if !operation.changed.contains(number) { operation.changed.append(number) }
+    }
+
     /// Adds a name, and records it in the inode.
     func addEntry(
         _ name: Bytes, in directory: InodeNumber, for number: InodeNumber, at time: UInt64, by operation: Operation
@@ -84,7 +95,7 @@ extension MetadataCore {
             guard entry.isDirectory else { throw FileError(ENOTDIR, "'\(name)' exists and is no directory") }
             return entry.inode
         }
-        try require(.entries(of: parent), for: operation)
+        try capabilities.require(.entries(of: parent), for: operation)
         let inode = template ?? Inode(mode: S_IFDIR | 0o755, uid: 0, gid: 0, time: environment.wallNanoseconds)
         return try create(inode, as: Bytes(name.text), in: parent, by: operation)
     }

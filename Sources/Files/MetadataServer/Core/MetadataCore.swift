@@ -14,80 +14,70 @@ import Wire
 ///   locks meanwhile, and then runs again from its start.
 ///
 /// Events only queue work. The owner calls `endTurn` after them, which does it.
-package final class MetadataCore {
-    unowned let environment: any ServerEnvironment
-    let limits: ServerLimits
-    let store: RowStore
-    /// Nil until the store is open.
-    var openTree: FileTree?
+///
+/// This type connects the components. It also handles the life cycle of sessions, and dispatches messages and commands.
+package final class MetadataCore: ServerComponent {
+    let context: ServerContext
     package internal(set) var state = MetadataBeacon.State.standby
-    package internal(set) var fileSystem: FileSystemRecord?
-    /// While true, nothing is created.
+    /// True while a pool of the file system is full. Nothing is created then.
     package var isFull = false
+    /// True once the store is open, until `shutdown`.
+    private(set) var isOpen = false
 
-    /// By the clients' global IDs.
-    var links: [UInt64: Link] = [:]
-    var sessions: [UInt64: Session] = [:]
-    var connections: [SessionID: Link] = [:]
-    /// The sessions by their tokens, and when the tokens of sessions that were closed cleanly expire.
-    var tokens: [UInt64: Session] = [:]
-    var closedTokens: [UInt64: UInt64] = [:]
-    /// The sessions that have not reconnected yet, and the time at which they are evicted.
+    let sessions: SessionTable
+    private(set) lazy var links: LinkTable = LinkTable(context, delegate: self)
+    private(set) lazy var capabilities: CapabilityManager = CapabilityManager(
+        context, links: links, sessions: sessions, didReview: { [unowned self] in fileData.beginWork(on: $0) },
+        didRevokeFromStale: { [unowned self] in enforceRevocation(of: $0) })
+    private(set) lazy var fileData: FileDataWorker = FileDataWorker(context, sessions: sessions, capabilities: capabilities)
+    private(set) lazy var subvolumeWorker: SubvolumeWorker = SubvolumeWorker(
+        context, capabilities: capabilities, fileData: fileData,
+        isBeingChecked: { [unowned self] in commands.check?.subvolume == $0 })
+    private(set) lazy var snapshots: SnapshotManager = SnapshotManager(
+        context, links: links, sessions: sessions, capabilities: capabilities, subvolumeWorker: subvolumeWorker)
+    private(set) lazy var transfer: SubvolumeTransfer = SubvolumeTransfer(
+        context, subvolumeWorker: subvolumeWorker, reasonToStay: { [unowned self] in try obstacle(toMoving: $0) })
+    private(set) lazy var balancer: RankBalancer = RankBalancer(context) { [unowned self] name, directory, operation in
+        try capabilities.require(.entries(of: directory), for: operation)
+        try clearEntry(name, in: directory, isDirectory: true, at: environment.wallNanoseconds, by: operation)
+    }
+    var locks = LockTable()
+    var commands = CommandState()
+
+    /// During a takeover: the clients that have not reconnected yet. They are evicted at the deadline.
     var absent: Set<UInt64> = []
     var reconnectDeadline: UInt64 = 0
-    /// An epoch in which all evicted clients, and the former server, are blocklisted.
-    var barrier: UInt32 = 0
-
-    var capabilities = CapabilityTable()
-    var turns: [InodeNumber: Turn] = [:]
-    var locks = LockTable()
-    /// The operations that wait for the capabilities of each inode.
-    var waiting: [InodeNumber: [Operation]] = [:]
-    var freezes: [Freeze] = []
-    var fileWork = FileWork()
-    /// The subvolumes that a background job works on.
-    var busySubvolumes: Set<UInt32> = []
-    /// Why the files of a removed subvolume are still there.
-    var delayedRemovals: [UInt32: String] = [:]
-    var commands = CommandState()
-    var placing = PlacingState()
     /// The descriptions of rows that could not be read.
     var damage: Set<String> = []
     var answeredRequests: UInt64 = 0
-
-    var tasks: Deque<() -> Void> = []
-    /// Background work, which lets other events in between.
-    var nextTurn: [() -> Void] = []
-    private var timers: [(due: UInt64, action: () -> Void)] = []
     private var lastSecond: UInt64 = 0
 
     package init(environment: any ServerEnvironment, limits: ServerLimits = ServerLimits()) {
-        (self.environment, self.limits) = (environment, limits)
-        store = RowStore(environment: environment, limits: limits.store)
+        context = ServerContext(environment: environment, limits: limits)
+        sessions = SessionTable(context)
+        scheduler.willComplete = { [unowned self] operation in
+            capabilities.dropNeeds(of: operation)
+            snapshots.thaw(after: operation)
+            for inode in operation.changed { capabilities.review(inode) }
+        }
     }
 
-    var tree: FileTree {
-        guard let openTree else { preconditionFailure("the store is not open") }
-        return openTree
-    }
-
-    var rank: Int { store.rank }
-    var now: UInt64 { environment.nowMilliseconds }
     var sessionTimeout: UInt64 { UInt64(fileSystem?.sessionTimeout ?? 0) * 1000 }
-    var dataPool: PoolID { PoolID(fileSystem?.dataPool ?? 0) }
 
     /// Takes over a rank, or adopts the changed settings of its file system. The OSDs must refuse the former server.
     package func serve(_ record: FileSystemRecord, as rank: Int) {
-        fileSystem = record
+        context.fileSystem = record
         guard state == .standby else { return }
         let own = record.ranks[rank]
-        (state, barrier, capabilities.lastSerial) = (.replay, own.since, environment.random())
+        state = .replay
+        capabilities.start(barrier: own.since)
         store.open(rank: rank, mayCreate: !own.isFormatted) { [self] in
             do {
-                openTree = try FileTree(store)
+                try tree.load()
+                isOpen = true
                 tree.reportDamage = { [unowned self] in if damage.count < 100 { damage.insert($0) } }
                 if rank == 0, tree.subvolumes.isEmpty { try tree.transaction(createRoot) }
-                if rank > 0, !own.isFormatted { try forgetRecordedSessions() }
+                if rank > 0, !own.isFormatted { try sessions.forgetRecordedSessions() }
                 try awaitRecordedSessions()
                 if let address = own.silentAddress.flatMap({ CephAddress($0) }) {
                     takeOver(fromSilentServerAt: address)
@@ -106,42 +96,35 @@ package final class MetadataCore {
 
     /// Does the queued work, and passes its changes to the log.
     package func endTurn() {
-        guard openTree != nil else { return }
-        tasks.append(contentsOf: nextTurn)
-        nextTurn = []
-        repeat {
-            while !store.isBackedUp, let task = tasks.popFirst() { task() }
-            continueFreezes()
-        } while !tasks.isEmpty && !store.isBackedUp
-        announceQuotas()
+        guard isOpen else { return }
+        scheduler.runTasks(poll: snapshots.continueFreezes)
+        capabilities.announceQuotas()
         store.commit()
-        if !store.isBackedUp, !nextTurn.isEmpty || !tasks.isEmpty { environment.requestTurn() }
+        if scheduler.hasRunnableTasks { environment.requestTurn() }
     }
 
     /// Call it about ten times a second.
     package func tick() {
-        guard openTree != nil else { return }
+        guard isOpen else { return }
         store.renewLease()
-        let due = timers.filter { $0.due <= now }
-        timers.removeAll { $0.due <= now }
-        for timer in due { timer.action() }
-        if state == .active { scanWork() }
+        scheduler.fireTimers(now: now)
+        if state == .active { fileData.scanWork() }
         guard now - lastSecond >= 1000 else { return }
         lastSecond = now
         watchSessions()
         if state == .active { tree.updateGroupLimits() }
-        if rank == 0, state == .active { watchPlacements() }
+        if rank == 0, state == .active { balancer.watchPlacements() }
     }
-
-    func after(milliseconds: UInt64, _ action: @escaping () -> Void) { timers.append((now + milliseconds, action)) }
 
     /// Drops all state. The closures in it refer to this object.
     package func shutdown() {
-        state = .stopping
-        for session in sessions.values { (session.requests, session.link) = ([:], nil) }
-        (links, sessions, connections, tokens) = ([:], [:], [:], [:])
-        (capabilities, locks, waiting, freezes, commands) = (CapabilityTable(), LockTable(), [:], [], CommandState())
-        (tasks, nextTurn, timers, openTree, placing) = ([], [], [], nil, PlacingState())
+        (state, isOpen, locks, commands) = (.stopping, false, LockTable(), CommandState())
+        sessions.shutdown()
+        links.shutdown()
+        capabilities.shutdown()
+        snapshots.shutdown()
+        balancer.shutdown()
+        scheduler.shutdown()
         store.close()
     }
 }

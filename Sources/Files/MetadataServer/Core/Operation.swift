@@ -19,16 +19,16 @@ final class Operation {
     struct Blocked: Error {}
 
     let session: Session?
-    fileprivate let body: (Operation) throws -> Void
-    fileprivate let done: (FileError?) -> Void
+    let body: (Operation) throws -> Void
+    let done: (FileError?) -> Void
     /// These bits are not granted while it waits.
-    fileprivate(set) var needs: [Need] = []
+    var needs: [Need] = []
     /// The inodes that the current attempt has changed.
     var changed: [InodeNumber] = []
     /// When a client's request has arrived.
     var arrival: UInt64 = 0
     /// How often it has waited for rows.
-    fileprivate(set) var loads = 0
+    var loads = 0
     /// The result of its request for a snap id.
     var snap: Result<UInt64, FileError>?
     /// The sizes of subvolumes that it has requested from other ranks.
@@ -38,8 +38,8 @@ final class Operation {
     /// The lock that it asks for, and whether another one was in its way.
     var lock: (inode: InodeNumber, lock: FileLock)?
     var hasWaitedForLock = false
-    fileprivate var isQueued = false
-    fileprivate(set) var isFinished = false
+    var isQueued = false
+    var isFinished = false
 
     init(
         for session: Session? = nil, _ body: @escaping (Operation) throws -> Void,
@@ -53,106 +53,6 @@ final class Operation {
         needs.reduce([]) {
             $1.inode != inode ? $0 : $0.union($1.fromAll).union(holder === session ? [] : $1.fromOthers)
         }
-    }
-}
-
-extension MetadataCore {
-    /// Queues an operation of the server itself.
-    func perform(_ body: @escaping (Operation) throws -> Void, then done: @escaping (FileError?) -> Void = { _ in }) {
-        enqueue(Operation(body, then: done))
-    }
-
-    func enqueue(_ operation: Operation) {
-        guard !operation.isQueued else { return }
-        operation.isQueued = true
-        tasks.append { [self] in
-            operation.isQueued = false
-            run(operation)
-        }
-    }
-
-    func run(_ operation: Operation) {
-        guard !operation.isFinished else { return }
-        operation.changed = []
-        do {
-            try tree.transaction { try operation.body(operation) }
-            finish(operation, nil)
-        } catch is Operation.Blocked {
-            return
-        } catch let missing as RowsNotLoaded {
-            operation.loads += 1
-            store.whenLoaded(missing) { [self] in enqueue(operation) }
-        } catch {
-            finish(operation, error as? FileError ?? FileError(EIO, "\(error)"))
-        }
-    }
-
-    /// Ends an operation, even one that waits.
-    func finish(_ operation: Operation, _ error: FileError?) {
-        guard !operation.isFinished else { return }
-        operation.isFinished = true
-        dropNeeds(of: operation)
-        if !freezes.isEmpty { thaw(after: operation) }
-        for inode in operation.changed { review(inode) }
-        operation.done(error)
-    }
-
-    /// Throws `Blocked` unless the bits have been given up. An operation that needs the size or the content of a file
-    /// also waits for its cut, or for the search for its size.
-    func require(_ needs: Operation.Need..., for operation: Operation) throws {
-        var isBlocked = false
-        for need in needs {
-            if need.fromAll.union(need.fromOthers).overlaps(.content), let inode = try tree.inode(need.inode),
-                isUnready(inode)
-            {
-                isBlocked = true
-            }
-            for capability in capabilities[need.inode] {
-                let asked =
-                    capability.session === operation.session ? need.fromAll : need.fromAll.union(need.fromOthers)
-                if capability.has.overlaps(asked) { isBlocked = true }
-            }
-        }
-        if isBlocked { try block(operation, on: needs) }
-    }
-
-    /// The operation runs again when a client gives up bits of these inodes, or another operation stops waiting for them.
-    func block(_ operation: Operation, on needs: [Operation.Need]) throws -> Never {
-        for need in needs {
-            if !operation.needs.contains(where: { $0.inode == need.inode }) {
-                waiting[need.inode, default: []].append(operation)
-            }
-            if !operation.needs.contains(need) { operation.needs.append(need) }
-            review(need.inode)
-        }
-        throw Operation.Blocked()
-    }
-
-    /// Lets the bits that an operation has waited for be granted again.
-    func dropNeeds(of operation: Operation) {
-        for need in operation.needs {
-            waiting[need.inode]?.removeAll { $0 === operation }
-            if waiting[need.inode]?.isEmpty == true { waiting[need.inode] = nil }
-            settle(need.inode)
-        }
-        operation.needs = []
-    }
-
-    /// Bits of an inode were given up: the operations that wait for it run again, and then clients get what is free.
-    func settle(_ inode: InodeNumber) {
-        for operation in waiting[inode] ?? [] { enqueue(operation) }
-        review(inode)
-    }
-
-    /// Changes an inode on behalf of an operation, at this time.
-    func change(
-        _ number: InodeNumber, at time: UInt64, by operation: Operation, _ body: (inout Inode) throws -> Void = { _ in }
-    ) throws {
-        try tree.update(number) { inode in
-            (inode.changed, inode.changeCount) = (time, inode.changeCount &+ 1)
-            try body(&inode)
-        }
-        if !operation.changed.contains(number) { operation.changed.append(number) }
     }
 }
 

@@ -37,7 +37,7 @@ extension MetadataCore {
             return .elsewhere(base.issuer)
         }
         guard placement.state == .named else { throw FileError(ESTALE) }
-        if placement.move?.stage != .release { try awaitMove(of: placement.id, operation) }
+        if placement.move?.stage != .release { try balancer.awaitMove(of: placement.id, operation) }
         return .elsewhere(placement.rank)
     }
 
@@ -54,12 +54,6 @@ extension MetadataCore {
         guard let (root, prefix) = roots.first(where: { directories.starts(with: $0.1) }) else { return path }
         let length = min(path.text.count, prefix.reduce(0) { $0 + $1.count + 1 })
         return FileRequest.Path(root, path.text[length..<path.text.count])
-    }
-
-    /// Nil unless the inode is the root of a subvolume that another rank has.
-    func stub(of number: InodeNumber) -> InodeView? {
-        guard number.index == 1, tree.subvolumeID(of: number) == nil else { return nil }
-        return tree.placements[number.range].map { InodeView(stubOf: $0, dataPool: dataPool) }
     }
 }
 

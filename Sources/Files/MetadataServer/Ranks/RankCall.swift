@@ -58,7 +58,7 @@ extension MetadataBeacon.CommandResult {
     }
 }
 
-extension MetadataCore {
+extension ServerComponent {
     /// Calls a rank once all changes so far are durable.
     func call(
         rank: Int, _ words: String, _ arguments: [String: String] = [:],

@@ -72,7 +72,7 @@ final class DirectoryScan {
 
     private func scanNextDirectory() {
         guard let directory = pendingDirectories.popLast() else { return addRemoteSubvolumes() }
-        core.scan([RowKey.entries(of: directory)], at: generation) { [self] rows, next in
+        core.scheduler.scan([RowKey.entries(of: directory)], at: generation) { [self] rows, next in
             // The operation restarts after each cache miss, and must not count a row twice.
             var rest = rows[...]
             core.perform(
@@ -89,7 +89,7 @@ final class DirectoryScan {
     }
 
     private func addRemoteSubvolumes() {
-        core.fetchSizes(of: remoteSubvolumes) { [self] result in
+        core.balancer.fetchSizes(of: remoteSubvolumes) { [self] result in
             if case .success(let sizes) = result { for size in sizes.values { addSubvolume(size) } }
             finish(result.map { _ in totals })
         }
@@ -97,6 +97,6 @@ final class DirectoryScan {
 
     private func finish(_ result: Result<RecursiveTotals, FileError>) {
         request.totals = result
-        core.enqueue(request)
+        core.scheduler.enqueue(request)
     }
 }

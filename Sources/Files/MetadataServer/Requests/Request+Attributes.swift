@@ -36,7 +36,7 @@ extension Request {
             guard size <= CephMetadataMap.fileSizeLimit else { throw FileError(EFBIG) }
             need.fromAll.formUnion(.content)
         }
-        try core.require(need, for: operation)
+        try core.capabilities.require(need, for: operation)
         try change(number) { inode in
             if fields.contains(.mode) {
                 inode.mode = inode.type | message.argument(UInt32.self) & 0o7777
@@ -78,7 +78,7 @@ extension Request {
         if core.isFull, value != nil { throw FileError(ENOSPC) }
         values[name] = value
         let attributes = try ExtendedAttributes(values)
-        try core.require(Operation.Need(inode: number, fromOthers: .cacheAttributes), for: operation)
+        try core.capabilities.require(Operation.Need(inode: number, fromOthers: .cacheAttributes), for: operation)
         try change(number) { ($0.attributes, $0.attributesVersion) = (attributes, $0.attributesVersion &+ 1) }
         return Outcome(target: place)
     }

@@ -5,7 +5,7 @@ import Wire
 
 extension MetadataCore {
     func wakeLockRequests(_ inode: InodeNumber) {
-        for request in locks.waiting.removeValue(forKey: inode) ?? [] { enqueue(request.operation) }
+        for request in locks.waiting.removeValue(forKey: inode) ?? [] { scheduler.enqueue(request.operation) }
     }
 }
 
@@ -66,6 +66,6 @@ extension Request {
             other.lock.map { $0.inode == number && $0.lock.hasOwnerAndRange(of: lock) } ?? false
         }
         if pending.isEmpty { core.locks.undo(lock, on: number) }
-        for (_, other) in pending.sorted(by: { $0.key < $1.key }) { core.finish(other, FileError(EINTR)) }
+        for (_, other) in pending.sorted(by: { $0.key < $1.key }) { core.scheduler.finish(other, FileError(EINTR)) }
     }
 }

@@ -28,7 +28,7 @@ extension Request {
         var need = Operation.Need(inode: number)
         if asked.contains(.cacheOwner) { need.fromOthers.formUnion(.changeOwner) }
         if asked.overlaps([.cacheSize, .read]) { need.fromOthers.formUnion([.changeSize, .write]) }
-        try core.require(need, for: operation)
+        try core.capabilities.require(need, for: operation)
     }
 
     /// With the entry in the reply, the client can cache that the name is absent.
@@ -111,7 +111,7 @@ extension Request {
         let (place, directory, inode) = try find(message.path)
         guard inode.isDirectory else { throw FileError(ENOTDIR) }
         try checkState(of: directory, entering: true)
-        if place.snapshot == nil { try core.prepareListing(of: directory, for: operation, of: session) }
+        if place.snapshot == nil { try core.capabilities.prepareListing(of: directory, for: operation, of: session) }
         let (last, hash) = (message.secondPath.text, message.argument(UInt32.self, at: 14))
         let first =
             last.isEmpty
@@ -173,25 +173,11 @@ extension Request {
         var entries = listing.entries
         let place = listing.directory
         for index in entries.indices where isInSameSubvolume(entries[index].view.number, place.target ?? .none) {
-            let mayAdd = session.inodes.count < core.recallThreshold
-            try core.issue(&entries[index].view, to: session, mayWrite: place.access.contains(.write), mayAdd: mayAdd)
+            let mayAdd = session.inodes.count < core.capabilities.recallThreshold
+            try core.capabilities.issue(&entries[index].view, to: session, mayWrite: place.access.contains(.write), mayAdd: mayAdd)
         }
         return FileReply.listing(
             entries, isAtEnd: listing.isAtEnd, isWhole: listing.isWhole, isInHashOrder: listing.isInHashOrder,
             from: core.rank)
-    }
-}
-
-extension MetadataCore {
-    /// Waits until the client can get `Fs` on a directory. libcephfs caches a listing even without that bit, and would
-    /// never learn of changes. Changes that wait for the bit go first.
-    fileprivate func prepareListing(of directory: InodeNumber, for operation: Operation, of session: Session) throws {
-        guard mayGetCapability(session) || session.inodes.contains(directory) else { throw FileError(EMFILE) }
-        let need = Operation.Need(inode: directory, fromOthers: .changeSize)
-        if waiting[directory]?.contains(where: { $0.withholds(directory, from: session).contains(.cacheSize) }) == true
-        {
-            try block(operation, on: [need])
-        }
-        try require(need, for: operation)
     }
 }

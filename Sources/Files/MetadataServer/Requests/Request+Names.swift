@@ -26,9 +26,9 @@ extension Request {
         if openFlags & OpenFlag.directory != 0, !inode.isDirectory, inode.type != S_IFLNK { throw FileError(ENOTDIR) }
         if writes, inode.isDirectory { throw FileError(EISDIR) }
         if writes, inode.isRegular { try place.checkWritable() }
-        guard core.mayGetCapability(session) || session.inodes.contains(number) else { throw FileError(EMFILE) }
+        guard core.capabilities.mayGetCapability(session) || session.inodes.contains(number) else { throw FileError(EMFILE) }
         if truncates, inode.isRegular {
-            try core.require(Operation.Need(inode: number, fromAll: .content), for: operation)
+            try core.capabilities.require(Operation.Need(inode: number, fromAll: .content), for: operation)
             try change(number) { inode in
                 inode.resize(to: 0)
                 inode.modified = message.time
@@ -54,7 +54,7 @@ extension Request {
                 throw FileError(EINVAL)
             }
         }
-        guard core.mayGetCapability(session) else { throw FileError(EMFILE) }
+        guard core.capabilities.mayGetCapability(session) else { throw FileError(EMFILE) }
         var outcome = try make(newInode(S_IFREG | message.argument(UInt32.self, at: 4) & 0o7777), at: place)
         (outcome.opens, outcome.extra) = (openRights, Self.created(outcome.target?.target ?? .none))
         return outcome
@@ -92,7 +92,7 @@ extension Request {
         if subvolume.quotaFiles > 0, try tree.usage(of: subvolume.id).files >= subvolume.quotaFiles {
             throw FileError(EDQUOT)
         }
-        try core.require(.entries(of: directory), for: operation)
+        try core.capabilities.require(.entries(of: directory), for: operation)
         var inode = new
         // The first attributes, such as inherited ACLs.
         guard let values = try? ExtendedAttributes.values(in: message.data) else { throw FileError(EINVAL) }
@@ -117,7 +117,7 @@ extension Request {
         guard inode.links > 0 else { throw FileError(ENOENT) }
         guard inode.links < FileLimits.links else { throw FileError(EMLINK) }
         guard !core.isFull else { throw FileError(ENOSPC) }
-        try core.require(.entries(of: directory), .links(of: number), for: operation)
+        try core.capabilities.require(.entries(of: directory), .links(of: number), for: operation)
         try change(number) { $0.links += 1 }
         try core.addEntry(place.name, in: directory, for: number, at: message.time, by: operation)
         place.target = number
@@ -136,7 +136,7 @@ extension Request {
     func unlink() throws -> Outcome {
         let (place, number, inode) = try find(message.path), directory = try place.writableDirectory()
         try checkRemovable(number, inode, from: directory, asDirectory: message.operation == .rmdir)
-        try core.require(.entries(of: directory), .links(of: number), for: operation)
+        try core.capabilities.require(.entries(of: directory), .links(of: number), for: operation)
         try core.removeEntry(place.name, in: directory, of: number, at: message.time, by: operation)
         return Outcome(entry: place)
     }
@@ -163,7 +163,7 @@ extension Request {
             try checkRemovable(replaced.number, replaced.inode, from: to, asDirectory: inode.isDirectory)
             hasOtherNames = replaced.inode.links > 1
         }
-        try core.require(
+        try core.capabilities.require(
             .entries(of: from), .entries(of: to), .links(of: number), .links(of: place.target ?? number), for: operation
         )
         if hasOtherNames { try keepNamesOfReplacedFile() }
@@ -177,7 +177,7 @@ extension Request {
     }
 
     /// After a rename, libcephfs takes all names of the former target for removed, in any directory.
-    private func keepNamesOfReplacedFile() throws { if !session.isLinux { try core.revokeCachedNames(of: session) } }
+    private func keepNamesOfReplacedFile() throws { if !session.isLinux { try core.capabilities.revokeCachedNames(of: session) } }
 
     /// Other ranks check keys against the paths that their subvolumes had when they got them.
     private func checkNoPlacement(below directory: InodeNumber) throws {
@@ -214,9 +214,9 @@ extension Request {
         guard message.data.number(at: 6, bytes: 4) == 0 else { throw FileError(EOPNOTSUPP) }
         let given = try name(in: message.path)
         switch message.operation {
-        case .makeSnapshot: place.snapshot = try core.takeSnapshot(given, of: subvolume, by: operation)
+        case .makeSnapshot: place.snapshot = try core.snapshots.takeSnapshot(given, of: subvolume, by: operation)
         case .removeSnapshot:
-            try core.removeSnapshot(given, of: subvolume, by: operation)
+            try core.snapshots.removeSnapshot(given, of: subvolume, by: operation)
             // libcephfs would take the directory in the reply for the one that was removed.
             return Outcome(realm: subvolume.id)
         default:

@@ -33,7 +33,7 @@ struct Request {
     func execute() throws {
         let earlier =
             message.code & 0x1000 != 0 || message.operation == .open
-            ? try core.completion(.request, of: session, tid: message.tid) : nil
+            ? try core.sessions.completion(.request, of: session, tid: message.tid) : nil
         let outcome = try earlier.map(repeated) ?? perform()
         var reply = FileReply(errno: outcome.errno)
         if let place = outcome.entry, let directory = place.directory {
@@ -45,12 +45,12 @@ struct Request {
         }
         // Nothing below needs rows that may not be in memory.
         if earlier == nil, !operation.changed.isEmpty || outcome.realm != nil {
-            try core.recordCompletion(
+            try core.sessions.recordCompletion(
                 .request, of: session, tid: message.tid, oldest: message.oldestTid,
                 result: reply.target?.number ?? .none)
         }
-        core.dropNeeds(of: operation)
-        if let realm = outcome.realm { core.announceSnapshots(of: realm) }
+        core.capabilities.dropNeeds(of: operation)
+        if let realm = outcome.realm { core.snapshots.announceSnapshots(of: realm) }
         try answer(reply, outcome)
     }
 
@@ -62,7 +62,7 @@ struct Request {
         if var entry = reply.entry, let place = outcome.entry {
             // Linux takes only the target's realm from a reply, and a new capability needs its realm.
             let hasRealm = reply.target.map { $0.isStub || $0.subvolume.id == entry.directory.subvolume.id } ?? true
-            try core.issue(
+            try core.capabilities.issue(
                 &entry.directory, to: session, mayWrite: place.directoryAccess.contains(.write),
                 offered: forDirectories,
                 mayAdd: hasRealm)
@@ -70,7 +70,7 @@ struct Request {
         }
         if var target = reply.target, let place = outcome.target {
             let offered = target.inode.isDirectory ? forDirectories : outcome.offered
-            try core.issue(
+            try core.capabilities.issue(
                 &target, to: session, mayWrite: place.access.contains(.write), opens: outcome.opens, offered: offered,
                 forced: outcome.listing?.isInHashOrder == true ? .cacheSize : [])
             reply.target = target
@@ -78,10 +78,10 @@ struct Request {
         reply.extra = try outcome.listing.map(encode) ?? outcome.extra
         for number in operation.changed where number != reply.target?.number && number != reply.entry?.directory.number
         {
-            try core.reconsider(number, informing: session)
+            try core.capabilities.reconsider(number, informing: session)
         }
-        core.announceQuotas()
-        core.send(reply.message(to: message, from: core.rank), over: session.link)
+        core.capabilities.announceQuotas()
+        core.links.send(reply.message(to: message, from: core.rank), over: session.link)
     }
 
     private func perform() throws -> Outcome {
@@ -127,18 +127,12 @@ struct Request {
 
 extension MetadataCore {
     func begin(_ message: FileRequest, of session: Session) {
-        for release in message.releases {
-            guard let capability = capabilities[release.inode, session], capability.matches(release.id) else {
-                continue
-            }
-            confirm(capability, release.kept, asOf: release.sequence)
-            if waiting[release.inode] != nil { settle(release.inode) }
-        }
+        capabilities.apply(message.releases, of: session)
         guard session.requests[message.tid] == nil else { return }
         let progress = ListingProgress()
         let operation = Operation(for: session) { [self] operation in
             switch try route(message, of: session, operation) {
-            case .elsewhere(let owner): send(message.forward(to: owner), over: session.link)
+            case .elsewhere(let owner): links.send(message.forward(to: owner), over: session.link)
             case .here(let local):
                 try Request(core: self, session: session, message: local, operation: operation, progress: progress)
                     .execute()
@@ -146,9 +140,9 @@ extension MetadataCore {
         } then: { [self] error in
             session.requests[message.tid] = nil
             answeredRequests += 1
-            if let error { send(FileReply(errno: error.errno).message(to: message, from: rank), over: session.link) }
+            if let error { links.send(FileReply(errno: error.errno).message(to: message, from: rank), over: session.link) }
         }
         (session.requests[message.tid], operation.arrival) = (operation, now)
-        run(operation)
+        scheduler.run(operation)
     }
 }

@@ -6,12 +6,67 @@ import Glibc
 import SecureTransport
 import Wire
 
-/// Grants and revokes capabilities. A bit is granted only if no other client has one that conflicts with it.
-extension MetadataCore {
+/// Grants and revokes capabilities, and blocks operations until clients have released the rights that conflict with them.
+///
+/// A client gets a right only if no other client holds a conflicting one, and no waiting operation needs it released.
+final class CapabilityManager: ServerComponent {
+    let context: ServerContext
+    private let links: LinkTable
+    private let sessions: SessionTable
+    /// Called after the capabilities of an inode have been brought up to date.
+    private let didReview: (InodeView) -> Void
+    /// Called for a revocation that its client will probably not confirm.
+    private let didRevokeFromStale: (Capability) -> Void
+    private var table = CapabilityTable()
+    private var lastSerial: UInt64 = 0
+    /// The inodes for which a review is queued.
+    private var underReview: Set<InodeNumber> = []
+    private var turns: [InodeNumber: Turn] = [:]
+    /// The operations that wait for the capabilities of each inode.
+    private var waiting: [InodeNumber: [Operation]] = [:]
+    /// Has one element for each snapshot in progress.
+    private var frozenSubvolumes: [UInt32] = []
+    /// The OSD epoch barrier: an epoch in which all evicted clients and the previous server are blocklisted.
+    private var barrier: UInt32 = 0
+    private var isActive = false
+
+    init(_ context: ServerContext, links: LinkTable, sessions: SessionTable, didReview: @escaping (InodeView) -> Void, didRevokeFromStale: @escaping (Capability) -> Void) {
+        self.context = context
+        self.links = links
+        self.sessions = sessions
+        self.didReview = didReview
+        self.didRevokeFromStale = didRevokeFromStale
+    }
+
+    /// Call it when the server gets its rank. Random serial numbers avoid the ids that the previous server has issued.
+    func start(barrier epoch: UInt32) { (barrier, lastSerial) = (epoch, environment.random()) }
+
+    /// Call it once all clients have reported their capabilities. Nothing is granted or revoked before.
+    func activate() {
+        isActive = true
+        review { $0.isWriter || !$0.meant.isSuperset(of: $0.wanted) }
+    }
+
+    func shutdown() { (table, waiting, isActive) = (CapabilityTable(), [:], false) }
+
+    func raiseBarrier(to epoch: UInt32) { barrier = max(barrier, epoch) }
+
+    subscript(inode: InodeNumber) -> [Capability] { table[inode] }
+    subscript(inode: InodeNumber, session: Session) -> Capability? { table[inode, session] }
+
+    var count: Int { table.count }
+    var revoking: some Collection<Capability> { table.revoking }
+    /// The inodes on which operations are blocked.
+    var awaitedInodes: some Collection<InodeNumber> { waiting.keys }
+
+    func operations(waitingFor inode: InodeNumber) -> [Operation] { waiting[inode] ?? [] }
+
+    func holder(where matches: (Capability) -> Bool) -> Session? { table.holder(where: matches) }
+
     /// A write limit doubles, by at most this much.
     private static let limitStep: UInt64 = 1 << 30
 
-    private var isShortOfCapabilities: Bool { capabilities.count >= limits.totalCapabilities }
+    private var isShortOfCapabilities: Bool { table.count >= limits.totalCapabilities }
 
     var recallThreshold: Int { isShortOfCapabilities ? limits.fairShare : limits.recallAbove }
 
@@ -37,19 +92,19 @@ extension MetadataCore {
         guard session.uniformAccess != nil || signed == signature(inode, mayWrite: mayWrite, of: session) else {
             throw WireError("it claims a capability that its key did not get")
         }
-        guard capabilities[inode, session] == nil else { return }
+        guard table[inode, session] == nil else { return }
         let capability = Capability(of: session, on: inode, id: grant.id, mayWrite: mayWrite, omitting: limits.omittedRule)
         capability.restore(grant.rights.intersection(.all))
         capability.wanted = grant.wanted.intersection(.all)
         capability.isWriter = grant.rights.union(grant.wanted).overlaps(.writing)
-        capabilities.add(capability)
+        table.add(capability)
         if !grant.rights.overlaps([.cacheData, .read, .write]) { session.directories.insert(inode) }
     }
 
     /// Makes a client distrust all names that it has cached. It handles that before any later reply.
     func revokeCachedNames(of session: Session) throws {
         for number in session.directories.sorted() {
-            guard let capability = capabilities[number, session], capability.meant.contains(.cacheSize),
+            guard let capability = table[number, session], capability.meant.contains(.cacheSize),
                 try tree.inode(number)?.isDirectory == true
             else { continue }
             revoke(
@@ -59,10 +114,10 @@ extension MetadataCore {
     }
 
     func dropCapability(on inode: InodeNumber, of session: Session) {
-        guard let capability = capabilities[inode, session] else { return }
-        capabilities.remove(capability)
+        guard let capability = table[inode, session] else { return }
+        table.remove(capability)
         // Otherwise the inode need not be read. The scan for work finds it if it has no name.
-        if capability.isWriter || !capabilities[inode].isEmpty || waiting[inode] != nil { settle(inode) }
+        if capability.isWriter || !table[inode].isEmpty || waiting[inode] != nil { settle(inode) }
     }
 
     // MARK: Deciding
@@ -78,8 +133,8 @@ extension MetadataCore {
         for operation in waiting[view.number] ?? [] {
             rights.subtract(operation.withholds(view.number, from: capability.session))
         }
-        if isUnready(view.inode) { rights.subtract(.content) }
-        if freezes.contains(where: { $0.subvolume == view.subvolume.id }) { rights.subtract(.changing) }
+        if sessions.isUnready(view.inode) { rights.subtract(.content) }
+        if frozenSubvolumes.contains(view.subvolume.id) { rights.subtract(.changing) }
         return rights
     }
 
@@ -108,7 +163,7 @@ extension MetadataCore {
             capability.requestedLimit > inode.reach ? capability.requestedLimit : 0)
         let reach =
             2 * used < inode.reach
-            ? inode.reach : max(inode.reach, Self.wholeObjects(min(2 * used + 1, used + Self.limitStep)))
+            ? inode.reach : max(inode.reach, FileLimits.wholeObjects(min(2 * used + 1, used + Self.limitStep)))
         if reach != inode.reach || !isListed {
             view.inode.version &+= 2
             try tree.setWriters(
@@ -116,24 +171,6 @@ extension MetadataCore {
         }
         capability.isWriter = true
         return reach
-    }
-
-    static func wholeObjects(_ size: UInt64) -> UInt64 {
-        (size + FileLimits.objectSize - 1) / FileLimits.objectSize * FileLimits.objectSize
-    }
-
-    /// Reads all that clients are told about an inode.
-    func view(of number: InodeNumber, at snapshot: Subvolume.Snapshot? = nil) throws -> InodeView {
-        if let stub = stub(of: number) { return stub }
-        var view = InodeView(
-            number, try tree.existingInode(number, at: snapshot?.generation), in: try tree.subvolume(of: number),
-            dataPool: dataPool)
-        (view.snapshot, view.time) = (snapshot, snapshot?.created ?? environment.wallNanoseconds)
-        if number == view.subvolume.root, snapshot == nil {
-            view.usage = try tree.usage(of: view.subvolume.id)
-            view.subvolume = tree.withEffectiveQuota(view.subvolume)
-        }
-        return view
     }
 
     /// Adds a capability to an inode of a reply. `opens` are the bits that an open file needs. `forced` bits are granted
@@ -150,7 +187,7 @@ extension MetadataCore {
             return
         }
         capability.wanted.formUnion(opens)
-        let holders = capabilities[view.number]
+        let holders = table[view.number]
         var added = grantable(capability, offered: offered, view, sharing(of: view, among: holders))
         added.subtract(capability.pages.withheld)
         // A reply cannot carry the barrier, so a capability message must give the first access to data.
@@ -168,7 +205,7 @@ extension MetadataCore {
     }
 
     private func capability(on inode: InodeNumber, of session: Session, mayWrite: Bool, mayAdd: Bool) -> Capability? {
-        if let known = capabilities[inode, session] {
+        if let known = table[inode, session] {
             if mayWrite, !known.mayWrite {
                 known.mayWrite = true
                 known.id =
@@ -178,10 +215,10 @@ extension MetadataCore {
             return known
         }
         guard mayAdd, mayGetCapability(session) else { return nil }
-        capabilities.lastSerial = capabilities.lastSerial % (UInt64.max >> Capability.serialShift) + 1
-        let id = capabilities.lastSerial << Capability.serialShift | signature(inode, mayWrite: mayWrite, of: session)
+        lastSerial = lastSerial % (UInt64.max >> Capability.serialShift) + 1
+        let id = lastSerial << Capability.serialShift | signature(inode, mayWrite: mayWrite, of: session)
         let capability = Capability(of: session, on: inode, id: id, mayWrite: mayWrite, omitting: limits.omittedRule)
-        capabilities.add(capability)
+        table.add(capability)
         return capability
     }
 
@@ -189,31 +226,24 @@ extension MetadataCore {
         var view = view
         view.grant = capability.tell(rights, for: view.inode)
         capability.session.barrier = barrier
-        send(view.message(operation, barrier: barrier), over: capability.session.link)
+        links.send(view.message(operation, barrier: barrier), over: capability.session.link)
     }
 
     private func revoke(from capability: Capability, keeping kept: Rights, _ view: InodeView) {
         tell(capability, .revoke, kept, view)
-        capabilities.trackRevocation(of: capability, now: now)
-        if capability.session.isStale { tasks.append { [self] in enforceRevocation(of: capability) } }
+        table.trackRevocation(of: capability, now: now)
+        if capability.session.isStale { scheduler.addTask { [self] in didRevokeFromStale(capability) } }
     }
 
-    /// Tells the holders of a removed subvolume's inodes that these have no links.
-    func announceRemoval(of id: UInt32) {
-        for inode in capabilities.inodes(where: { tree.subvolumeID(of: $0.inode) == id }) {
-            perform { [self] _ in
-                for holder in capabilities[inode] { try reconsider(inode, informing: holder.session) }
-            }
-        }
-    }
+    func review(where isAffected: (Capability) -> Bool) { for inode in table.inodes(where: isAffected) { review(inode) } }
 
     /// Queues `reconsider`.
     func review(_ inode: InodeNumber) {
-        guard state == .active, capabilities.underReview.insert(inode).inserted else { return }
+        guard isActive, underReview.insert(inode).inserted else { return }
         perform { [self] _ in
             try reconsider(inode)
         } then: { [self] _ in
-            capabilities.underReview.remove(inode)
+            underReview.remove(inode)
         }
     }
 
@@ -221,7 +251,7 @@ extension MetadataCore {
     /// is due. `informed` gets the inode's fields in any case.
     func reconsider(_ number: InodeNumber, informing informed: Session? = nil) throws {
         var view = try view(of: number)
-        let holders = capabilities[number]
+        let holders = table[number]
         try forgetFormerWriters(&view, holders)
         var sharing = sharing(of: view, among: holders)
         for capability in holders {
@@ -254,7 +284,7 @@ extension MetadataCore {
             tell(capability, .grant, rights, view)
         }
         if sharing.needsTurns || !turns.isEmpty { advanceTurns(on: number, sharing) }
-        beginWork(on: view)
+        didReview(view)
     }
 
     /// Grants the bits only to revoke them. Without the rights to read and write, the client cannot use its pages in between.
@@ -269,11 +299,11 @@ extension MetadataCore {
         guard turns[number]?.isRunning != true else { return }
         guard sharing.needsTurns else { return turns[number] = nil }
         var turn = turns[number] ?? Turn(isForWriters: sharing.isWritersTurn)
-        turn.isRunning = capabilities[number].allSatisfy { $0.has == $0.meant }
+        turn.isRunning = table[number].allSatisfy { $0.has == $0.meant }
         turns[number] = turn
         guard turn.isRunning else { return }
         after(milliseconds: turn.milliseconds) { [self] in
-            turns[number] = capabilities[number].isEmpty ? nil : turn.next
+            turns[number] = table[number].isEmpty ? nil : turn.next
             review(number)
         }
     }
@@ -282,24 +312,133 @@ extension MetadataCore {
     /// looks for data that is not there.
     private func forgetFormerWriters(_ view: inout InodeView, _ holders: [Capability]) throws {
         let writers = view.inode.writers.filter { token in
-            guard let session = tokens[token] else { return closedTokens[token] == nil }
+            guard let session = sessions[token: token] else { return sessions.isLost(token) }
             return holders.contains { $0.session === session && $0.has.union($0.wanted).overlaps(.writing) }
         }
         guard writers.count < view.inode.writers.count else { return }
         let inode = view.inode, isExact = writers.isEmpty && !inode.needsCut
-        let reach = isExact ? min(inode.reach, Self.wholeObjects(inode.size)) : inode.reach
+        let reach = isExact ? min(inode.reach, FileLimits.wholeObjects(inode.size)) : inode.reach
         try store.unawaited { try tree.setWriters(of: view.number, &view.inode, to: writers, reach: reach) }
+    }
+
+    // MARK: Waiting operations
+
+    /// Throws `Blocked` unless the bits have been given up. An operation that needs the size or the content of a file
+    /// also waits for its cut, or for the search for its size.
+    func require(_ needs: Operation.Need..., for operation: Operation) throws {
+        var isBlocked = false
+        for need in needs {
+            if need.fromAll.union(need.fromOthers).overlaps(.content), let inode = try tree.inode(need.inode),
+                sessions.isUnready(inode)
+            {
+                isBlocked = true
+            }
+            for capability in table[need.inode] {
+                let asked =
+                    capability.session === operation.session ? need.fromAll : need.fromAll.union(need.fromOthers)
+                if capability.has.overlaps(asked) { isBlocked = true }
+            }
+        }
+        if isBlocked { try block(operation, on: needs) }
+    }
+
+    /// The operation runs again when a client gives up bits of these inodes, or another operation stops waiting for them.
+    private func block(_ operation: Operation, on needs: [Operation.Need]) throws -> Never {
+        for need in needs {
+            if !operation.needs.contains(where: { $0.inode == need.inode }) {
+                waiting[need.inode, default: []].append(operation)
+            }
+            if !operation.needs.contains(need) { operation.needs.append(need) }
+            review(need.inode)
+        }
+        throw Operation.Blocked()
+    }
+
+    /// Lets the bits that an operation has waited for be granted again.
+    func dropNeeds(of operation: Operation) {
+        for need in operation.needs {
+            waiting[need.inode]?.removeAll { $0 === operation }
+            if waiting[need.inode]?.isEmpty == true { waiting[need.inode] = nil }
+            settle(need.inode)
+        }
+        operation.needs = []
+    }
+
+    /// Bits of an inode were given up: the operations that wait for it run again, and then clients get what is free.
+    func settle(_ inode: InodeNumber) {
+        for operation in waiting[inode] ?? [] { scheduler.enqueue(operation) }
+        review(inode)
+    }
+
+    /// Waits until the client can get `Fs` on a directory. libcephfs caches a listing even without that bit, and would
+    /// never learn of changes. Changes that wait for the bit go first.
+    func prepareListing(of directory: InodeNumber, for operation: Operation, of session: Session) throws {
+        guard mayGetCapability(session) || session.inodes.contains(directory) else { throw FileError(EMFILE) }
+        let need = Operation.Need(inode: directory, fromOthers: .changeSize)
+        if waiting[directory]?.contains(where: { $0.withholds(directory, from: session).contains(.cacheSize) }) == true
+        {
+            try block(operation, on: [need])
+        }
+        try require(need, for: operation)
+    }
+
+    // MARK: Subvolumes
+
+    /// Revokes all rights to change files in a subvolume, until `thaw`. Returns the inodes on which clients hold such rights.
+    func freeze(_ id: UInt32) -> [InodeNumber] {
+        frozenSubvolumes.append(id)
+        let inodes = table.inodes { $0.has.overlaps(.changing) && tree.subvolumeID(of: $0.inode) == id }
+        for inode in inodes { review(inode) }
+        return inodes
+    }
+
+    func thaw(_ id: UInt32) {
+        guard let index = frozenSubvolumes.firstIndex(of: id) else { preconditionFailure("subvolume \(id) is not frozen") }
+        frozenSubvolumes.remove(at: index)
+        review { $0.wanted.overlaps(.changing) && tree.subvolumeID(of: $0.inode) == id }
+    }
+
+    /// Tells the holders of a removed subvolume's inodes that these have no links.
+    func announceRemoval(of id: UInt32) {
+        for inode in table.inodes(where: { tree.subvolumeID(of: $0.inode) == id }) {
+            perform { [self] _ in
+                for holder in table[inode] { try reconsider(inode, informing: holder.session) }
+            }
+        }
+    }
+
+    /// Tells clients the usage of the subvolumes with quotas that they use.
+    func announceQuotas() {
+        guard !tree.changedQuotas.isEmpty else { return }
+        for id in tree.changedQuotas.sorted() {
+            guard let subvolume = tree.subvolumes[id], let usage = try? tree.usage(of: id) else { continue }
+            for capability in table[subvolume.root] {
+                links.send(tree.withEffectiveQuota(subvolume).quotaMessage(usage), over: capability.session.link)
+            }
+        }
+        tree.changedQuotas = []
     }
 
     // MARK: Messages of clients
 
     func confirm(_ capability: Capability, _ rights: Rights, asOf sequence: UInt32) {
         capability.confirm(rights, asOf: sequence)
-        capabilities.trackRevocation(of: capability, now: now)
+        table.trackRevocation(of: capability, now: now)
+    }
+
+    /// Applies the releases that a client has attached to a request.
+    func apply(_ releases: [FileRequest.Release], of session: Session) {
+        for release in releases {
+            guard let capability = table[release.inode, session], capability.matches(release.id) else {
+                continue
+            }
+            confirm(capability, release.kept, asOf: release.sequence)
+            if waiting[release.inode] != nil { settle(release.inode) }
+        }
     }
 
     func apply(_ release: CapabilityRelease, of session: Session) {
-        guard let capability = capabilities[release.inode, session], capability.matches(release.id) else { return }
+        guard let capability = table[release.inode, session], capability.matches(release.id) else { return }
         guard Capability.isLater(capability.replySequence, than: release.sequence) else {
             return dropCapability(on: release.inode, of: session)
         }
@@ -311,9 +450,9 @@ extension MetadataCore {
     func apply(_ update: CapabilityUpdate, of session: Session) throws {
         // Snapshots begin without unflushed changes, so a snapshot flush has none to record.
         guard update.operation != .snapshotFlush else {
-            return send(update.acknowledgement(barrier: barrier), over: session.link)
+            return links.send(update.acknowledgement(barrier: barrier), over: session.link)
         }
-        let capability = capabilities[update.inode, session]
+        let capability = table[update.inode, session]
         if !update.dirty.isEmpty {
             do {
                 if capability?.mayWrite ?? session.uniformAccess?.contains(.write) ?? false {
@@ -322,7 +461,7 @@ extension MetadataCore {
             } catch let error as FileError where error.errno == ESTALE {
                 // The file went with its subvolume.
             }
-            send(update.acknowledgement(barrier: barrier), over: session.link)
+            links.send(update.acknowledgement(barrier: barrier), over: session.link)
         }
         guard let capability, capability.matches(update.grant.id) else { return }
         confirm(capability, update.grant.rights, asOf: update.grant.sequence)
@@ -338,8 +477,8 @@ extension MetadataCore {
     }
 
     private func flush(_ update: CapabilityUpdate, of session: Session) throws {
-        guard try completion(.flush, of: session, tid: update.tid) == nil else { return }
-        let isOutdated = capabilities[update.inode, session]?.predatesResize(update.grant.sequence) == true
+        guard try sessions.completion(.flush, of: session, tid: update.tid) == nil else { return }
+        let isOutdated = table[update.inode, session]?.predatesResize(update.grant.sequence) == true
         let (theirs, dirty) = (update.fields, update.dirty.subtracting(isOutdated ? .content : []))
         try tree.update(update.inode) { inode in
             (inode.changed, inode.changeCount) = (
@@ -349,7 +488,7 @@ extension MetadataCore {
                 inode.size = max(inode.size, min(theirs.size, CephMetadataMap.fileSizeLimit))
                 // After a takeover, the flush can arrive later than the report that the client no longer writes.
                 if dirty.contains(.write), !inode.writers.contains(session.record.token) {
-                    inode.reach = max(inode.reach, Self.wholeObjects(inode.size))
+                    inode.reach = max(inode.reach, FileLimits.wholeObjects(inode.size))
                 }
             }
             if dirty.contains(.changeSize), Capability.isLater(theirs.timeWarp, than: inode.timeWarp) {
@@ -363,6 +502,6 @@ extension MetadataCore {
                 inode.mode = inode.type | theirs.mode & 0o7777
             }
         }
-        try recordCompletion(.flush, of: session, tid: update.tid, oldest: update.oldestFlush, result: update.inode)
+        try sessions.recordCompletion(.flush, of: session, tid: update.tid, oldest: update.oldestFlush, result: update.inode)
     }
 }

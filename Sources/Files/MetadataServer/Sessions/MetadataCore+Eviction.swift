@@ -20,10 +20,10 @@ extension MetadataCore {
         guard session.afterEviction == nil else { return session.afterEviction?.append(done) ?? () }
         environment.log("evicts \(session.name): \(reason)")
         session.afterEviction = [done]
-        if let link = session.link { close(link) }
+        if let link = session.link { links.close(link) }
         environment.blocklist(CephAddress(session.record.address) ?? .blank) { [self] epoch in
-            barrier = max(barrier, epoch)
-            tasks.append { [self] in
+            capabilities.raiseBarrier(to: epoch)
+            scheduler.addTask { [self] in
                 do { try end(session, isClean: false) } catch { environment.fail("it cannot end a session: \(error)") }
             }
         }
@@ -32,7 +32,7 @@ extension MetadataCore {
     /// Evicts the clients that somebody else has blocklisted.
     package func evictBlocklisted() {
         guard limits.omittedRule != .endBlocklistedSessions else { return }
-        for session in sessionsInOrder where CephAddress(session.record.address).map(environment.isBlocklisted) == true
+        for session in sessions.sortedByID where CephAddress(session.record.address).map(environment.isBlocklisted) == true
         {
             if session.afterEviction == nil { evict(session, "it is blocklisted") }
         }
@@ -51,15 +51,15 @@ extension MetadataCore {
 
     /// Call it once a second.
     func watchSessions() {
-        closedTokens = closedTokens.filter { $0.value > now }
+        sessions.expireClosedTokens()
         // The clients may be waiting for this server.
-        if !store.hasLease || store.stallMilliseconds > 1000 { for link in links.values { link.heard = now } }
+        if !store.hasLease || store.stallMilliseconds > 1000 { links.resetSilence() }
         let late = capabilities.revoking.filter { hasTimedOut($0.session) }
         for capability in late.sorted(by: { ($0.session.id, $0.inode) < ($1.session.id, $1.inode) }) {
             enforceRevocation(of: capability)
         }
         let lockHolders = Set(locks.awaitedClients)
-        for session in sessionsInOrder where session.afterEviction == nil {
+        for session in sessions.sortedByID where session.afterEviction == nil {
             let isInTheWay = session.isStale || session.link?.connection == nil || lockHolders.contains(session.id)
             if absent.contains(session.id) {
                 if now >= reconnectDeadline { evict(session, "it has not reconnected") }
@@ -67,10 +67,10 @@ extension MetadataCore {
                 evictSilent(session)
             } else if session.isStale {
                 resumeIfInformed(session)
-            } else if session.inodes.count > recallThreshold {
+            } else if session.inodes.count > capabilities.recallThreshold {
                 var recall = SessionMessage(.recall)
-                recall.capabilityLimit = UInt32(max(recallThreshold / 5 * 4, session.inodes.count - 50_000))
-                send(recall.message, over: session.link)
+                recall.capabilityLimit = UInt32(max(capabilities.recallThreshold / 5 * 4, session.inodes.count - 50_000))
+                links.send(recall.message, over: session.link)
             }
         }
     }
@@ -87,8 +87,8 @@ extension MetadataCore {
         }
         if !session.isStale { setStale(true, session) }
         session.lastEnforced = session.link?.queued ?? 0
-        confirm(capability, capability.meant, asOf: capability.sequence)
-        settle(capability.inode)
+        capabilities.confirm(capability, capability.meant, asOf: capability.sequence)
+        capabilities.settle(capability.inode)
     }
 
     /// A session is stale until its client has received all revocations.
@@ -96,15 +96,13 @@ extension MetadataCore {
         guard let link = session.link, link.acknowledged >= session.lastEnforced, silence(of: session) < sessionTimeout
         else { return }
         setStale(false, session)
-        for inode in capabilities.inodes(where: { $0.session === session && !$0.meant.isSuperset(of: $0.wanted) }) {
-            review(inode)
-        }
+        capabilities.review { $0.session === session && !$0.meant.isSuperset(of: $0.wanted) }
     }
 
     private func setStale(_ isStale: Bool, _ session: Session) {
         environment.log("\(session.name) " + (isStale ? "is silent, and loses the rights that others need" : "is back"))
         session.record.isStale = isStale ? true : nil
-        do { try tree.transaction { try store.set(RowKey.session(session.id), to: session.record.json()) } } catch {
+        do { try sessions.save(session) } catch {
             environment.fail("it cannot change a session: \(error)")
         }
     }

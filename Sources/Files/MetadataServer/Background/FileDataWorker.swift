@@ -5,25 +5,28 @@ import Glibc
 import Protocol
 import Wire
 
-/// The state of the work on the objects of files.
-struct FileWork {
-    /// How many files are purged at a time, and how many requests each has in flight.
-    static let (purges, requests) = (64, 16)
-    /// Before so many objects are removed, a listing finds those that exist.
-    static let listedObjects: UInt64 = 1024
+/// Works on the objects of files: truncates them, recovers a file's size after its writer has died, and purges removed files.
+///
+/// Each file has at most one job. A job starts only after its cause is durable and no client can write to the file.
+final class FileDataWorker: ServerComponent {
+    let context: ServerContext
+    private let sessions: SessionTable
+    private let capabilities: CapabilityManager
+    /// The files that have a running job.
+    private(set) var busyInodes: Set<InodeNumber> = []
+    /// The next key for `scanWork`.
+    private var cursor = RowKey.work
+    private var isScanning = false
 
-    var inodes: Set<InodeNumber> = []
-    /// Where the scan of the work rows goes on.
-    var cursor = RowKey.work
-    var isScanning = false
-}
+    private static let (concurrentPurges, requestsPerFile) = (64, 16)
+    /// `findObjects` lists the pool for ranges of at least this many objects.
+    static let listingThreshold = 1024
 
-/// Works on the data pool: cuts a file after a truncation, finds its size after a writer has died, and purges it.
-extension MetadataCore {
-    /// True while no client may touch the content of a file.
-    func isUnready(_ inode: Inode) -> Bool { inode.needsCut || inode.writers.contains(where: isLost) }
-
-    private func isLost(_ writer: UInt64) -> Bool { tokens[writer] == nil && closedTokens[writer] == nil }
+    init(_ context: ServerContext, sessions: SessionTable, capabilities: CapabilityManager) {
+        self.context = context
+        self.sessions = sessions
+        self.capabilities = capabilities
+    }
 
     /// An object of a file, with the current snap context or at a snapshot.
     func object(_ index: UInt64, of file: InodeNumber, in subvolume: Subvolume, at snap: SnapID = .head) -> DataObject {
@@ -36,12 +39,12 @@ extension MetadataCore {
     /// Begins the work that an inode needs, if no client can write to it any more.
     func beginWork(on view: InodeView) {
         let (number, inode) = (view.number, view.inode)
-        guard inode.hasWork || isUnready(inode), !fileWork.inodes.contains(number) else { return }
+        guard inode.hasWork || sessions.isUnready(inode), !busyInodes.contains(number) else { return }
         let holders = capabilities[number], isPurged = inode.links == 0 && holders.isEmpty
-        guard isPurged ? fileWork.inodes.count < FileWork.purges : isUnready(inode),
+        guard isPurged ? busyInodes.count < Self.concurrentPurges : sessions.isUnready(inode),
             !holders.contains(where: { $0.has.overlaps([.changeSize, .write, .buffer]) })
         else { return }
-        fileWork.inodes.insert(number)
+        busyInodes.insert(number)
         store.whenDurable { [self] in
             if isPurged {
                 purge(view)
@@ -57,15 +60,15 @@ extension MetadataCore {
         guard errno == 0 else {
             environment.log("cannot work on the objects of inode \(number): \(String(cString: strerror(errno)))")
             return after(milliseconds: 5000) { [self] in
-                fileWork.inodes.remove(number)
-                review(number)
+                busyInodes.remove(number)
+                capabilities.review(number)
             }
         }
         perform { _ in
             try record()
         } then: { [self] _ in
-            fileWork.inodes.remove(number)
-            if !capabilities[number].isEmpty || waiting[number] != nil { settle(number) }
+            busyInodes.remove(number)
+            if !capabilities[number].isEmpty || !capabilities.operations(waitingFor: number).isEmpty { capabilities.settle(number) }
             scanWork()
         }
         environment.requestTurn()
@@ -80,7 +83,7 @@ extension MetadataCore {
         let end = inode.isRegular ? max(first, inode.reach / FileLimits.objectSize, 1) : first
         findObjects(first..<end, of: number, in: subvolume) { [self] indexes in
             runConcurrently(
-                indexes, limit: FileWork.requests,
+                indexes, limit: Self.requestsPerFile,
                 { [self] index, removed in
                     environment.perform([.remove], onData: object(index, of: number, in: subvolume)) { errno, _ in
                         removed(errno == ENOENT ? 0 : errno)
@@ -96,9 +99,9 @@ extension MetadataCore {
         _ range: Range<UInt64>, of number: InodeNumber, in subvolume: Subvolume, at snap: SnapID = .head,
         then done: @escaping (AnyCollection<UInt64>) -> Void
     ) {
-        guard range.count >= FileWork.listedObjects else { return done(AnyCollection(range)) }
+        guard range.count >= Self.listingThreshold else { return done(AnyCollection(range)) }
         let prefix = String(object(0, of: number, in: subvolume).fullName.dropLast(8))
-        var (found, pages) = ([UInt64](), range.count / FileWork.requests)
+        var (found, pages) = ([UInt64](), range.count / Self.requestsPerFile)
         func list(from position: ListingPosition) {
             environment.listData(from: position, prefix: prefix, at: snap) { errno, names, next in
                 found += names.compactMap { UInt64(String(decoding: $0.bytes.suffix(8), as: UTF8.self), radix: 16) }
@@ -123,7 +126,7 @@ extension MetadataCore {
 
     /// The truncation has taken all rights to the content, so no write is in flight.
     private func cut(_ view: InodeView) {
-        let (number, size) = (view.number, view.inode.size), kept = Self.wholeObjects(size)
+        let (number, size) = (view.number, view.inode.size), kept = FileLimits.wholeObjects(size)
         func finish(_ errno: Int32) {
             finishWork(on: number, errno: errno) { [self] in
                 try tree.update(number) { ($0.needsCut, $0.writers, $0.reach) = (false, [], min($0.reach, kept)) }
@@ -155,7 +158,7 @@ extension MetadataCore {
         let (number, lowest) = (view.number, view.inode.size / FileLimits.objectSize)
         let top = max(lowest, end / FileLimits.objectSize), bottom = max(lowest, top - min(top, 64))
         var found: (size: UInt64, modified: UInt64) = (0, 0)
-        runConcurrently(bottom..<top, limit: FileWork.requests) { [self] index, done in
+        runConcurrently(bottom..<top, limit: Self.requestsPerFile) { [self] index, done in
             status(of: object(index, of: number, in: view.subvolume)) { errno, status in
                 if let status, status.size > 0 {
                     let size = index * FileLimits.objectSize + min(status.size, FileLimits.objectSize)
@@ -171,7 +174,7 @@ extension MetadataCore {
                 try tree.update(number) { inode in
                     (inode.size, inode.modified) = (max(inode.size, found.size), max(inode.modified, found.modified))
                     inode.changeCount &+= 1
-                    inode.writers.removeAll(where: isLost)
+                    inode.writers.removeAll(where: sessions.isLost)
                 }
             }
         }
@@ -179,14 +182,14 @@ extension MetadataCore {
 
     /// Looks at the next work rows. They are those of files without a name, and of cuts that a former server has begun.
     func scanWork() {
-        guard !fileWork.isScanning, fileWork.inodes.count < FileWork.purges / 2 else { return }
-        fileWork.isScanning = true
+        guard !isScanning, busyInodes.count < Self.concurrentPurges / 2 else { return }
+        isScanning = true
         perform { [self] _ in
-            let rows = try store.rows(from: fileWork.cursor, prefix: RowKey.work, limit: FileWork.purges / 2)
+            let rows = try store.rows(from: cursor, prefix: RowKey.work, limit: Self.concurrentPurges / 2)
             var views: [InodeView] = []
             for row in rows {
                 let number = InodeNumber(row.key.number(at: RowKey.work.count, bytes: 6))
-                guard capabilities[number].isEmpty, !fileWork.inodes.contains(number) else { continue }
+                guard capabilities[number].isEmpty, !busyInodes.contains(number) else { continue }
                 do {
                     views.append(try view(of: number))
                 } catch let error as FileError {
@@ -194,9 +197,9 @@ extension MetadataCore {
                 }
             }
             for view in views { beginWork(on: view) }
-            fileWork.cursor = rows.last?.key.successor ?? RowKey.work
+            cursor = rows.last?.key.successor ?? RowKey.work
         } then: { [self] _ in
-            fileWork.isScanning = false
+            isScanning = false
         }
     }
 }

@@ -5,16 +5,30 @@ import Protocol
 import Storage
 import Wire
 
-/// The background work on subvolumes. Their records say what is due, and each job can begin again after a takeover.
-extension MetadataCore {
-    typealias Completion = (FileError?) -> Void
+/// Runs the background jobs of subvolumes: cloning, deleting, and cleaning up after removed snapshots.
+///
+/// Each subvolume has at most one job. Its record says which job is due, so a new server restarts that job.
+final class SubvolumeWorker: ServerComponent {
+    let context: ServerContext
+    private let capabilities: CapabilityManager
+    private let fileData: FileDataWorker
+    /// Whether `fs check` is reading the temporary snapshot of a subvolume.
+    private let isBeingChecked: (UInt32) -> Bool
+    /// The subvolumes that have a running job.
+    private(set) var busySubvolumes: Set<UInt32> = []
+    /// For each removed subvolume that cannot be deleted yet: the reason.
+    private(set) var delayedRemovals: [UInt32: String] = [:]
 
-    /// The rows of one step.
-    private static let pageRows = 256
+    init(_ context: ServerContext, capabilities: CapabilityManager, fileData: FileDataWorker, isBeingChecked: @escaping (UInt32) -> Bool) {
+        self.context = context
+        self.capabilities = capabilities
+        self.fileData = fileData
+        self.isBeingChecked = isBeingChecked
+    }
 
     /// Begins the next job that a subvolume needs, unless one is running.
     func maintain(_ id: UInt32) {
-        nextTurn.append { [self] in
+        scheduler.addBackgroundTask { [self] in
             guard let subvolume = tree.subvolumes[id], !busySubvolumes.contains(id), let job = job(for: subvolume)
             else { return }
             busySubvolumes.insert(id)
@@ -36,29 +50,8 @@ extension MetadataCore {
         if !subvolume.removedSnaps.isEmpty { return removeSnap }
         if subvolume.state == .removing { return delete }
         if subvolume.state == .cloning { return copy }
-        if subvolume.checkedGeneration != nil, commands.check?.subvolume != subvolume.id { return endCheck }
+        if subvolume.checkedGeneration != nil, !isBeingChecked(subvolume.id) { return endCheck }
         return subvolume.needsTrim ? trimHistory : nil
-    }
-
-    /// Passes the rows with these prefixes to `body`, a page at a time. Other events get their turn in between.
-    func scan(
-        _ prefixes: ArraySlice<Bytes>, from start: Bytes? = nil, at generation: UInt64? = nil,
-        _ body: @escaping ([KeyValue], @escaping Completion) -> Void, then done: @escaping Completion
-    ) {
-        guard let prefix = prefixes.first else { return done(nil) }
-        var page: (rows: [KeyValue], next: Bytes?) = ([], nil)
-        let reading = Operation { [self] _ in
-            page = try tree.page(from: start ?? prefix, prefix: prefix, limit: Self.pageRows, at: generation)
-        } then: { [self] error in
-            guard error == nil else { return done(error) }
-            body(page.rows) { [self] error in
-                guard error == nil else { return done(error) }
-                scan(
-                    page.next == nil ? prefixes.dropFirst() : prefixes, from: page.next, at: generation, body,
-                    then: done)
-            }
-        }
-        nextTurn.append { [self] in run(reading) }
     }
 
     private func removeSnap(of subvolume: Subvolume, then done: @escaping Completion) {
@@ -75,7 +68,7 @@ extension MetadataCore {
     private func endCheck(of subvolume: Subvolume, then done: @escaping Completion) {
         perform(
             { [self] _ in
-                guard commands.check?.subvolume != subvolume.id else { return }
+                guard !isBeingChecked(subvolume.id) else { return }
                 try tree.update(subvolume: subvolume.id) { ($0.checkedGeneration, $0.needsTrim) = (nil, true) }
             }, then: done)
     }
@@ -85,7 +78,7 @@ extension MetadataCore {
         let prefixes = subvolume.ranges.flatMap { range in
             [RowKey.Kind.entry, .inode].map { RowKey.inHistory(RowKey.rows($0, ofRange: range)) }
         }
-        scan(prefixes[...]) { [self] rows, next in
+        scheduler.scan(prefixes[...]) { [self] rows, next in
             perform(
                 { [self] _ in
                     let current = try tree.subvolume(of: subvolume.root)
@@ -115,9 +108,9 @@ extension MetadataCore {
             "the removal of subvolume '\(subvolume.name)' waits for \($0.name) to close its files"
         }
         guard user == nil else { return after(milliseconds: 1000) { done(nil) } }
-        scan(subvolume.ranges.map(RowKey.rows(ofRange:))[...]) { [self] rows, next in
+        scheduler.scan(subvolume.ranges.map(RowKey.rows(ofRange:))[...]) { [self] rows, next in
             runConcurrently(files(in: rows), limit: 4) { [self] file, removed in
-                removeObjects(of: file.number, file.inode, from: 0, in: subvolume, then: removed)
+                fileData.removeObjects(of: file.number, file.inode, from: 0, in: subvolume, then: removed)
             } then: { [self] errno in
                 guard errno == 0 else { return next(FileError(errno)) }
                 perform({ [self] _ in for row in rows { try store.set(row.key, to: nil) } }, then: next)
@@ -164,7 +157,7 @@ extension MetadataCore {
         usage.nextIndex =
             (sameLastRange ? try? tree.usage(of: source.id).nextIndex : nil) ?? InodeNumber.indexes.upperBound
         // The rows come first, so that the removal of a failed clone finds all its objects.
-        scan(prefixes[...], at: snapshot.generation) { [self] rows, next in
+        scheduler.scan(prefixes[...], at: snapshot.generation) { [self] rows, next in
             perform { [self] _ in
                 guard tree.subvolumes[clone.id]?.state == .cloning else { throw FileError(EINTR) }
                 let added = try rows.map { try copy($0, into: clone, counterpart) }
@@ -194,7 +187,7 @@ extension MetadataCore {
 
         init(_ inode: Inode, from source: InodeNumber, to target: InodeNumber) {
             (self.source, self.target, size) = (source, target, inode.size)
-            range = 0..<MetadataCore.wholeObjects(min(inode.size, inode.reach)) / FileLimits.objectSize
+            range = 0..<FileLimits.wholeObjects(min(inode.size, inode.reach)) / FileLimits.objectSize
             objects = AnyCollection(range)
         }
     }
@@ -204,8 +197,8 @@ extension MetadataCore {
         then done: @escaping (Int32) -> Void
     ) {
         func copy(_ part: (file: FileCopy, index: UInt64), then copied: @escaping (Int32) -> Void) {
-            let from = object(part.index, of: part.file.source, in: source, at: snap)
-            let to = object(part.index, of: part.file.target, in: clone)
+            let from = fileData.object(part.index, of: part.file.source, in: source, at: snap)
+            let to = fileData.object(part.index, of: part.file.target, in: clone)
             let length = min(part.file.size - part.index * FileLimits.objectSize, FileLimits.objectSize)
             environment.perform([.read(offset: 0, length: UInt32(length))], onData: from) { [self] errno, outputs in
                 guard tree.subvolumes[clone.id]?.state == .cloning else { return copied(EINTR) }
@@ -215,8 +208,8 @@ extension MetadataCore {
                 environment.perform([.writeFull(data: data)], onData: to) { errno, _ in copied(errno) }
             }
         }
-        runConcurrently(files.filter { $0.range.count >= FileWork.listedObjects }, limit: 4) { [self] file, listed in
-            findObjects(file.range, of: file.source, in: source, at: snap) {
+        runConcurrently(files.filter { $0.range.count >= FileDataWorker.listingThreshold }, limit: 4) { [self] file, listed in
+            fileData.findObjects(file.range, of: file.source, in: source, at: snap) {
                 file.objects = $0
                 listed(0)
             }
@@ -240,7 +233,7 @@ extension MetadataCore {
         var inode = try tree.inode(owner, in: row.value)
         guard inode.links > 0 else { return (0, 0) }
         (inode.parent, inode.writers, inode.needsCut) = (counterpart(inode.parent), [], false)
-        inode.reach = min(inode.reach, Self.wholeObjects(inode.size))
+        inode.reach = min(inode.reach, FileLimits.wholeObjects(inode.size))
         if number == clone.root {
             let placeholder = try tree.existingInode(number)
             (inode.parent, inode.name, inode.version) = (placeholder.parent, placeholder.name, placeholder.version + 2)

@@ -39,36 +39,66 @@ extension CephMessage {
     fileprivate var queuedBytes: Int { front.count + data.count + 128 }
 }
 
-extension MetadataCore {
+/// Receives the messages of a `LinkTable`.
+protocol LinkDelegate: AnyObject {
+    /// After `RowsNotLoaded`, the table delivers the message again. Any other error abandons the link.
+    func handle(_ message: CephMessage, from link: Link) throws
+    func abandon(_ link: Link, _ reason: String)
+}
+
+/// The links to all clients. It delivers each message once and in order, even if sockets break.
+///
+/// It sends a message only after all earlier changes are durable. Before `activate`, it delivers only control messages.
+final class LinkTable: ServerComponent {
+    let context: ServerContext
+    private unowned let delegate: any LinkDelegate
+    /// By the clients' global IDs.
+    private var links: [UInt64: Link] = [:]
+    private var connections: [SessionID: Link] = [:]
+    private var isActive = false
+
+    init(_ context: ServerContext, delegate: any LinkDelegate) {
+        self.context = context
+        self.delegate = delegate
+    }
+
+    subscript(client: UInt64) -> Link? { links[client] }
+
+    func activate() {
+        isActive = true
+        for (_, link) in links.sorted(by: { $0.key < $1.key }) { drainSoon(link) }
+    }
+
+    func shutdown() { (links, connections) = ([:], [:]) }
+
+    /// Treats all clients as if they had just sent a message.
+    func resetSilence() { for link in links.values { link.heard = now } }
+
     /// Reading from a client pauses while so many of its messages wait.
     private static let inboxLimit = 4096
 
-    /// See `CephGatekeeper`.
-    package func lastReceived(from client: UInt64, cookie: UInt64) -> UInt64? {
-        links[client].flatMap { $0.client.cookie == cookie ? $0.received : nil }
-    }
-
-    /// A client has connected, or resumes its link. `capability` is the `mds` capability of its key.
-    package func opened(_ connection: SessionID, by client: CephClient, capability: String) {
+    /// Resumes the client's link on a new connection, or replaces it with a new link.
+    func open(_ connection: SessionID, by client: CephClient, capability: String) -> Link {
         let former = links[client.number]
         if let resumed = client.resumesAfter, let link = former {
             detachSocket(of: link)
             (link.connection, link.capability, link.isPaused) = (connection, capability, false)
             connections[connection] = link
-            if let session = session(of: link) { adoptGrants(of: link, for: session) }
             acknowledged(resumed, by: connection)
             for message in link.unacknowledged { environment.send(message, to: connection) }
-            return
+            return link
         }
         if let former { close(former) }
         let link = Link(client, capability: capability, now: now)
         (link.connection, links[client.number], connections[connection]) = (connection, link, link)
+        return link
     }
 
-    package func closed(_ connection: SessionID) {
-        guard let link = connections.removeValue(forKey: connection) else { return }
-        link.connection = nil
-        if session(of: link) == nil { close(link) }
+    /// Returns the link that has lost its socket. The client can resume it.
+    func socketClosed(_ connection: SessionID) -> Link? {
+        let link = connections.removeValue(forKey: connection)
+        link?.connection = nil
+        return link
     }
 
     /// Ends a link. The client cannot resume it.
@@ -85,7 +115,7 @@ extension MetadataCore {
         environment.close(connection)
     }
 
-    package func acknowledged(_ sequence: UInt64, by connection: SessionID) {
+    func acknowledged(_ sequence: UInt64, by connection: SessionID) {
         guard let link = connections[connection] else { return }
         while let first = link.unacknowledged.first, first.sequence <= sequence {
             link.acknowledged = first.sequence
@@ -107,7 +137,7 @@ extension MetadataCore {
         }
     }
 
-    package func received(_ message: CephMessage, from connection: SessionID) {
+    func received(_ message: CephMessage, from connection: SessionID) {
         guard let link = connections[connection] else { return }
         acknowledged(message.acknowledged, by: connection)
         link.heard = now
@@ -121,9 +151,9 @@ extension MetadataCore {
         default: return
         }
         link.queuedBytes += message.queuedBytes
-        guard link.queuedBytes <= limits.queuedBytes else { return abandon(link, "too many of its messages wait") }
+        guard link.queuedBytes <= limits.queuedBytes else { return delegate.abandon(link, "too many of its messages wait") }
         // During a takeover, the reconnect message is still to come.
-        if state == .active, link.inbox.count >= Self.inboxLimit { setPaused(true, link) }
+        if isActive, link.inbox.count >= Self.inboxLimit { setPaused(true, link) }
         drainSoon(link)
     }
 
@@ -133,58 +163,30 @@ extension MetadataCore {
         if let connection = link.connection { environment.setReading(!isPaused, from: connection) }
     }
 
-    func drainSoon(_ link: Link) {
+    private func drainSoon(_ link: Link) {
         guard !link.isDraining else { return }
         link.isDraining = true
-        tasks.append { [self] in drain(link) }
+        scheduler.addTask { [self] in drain(link) }
     }
 
     /// Handles one message, so that clients take turns.
     private func drain(_ link: Link) {
         let isControl = !link.control.isEmpty
         if !isControl { link.afterControl.take()?() }
-        guard let message = link.control.first ?? (state == .active ? link.inbox.first : nil) else {
+        guard let message = link.control.first ?? (isActive ? link.inbox.first : nil) else {
             link.isDraining = false
             return setPaused(false, link)
         }
-        guard link.queuedBytes <= limits.queuedBytes else { return abandon(link, "it does not read its messages") }
+        guard link.queuedBytes <= limits.queuedBytes else { return delegate.abandon(link, "it does not read its messages") }
         do {
-            try handle(message, from: link)
+            try delegate.handle(message, from: link)
         } catch let missing as RowsNotLoaded {
-            return store.whenLoaded(missing) { [self] in tasks.append { [self] in drain(link) } }
+            return store.whenLoaded(missing) { [self] in scheduler.addTask { [self] in drain(link) } }
         } catch {
-            return abandon(link, "\(error)")
+            return delegate.abandon(link, "\(error)")
         }
         guard !link.isClosed else { return }
         link.queuedBytes -= (isControl ? link.control.removeFirst() : link.inbox.removeFirst()).queuedBytes
-        tasks.append { [self] in drain(link) }
-    }
-
-    private func handle(_ message: CephMessage, from link: Link) throws {
-        switch CephMessage.Kind(rawValue: message.kind) {
-        case .session: return try handle(try SessionMessage(message), from: link)
-        case .reconnect: return try reconnect(try Reconnect(message), from: link)
-        case .managerCommand:
-            return send(
-                CephManager.answer(EOPNOTSUPP, "this server takes no commands: use `ceph fs`", tid: message.tid),
-                over: link)
-        default: break
-        }
-        guard let session = session(of: link) else { return }
-        switch CephMessage.Kind(rawValue: message.kind) {
-        case .fileRequest: begin(try FileRequest(message), of: session)
-        case .capability: try apply(try CapabilityUpdate(message), of: session)
-        default: for release in try CapabilityRelease.list(in: message) { apply(release, of: session) }
-        }
-        if session.requests.count + session.completions > limits.openRequests {
-            throw WireError("it has more than \(limits.openRequests) open requests")
-        }
-    }
-
-    /// Ends a link whose client breaks the protocol or a limit, and its session.
-    func abandon(_ link: Link, _ reason: String) {
-        if let session = session(of: link) { return evict(session, reason) }
-        environment.log("ended the connection of \(link.client.name): \(reason)")
-        close(link)
+        scheduler.addTask { [self] in drain(link) }
     }
 }

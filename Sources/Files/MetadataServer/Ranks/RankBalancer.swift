@@ -4,26 +4,37 @@ import Glibc
 import Reports
 import Wire
 
-/// What a server keeps in memory about moves. All but `transfers` is only used at rank 0.
-struct PlacingState {
-    /// The subvolumes for which this rank is executing a stage.
-    var transfers: Set<UInt32> = []
-    /// The subvolumes whose moves wait for a call, and the operations that wait for each move.
-    var driven: Set<UInt32> = []
-    var waiting: [UInt32: [Operation]] = [:]
-    /// How many commands for each subvolume are at its rank. It does not move meanwhile.
-    var commands: [UInt32: Int] = [:]
-    /// Why the last move of a subvolume was refused, or why it is stuck, and since when.
-    var obstacles: [UInt32: (error: FileError, time: UInt64)] = [:]
-    /// When each rank was last asked for its subvolumes.
-    var surveys: [Int: UInt64] = [:]
-    /// No durable row names a rank from this one on.
-    var usedRanks = FileSystemRecord.rankLimit
-}
+/// Runs on rank 0. Decides which rank owns each subvolume, and coordinates migrations between ranks.
+///
+/// No transaction spans two ranks. The `Placement` records the stage of a migration, and each stage is one idempotent call.
+final class RankBalancer: ServerComponent {
+    let context: ServerContext
+    /// Removes the directory entry of a subvolume that its rank has removed.
+    private let removeName: (Bytes, _ directory: InodeNumber, Operation) throws -> Void
+    /// The subvolumes whose migration has a call in flight.
+    private var driven: Set<UInt32> = []
+    /// The operations that wait for each migration.
+    private var waiting: [UInt32: [Operation]] = [:]
+    /// The number of forwarded commands in flight for each subvolume. It cannot migrate until they return.
+    private var commands: [UInt32: Int] = [:]
+    /// The last error of each subvolume's migration, and its time.
+    private var obstacles: [UInt32: (error: FileError, time: UInt64)] = [:]
+    /// When each rank was last polled.
+    private var surveys: [Int: UInt64] = [:]
+    /// All ranks that durable rows refer to are below this number.
+    private(set) var usedRanks = FileSystemRecord.rankLimit
 
-/// Rank 0 decides which rank has each subvolume, and drives the moves. No transaction spans two ranks: the `Placement`
-/// records the stage, and each stage is one call that can be repeated.
-extension MetadataCore {
+    init(_ context: ServerContext, removeName: @escaping (Bytes, _ directory: InodeNumber, Operation) throws -> Void) {
+        self.context = context
+        self.removeName = removeName
+    }
+
+    func shutdown() { waiting = [:] }
+
+    func hasForwardedCommands(for id: UInt32) -> Bool { commands[id] != nil }
+
+    func pollAllRanksSoon() { surveys = [:] }
+
     /// How many subvolumes leave unwanted ranks at a time, and the milliseconds until a refused one is tried again.
     private static let (drainLimit, drainInterval): (Int, UInt64) = (4, 5000)
 
@@ -44,8 +55,8 @@ extension MetadataCore {
         var placement = try tree.placements[id] ?? newPlacement(of: id)
         (placement.move, placement.lastMove) = (.init(from: placement.rank, to: destination), placement.lastMove + 1)
         try tree.setPlacement(of: id, to: placement)
-        (placing.usedRanks, placing.obstacles[id]) = (max(placing.usedRanks, destination + 1), nil)
-        nextTurn.append { [self] in continueMove(of: id) }
+        (usedRanks, obstacles[id]) = (max(usedRanks, destination + 1), nil)
+        scheduler.addBackgroundTask { [self] in continueMove(of: id) }
     }
 
     private func newPlacement(of id: UInt32) throws -> Placement {
@@ -67,19 +78,42 @@ extension MetadataCore {
     /// Throws `Blocked` while a subvolume is moving. The operation runs again after each stage.
     func awaitMove(of id: UInt32, _ operation: Operation) throws {
         guard tree.placements[id]?.move != nil else { return }
-        placing.waiting[id, default: []].append(operation)
+        waiting[id, default: []].append(operation)
         throw Operation.Blocked()
     }
 
+    func pass(
+        _ words: String, _ arguments: [String: String], to placement: Placement,
+        then done: @escaping (MetadataBeacon.CommandResult) -> Void
+    ) {
+        commands[placement.id, default: 0] += 1
+        call(rank: placement.rank, words, arguments) { [self] result in
+            commands[placement.id] = commands[placement.id].flatMap { $0 > 1 ? $0 - 1 : nil }
+            done(result)
+        }
+    }
+
+    func finishMove(of id: UInt32, to destination: Int, then answer: @escaping Answer) {
+        perform { [self] operation in
+            try awaitMove(of: id, operation)
+            guard tree.placements[id]?.rank ?? 0 != destination, let error = obstacles[id]?.error else {
+                return
+            }
+            throw FileError(error.errno, "the subvolume cannot move: \(error)")
+        } then: {
+            answer(nil, $0)
+        }
+    }
+
     func continueMove(of id: UInt32) {
-        guard let placement = tree.placements[id], let move = placement.move, placing.driven.insert(id).inserted
+        guard let placement = tree.placements[id], let move = placement.move, driven.insert(id).inserted
         else { return }
         let callee = move.stage == .import ? move.to : move.from
         call(rank: callee, move.stage.rawValue, ["placement": String(placement.json())]) { [self] result in
-            placing.obstacles[id] = result.error.map { ($0, now) }
+            obstacles[id] = result.error.map { ($0, now) }
             guard let next = placement.advanced(by: result) else {
                 return after(milliseconds: 1000) { [self] in
-                    placing.driven.remove(id)
+                    driven.remove(id)
                     continueMove(of: id)
                 }
             }
@@ -89,8 +123,8 @@ extension MetadataCore {
                     try follow(next, to: exported.summary, by: operation)
                 }
             } then: { [self] _ in
-                placing.driven.remove(id)
-                for operation in placing.waiting.removeValue(forKey: id) ?? [] { enqueue(operation) }
+                driven.remove(id)
+                for operation in waiting.removeValue(forKey: id) ?? [] { scheduler.enqueue(operation) }
                 continueMove(of: id)
             }
         }
@@ -100,7 +134,7 @@ extension MetadataCore {
     func watchPlacements() {
         let used = 1 + (tree.placements.values.map(\.highestRank).max() ?? 0)
         store.whenDurable { [self] in
-            placing.usedRanks = max(used, 1 + (tree.placements.values.map(\.highestRank).max() ?? 0))
+            usedRanks = max(used, 1 + (tree.placements.values.map(\.highestRank).max() ?? 0))
         }
         drainRanks()
         let limitedGroups = Set(((try? tree.groupQuotas()) ?? []).map(\.group))
@@ -110,7 +144,7 @@ extension MetadataCore {
         }) {
             let isChanging = placements.contains { $0.state == .removing || limitedGroups.contains($0.group) }
             let interval: UInt64 = isChanging ? 3000 : 60_000
-            if placing.surveys[rank].map({ now - $0 >= interval }) ?? true, !failedRanks.contains(rank) { survey(rank) }
+            if surveys[rank].map({ now - $0 >= interval }) ?? true, !failedRanks.contains(rank) { survey(rank) }
         }
     }
 
@@ -123,14 +157,14 @@ extension MetadataCore {
         func isDue(_ id: UInt32) -> Bool {
             tree.placements[id].map { $0.move == nil && $0.state != .removing && !failedRanks.contains($0.rank) }
                 == true
-                && placing.commands[id] == nil
-                && placing.obstacles[id].map { now - $0.time >= Self.drainInterval } ?? true
+                && commands[id] == nil
+                && obstacles[id].map { now - $0.time >= Self.drainInterval } ?? true
         }
         let due = strays.map(\.id).filter(isDue).sorted {
-            placing.obstacles[$0]?.time ?? 0 < placing.obstacles[$1]?.time ?? 0
+            obstacles[$0]?.time ?? 0 < obstacles[$1]?.time ?? 0
         }
         for id in due.lazy.filter({ self.destination(of: $0) != nil }).prefix(
-            max(0, Self.drainLimit - placing.driven.count))
+            max(0, Self.drainLimit - driven.count))
         {
             perform { [self] _ in if isDue(id), let rank = destination(of: id) { try beginMove(of: id, to: rank) } }
         }
@@ -148,7 +182,7 @@ extension MetadataCore {
 
     /// For `fs status`: the moves that are stuck, and the subvolumes that keep an unwanted rank alive.
     var stalledMoves: [String] {
-        placing.obstacles.sorted { $0.key < $1.key }.compactMap { id, obstacle in
+        obstacles.sorted { $0.key < $1.key }.compactMap { id, obstacle in
             guard let placement = tree.placements[id],
                 placement.move != nil || placement.rank >= fileSystem?.wantedRanks ?? 1
             else { return nil }
@@ -159,12 +193,12 @@ extension MetadataCore {
 
     /// Asks a rank what has become of its subvolumes, and updates their names and placements.
     func survey(_ rank: Int, then done: @escaping () -> Void = {}) {
-        placing.surveys[rank] = now
+        surveys[rank] = now
         let settled = tree.placements.values.filter { $0.rank == rank && $0.move == nil }.sorted { $0.id < $1.id }
         let quotas = rank > 0 ? try? quotaArguments(for: rank) : nil
         call(rank: rank, RankCall.subvolumes.rawValue, quotas ?? [:]) { [self] result in
             guard let report = try? result.decoded(SubvolumeSummaries.self).get() else {
-                placing.surveys[rank] = nil
+                surveys[rank] = nil
                 return done()
             }
             let summaries = report.all
@@ -225,13 +259,11 @@ extension MetadataCore {
             placement.state.rawValue <= summary?.state.rawValue ?? .max
         else { return }
         if placement.state == .named, summary?.state != .named, let name = placement.path.last {
-            let parent = InodeNumber(placement.parent)
-            try require(.entries(of: parent), for: operation)
-            try clearEntry(Bytes(name), in: parent, isDirectory: true, at: environment.wallNanoseconds, by: operation)
+            try removeName(Bytes(name), InodeNumber(placement.parent), operation)
         }
         placement.summary = summary ?? placement.summary
         try tree.setPlacement(of: placement.id, to: summary == nil ? nil : placement)
-        if summary == nil { placing.obstacles[placement.id] = nil }
+        if summary == nil { obstacles[placement.id] = nil }
     }
 }
 

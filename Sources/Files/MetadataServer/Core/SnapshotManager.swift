@@ -6,7 +6,7 @@ import Reports
 import Wire
 
 /// While a snapshot is taken, no client may have changes in the subvolume that the server and the OSDs lack.
-final class Freeze {
+private final class Freeze {
     /// The snapshot fails if the clients have not flushed within this time.
     static let milliseconds: UInt64 = 10_000
 
@@ -21,20 +21,34 @@ final class Freeze {
     }
 }
 
-extension MetadataCore {
+/// Takes and removes the snapshots of subvolumes. A snapshot first freezes its subvolume, so that clients flush their changes.
+final class SnapshotManager: ServerComponent {
+    let context: ServerContext
+    private let links: LinkTable
+    private let sessions: SessionTable
+    private let capabilities: CapabilityManager
+    private let subvolumeWorker: SubvolumeWorker
+    private var freezes: [Freeze] = []
+
+    init(_ context: ServerContext, links: LinkTable, sessions: SessionTable, capabilities: CapabilityManager, subvolumeWorker: SubvolumeWorker) {
+        self.context = context
+        self.links = links
+        self.sessions = sessions
+        self.capabilities = capabilities
+        self.subvolumeWorker = subvolumeWorker
+    }
+
+    func shutdown() { freezes = [] }
+
     func takeSnapshot(_ name: Name, of subvolume: Subvolume, by operation: Operation) throws -> Subvolume.Snapshot {
-        guard !snapshotNames(of: subvolume).contains(name) else {
+        guard !tree.snapshotNames(of: subvolume).contains(name) else {
             throw FileError(EEXIST, "snapshot '\(name)' exists already")
         }
         guard subvolume.snapshots.count < FileLimits.snapshots else {
             throw FileError(EMLINK, "the subvolume has \(FileLimits.snapshots) snapshots: remove one")
         }
         if !freezes.contains(where: { $0.operation === operation }) {
-            let inodes = capabilities.inodes {
-                $0.has.overlaps(.changing) && tree.subvolumeID(of: $0.inode) == subvolume.id
-            }
-            freezes.append(Freeze(subvolume.id, for: operation, awaiting: inodes, now: now))
-            for inode in inodes { review(inode) }
+            freezes.append(Freeze(subvolume.id, for: operation, awaiting: capabilities.freeze(subvolume.id), now: now))
             throw Operation.Blocked()
         }
         var changed = subvolume
@@ -49,7 +63,7 @@ extension MetadataCore {
 
     func removeSnapshot(_ name: Name, of subvolume: Subvolume, by operation: Operation) throws {
         guard let snapshot = subvolume.snapshots.first(where: { $0.name == name }) else { throw Self.noSnapshot(name) }
-        guard pendingClones(of: snapshot, in: subvolume).isEmpty else {
+        guard tree.pendingClones(of: snapshot, in: subvolume).isEmpty else {
             throw FileError(EAGAIN, "snapshot '\(name)' has pending clones")
         }
         var changed = subvolume
@@ -62,25 +76,15 @@ extension MetadataCore {
         try tree.put(changed)
     }
 
-    /// The oldest first, with those from before a restore in place.
-    func snapshotNames(of subvolume: Subvolume) -> [Name] {
-        tree.subvolumes(named: subvolume.name, in: subvolume.group).reversed().flatMap { $0.snapshots.map(\.name) }
-    }
-
     static func noSnapshot(_ name: Name) -> FileError {
         FileError(ENOENT, "snapshot '\(Text.short(name))' does not exist")
-    }
-
-    func pendingClones(of snapshot: Subvolume.Snapshot, in subvolume: Subvolume) -> [Subvolume] {
-        let source = Subvolume.Source(subvolume: subvolume.id, snap: snapshot.id)
-        return tree.subvolumes.values.filter { $0.state == .cloning && $0.source == source }.sorted { $0.id < $1.id }
     }
 
     /// Tells all clients the snapshots of a subvolume. Call it before they get bits again.
     func announceSnapshots(of id: UInt32) {
         guard let message = tree.subvolumes[id]?.realmMessage else { return }
-        for session in sessionsInOrder where !session.inodes.isEmpty { send(message, over: session.link) }
-        maintain(id)
+        for session in sessions.sortedByID where !session.inodes.isEmpty { links.send(message, over: session.link) }
+        subvolumeWorker.maintain(id)
     }
 
     /// A snap id above the sequence of the subvolume. Throws `Blocked` until the monitors have given one.
@@ -88,7 +92,7 @@ extension MetadataCore {
         if let id = try operation.snap?.get(), id > subvolume.sequence { return id }
         environment.createSnap { [self] id in
             operation.snap = id.map { .success($0) } ?? .failure(FileError(EIO, "the monitors have given no snap id"))
-            enqueue(operation)
+            scheduler.enqueue(operation)
         }
         throw Operation.Blocked()
     }
@@ -108,26 +112,12 @@ extension MetadataCore {
                 freeze.operation.snap = .failure(FileError(EBUSY, reason + ": try again"))
             }
             freeze.awaited = nil
-            enqueue(freeze.operation)
+            scheduler.enqueue(freeze.operation)
         }
     }
 
     func thaw(after operation: Operation) {
         guard let index = freezes.firstIndex(where: { $0.operation === operation }) else { return }
-        let id = freezes.remove(at: index).subvolume
-        let inodes = capabilities.inodes { $0.wanted.overlaps(.changing) && tree.subvolumeID(of: $0.inode) == id }
-        for inode in inodes { review(inode) }
-    }
-
-    /// Tells clients the usage of the subvolumes with quotas that they use.
-    func announceQuotas() {
-        guard !tree.changedQuotas.isEmpty else { return }
-        for id in tree.changedQuotas.sorted() {
-            guard let subvolume = tree.subvolumes[id], let usage = try? tree.usage(of: id) else { continue }
-            for capability in capabilities[subvolume.root] {
-                send(tree.withEffectiveQuota(subvolume).quotaMessage(usage), over: capability.session.link)
-            }
-        }
-        tree.changedQuotas = []
+        capabilities.thaw(freezes.remove(at: index).subvolume)
     }
 }

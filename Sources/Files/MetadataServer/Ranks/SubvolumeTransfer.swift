@@ -5,17 +5,29 @@ import Reports
 import Storage
 import Wire
 
-/// The stages of a move, at the ranks that give and get a subvolume. Each can be repeated. The number of the move makes a
-/// late call harmless.
-extension MetadataCore {
-    typealias Answer = (CephReport?, FileError?) -> Void
+/// Executes the stages of a migration on the source and destination ranks.
+///
+/// Each stage is idempotent. Each call carries the migration's number, so a delayed call from an earlier one does nothing.
+final class SubvolumeTransfer: ServerComponent {
+    let context: ServerContext
+    private let subvolumeWorker: SubvolumeWorker
+    /// Returns nil if the subvolume may leave this rank.
+    private let reasonToStay: (Subvolume) throws -> String?
+    /// The subvolumes for which a stage is running.
+    private var running: Set<UInt32> = []
 
-    func transfer(_ stage: RankCall, _ placement: Placement, then answer: @escaping Answer) {
-        guard placing.transfers.insert(placement.id).inserted else {
+    init(_ context: ServerContext, subvolumeWorker: SubvolumeWorker, reasonToStay: @escaping (Subvolume) throws -> String?) {
+        self.context = context
+        self.subvolumeWorker = subvolumeWorker
+        self.reasonToStay = reasonToStay
+    }
+
+    func execute(_ stage: RankCall, _ placement: Placement, then answer: @escaping Answer) {
+        guard running.insert(placement.id).inserted else {
             return answer(nil, FileError(EAGAIN, "an earlier call is running"))
         }
         let done: Answer = { [self] report, error in
-            placing.transfers.remove(placement.id)
+            running.remove(placement.id)
             answer(report, error)
         }
         switch stage {
@@ -40,7 +52,7 @@ extension MetadataCore {
             guard var subvolume = tree.subvolumes[placement.id] else { throw FileError(ENOENT, "it was removed") }
             guard subvolume.lastMove < placement.lastMove else { return }
             subvolume.lastMove = placement.lastMove
-            if let reason = try obstacle(toMoving: subvolume) {
+            if let reason = try reasonToStay(subvolume) {
                 refusal = reason
                 return try tree.put(subvolume)
             }
@@ -50,28 +62,6 @@ extension MetadataCore {
             guard error == nil, let leaving else { return done(nil, error ?? FileError(EBUSY, refusal)) }
             store.whenDurable { [self] in writeParts(of: leaving, placement, then: done) }
         }
-    }
-
-    private func obstacle(toMoving subvolume: Subvolume) throws -> String? {
-        let isInside = { [tree] (number: InodeNumber) in tree.subvolumeID(of: number) == subvolume.id }
-        if let user = capabilities.holder(where: { isInside($0.inode) }) {
-            guard silence(of: user) < staleTimeout else {
-                evict(user, "it is silent, and keeps a subvolume from moving")
-                return "\(user.name) is silent, and is being evicted: try again"
-            }
-            return "\(user.name) uses it, or has files of it cached: unmount it there"
-        }
-        if isFull { return "a pool of the file system is full: free space first" }
-        let isCloned = subvolume.snapshots.contains { !pendingClones(of: $0, in: subvolume).isEmpty }
-        if isCloned || subvolume.state == .cloning { return "a clone is being copied: try again later" }
-        let hasWork = try subvolume.ranges.map(RowKey.work(inRange:)).contains {
-            try !store.rows(from: $0, prefix: $0, limit: 1).isEmpty
-        }
-        let isBusy =
-            hasWork || subvolume.state == .removing || busySubvolumes.contains(subvolume.id)
-            || commands.check?.subvolume == subvolume.id || fileWork.inodes.contains(where: isInside)
-            || waiting.keys.contains(where: isInside)
-        return isBusy ? "it is being checked, or files are being removed: try again later" : nil
     }
 
     /// The objects are the same each time. The last one has the record and the usage.
@@ -91,7 +81,7 @@ extension MetadataCore {
                 next($0 == 0 ? nil : FileError(EIO, "it cannot write its rows: \(String(cString: strerror($0)))"))
             }
         }
-        scan(subvolume.ranges.map(RowKey.rows(ofRange:))[...]) { [limits] page, next in
+        scheduler.scan(subvolume.ranges.map(RowKey.rows(ofRange:))[...]) { [limits] page, next in
             let full = page.compactMap { row in
                 rows.append((row.key, row.value))
                 size += row.key.count + row.value.count + 9
@@ -130,7 +120,7 @@ extension MetadataCore {
                         var subvolume = try Subvolume(json: record)
                         subvolume.path = rank > 0 && !subvolume.isRemoved ? placement.path : nil
                         try tree.put(subvolume)
-                        maintain(subvolume.id)
+                        subvolumeWorker.maintain(subvolume.id)
                     }, then: done)
             }
         }
@@ -153,7 +143,7 @@ extension MetadataCore {
         guard let leaving = try? tree.leaving(placement.id), leaving.lastMove == placement.lastMove else {
             return done(nil)
         }
-        scan(leaving.ranges.map(RowKey.rows(ofRange:))[...]) { [self] rows, next in
+        scheduler.scan(leaving.ranges.map(RowKey.rows(ofRange:))[...]) { [self] rows, next in
             perform({ [self] _ in for row in rows { try store.set(row.key, to: nil) } }, then: next)
         } then: { [self] error in
             guard error == nil else { return done(error) }

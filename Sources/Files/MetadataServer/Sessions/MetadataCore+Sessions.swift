@@ -1,0 +1,156 @@
+import CephWire
+import FileFormat
+import FileStore
+import FileWire
+import Reports
+import Wire
+
+extension MetadataCore {
+    func adoptGrants(of link: Link, for session: Session) {
+        session.grants = PathGrants(link.capability, in: fileSystem?.name ?? "")
+        session.uniformAccess = session.grants.map(\.uniformAccess) ?? []
+    }
+
+    func handle(_ message: SessionMessage, from link: Link) throws {
+        switch message.operation {
+        case .requestOpen: try open(link, message.metadata)
+        case .requestRenewal where sessions.session(of: link) != nil:
+            links.send(SessionMessage(.renewed, sequence: message.sequence).message, over: link)
+        case .requestClose:
+            if let session = sessions.session(of: link) { try end(session, isClean: true) }
+            links.send(SessionMessage(.close).message, over: link)
+        default: break
+        }
+    }
+
+    private func open(_ link: Link, _ metadata: [String: String]) throws {
+        let client = link.client
+        if let former = sessions[client.number], former.afterEviction == nil {
+            if sessions.session(of: link) != nil { return links.send(SessionMessage(.open).message, over: link) }
+            // The client has dropped all that it had in that session.
+            try end(former, isClean: false)
+        }
+        if let refusal = refusal(of: link, root: metadata["root"] ?? "/") {
+            environment.log("refused \(client.entity) at \(client.address): \(refusal)")
+            var reject = SessionMessage(.reject)
+            reject.metadata = ["error_string": refusal]
+            return links.send(reject.message, over: link)
+        }
+        let kept = metadata.filter {
+            ["hostname", "root", "mount_point", "kernel_version", "ceph_version", "entity_id"].contains($0.key)
+        }
+        let record = SessionRecord(
+            token: environment.random(), secret: environment.random(), address: client.address.description,
+            entity: client.entity, metadata: kept)
+        let session = try sessions.create(client.number, record)
+        session.link = link
+        adoptGrants(of: link, for: session)
+        links.send(SessionMessage(.open).message, over: link)
+    }
+
+    private func refusal(of link: Link, root: String) -> String? {
+        let isBlocklisted = environment.isBlocklisted(link.client.address) && limits.omittedRule != .refuseBlocklistedClients
+        // Linux looks for the second word, and then applies `recover_session`.
+        guard sessions[link.client.number]?.afterEviction == nil, !isBlocklisted else {
+            return "it is blocklisted (blacklisted)"
+        }
+        guard sessions.count < limits.sessions else { return "the server has \(limits.sessions) sessions" }
+        guard let grants = PathGrants(link.capability, in: fileSystem?.name ?? "") else {
+            return "its mds capability may have only rights, fsname= and path="
+        }
+        let path = root.utf8.split(separator: UInt8(ascii: "/")).map { Bytes(Array($0)) }
+        return grants.access(to: path).contains(.read) ? nil : "its key does not allow the path \(Text.short(root))"
+    }
+
+    /// After an unclean end, the sizes of the files that the client was writing are found from their objects.
+    func end(_ session: Session, isClean: Bool) throws {
+        guard sessions[session.id] === session else { return }
+        try sessions.remove(session, isClean: isClean)
+        for (_, operation) in session.requests.sorted(by: { $0.key < $1.key }) { scheduler.finish(operation, nil) }
+        for inode in locks.removeAll(of: session.id) { wakeLockRequests(inode) }
+        for inode in session.inodes.sorted() { capabilities.dropCapability(on: inode, of: session) }
+        for action in session.afterEviction ?? [] { action() }
+        arrived(session)
+    }
+
+    // MARK: Takeover
+
+    /// A client trusts its capabilities for one timeout after the last renewal, which the former server may have sent
+    /// until its lease ended.
+    func awaitRecordedSessions() throws {
+        try sessions.load()
+        (state, absent, reconnectDeadline) = (.reconnect, Set(sessions.all.map(\.id)), now + sessionTimeout + Lease.milliseconds)
+        if absent.isEmpty { activate() } else { environment.log("waits for \(absent.count) client(s) to reconnect") }
+        if limits.omittedRule == .awaitReconnects { reconnectDeadline = now + Lease.milliseconds }
+        guard limits.omittedRule != .evictStaleAtTakeover else { return }
+        for session in sessions.sortedByID where session.isStale { evict(session, "it was stale at the former server") }
+    }
+
+    /// Clients learn of a takeover from their monitor, and need up to 40 s to notice that it has fallen silent.
+    private static let lostMonitorTimeout: UInt64 = 60_000
+
+    /// The former server has fallen silent. If its whole host has, nobody needs to wait for the clients there, but others
+    /// may have lost their monitor.
+    func takeOver(fromSilentServerAt address: CephAddress) {
+        reconnectDeadline = max(reconnectDeadline, now + Self.lostMonitorTimeout)
+        func missing() -> [Session] {
+            sessions.sortedByID.filter { absent.contains($0.id) && CephAddress($0.record.address)?.host == address.host }
+        }
+        guard !missing().isEmpty else { return }
+        environment.probeHost(of: address) { [self] isSilent in
+            guard isSilent else { return }
+            for session in missing() where links[session.id] == nil { evict(session, "its host is silent") }
+        }
+    }
+
+    func reconnect(_ message: Reconnect, from link: Link) throws {
+        guard let session = sessions[link.client.number] else {
+            return links.send(SessionMessage(.close).message, over: link)
+        }
+        guard absent.contains(session.id), session.afterEviction == nil else {
+            links.close(link)
+            return evict(session, "it has lost messages")
+        }
+        session.link = link
+        adoptGrants(of: link, for: session)
+        for holding in message.holdings where holding.grant.id != 0 {
+            guard session.inodes.count < limits.capabilities, locks.count(of: session.id) < limits.locks else {
+                throw WireError("it has too many capabilities or locks")
+            }
+            try capabilities.restore(holding.grant, on: holding.inode, of: session)
+            for var lock in holding.locks {
+                lock.client = session.id
+                locks.set(lock, on: holding.inode)
+            }
+        }
+        guard !message.hasMore else { return }
+        // Once its session is open again, libcephfs no longer knows that it was closing it.
+        if !session.isLinux { links.send(.closeReminder, over: link) }
+        links.send(SessionMessage(.open).message, over: link)
+        for id in Set(session.inodes.compactMap(tree.subvolumeID)).sorted() {
+            if let subvolume = tree.subvolumes[id] { links.send(subvolume.realmMessage, over: link) }
+        }
+        // The client may have given up bits with a flush that the former server did not record. No other client must
+        // get those bits before that flush.
+        let isFlush = { (message: CephMessage) in message.kind == CephMessage.Kind.capability.rawValue }
+        link.control += link.inbox.filter(isFlush)
+        link.inbox.removeAll(where: isFlush)
+        link.afterControl = { [self] in arrived(session) }
+    }
+
+    private func arrived(_ session: Session) {
+        if absent.remove(session.id) != nil, absent.isEmpty { activate() }
+    }
+
+    private func activate() {
+        state = .active
+        tree.updateGroupLimits()
+        environment.log("serves file system '\(fileSystem?.name ?? "")' with \(sessions.count) client(s)")
+        environment.requestBeacon()
+        links.activate()
+        capabilities.activate()
+        for id in tree.subvolumes.keys.sorted() { subvolumeWorker.maintain(id) }
+        for id in tree.placements.keys.sorted() { balancer.continueMove(of: id) }
+        resumeCommands()
+    }
+}
