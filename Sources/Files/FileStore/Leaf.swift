@@ -33,7 +33,10 @@ final class Leaf {
 
     func fill(_ loaded: [KeyValue]) { (rows, state) = (PackedRows(loaded), .loaded) }
 
-    func evict() { (rows, state) = (PackedRows(), .absent) }
+    func evict() {
+precondition(isEvictable, "leaf \(id) is evicted with unwritten or resident rows")
+(rows, state) = (PackedRows(), .absent)
+}
 }
 
 /// An operation needs rows that are being read. It must run again from its start; see `RowStore.whenLoaded`.

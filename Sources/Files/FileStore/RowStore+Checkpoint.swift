@@ -59,6 +59,7 @@ extension RowStore {
 
     /// The rows in memory must be those of the batches that were sent.
     func beginCheckpoint() {
+precondition(!isCheckpointing && log.pending.isEmpty, "a checkpoint overlaps another, or has unlogged rows")
         isCheckpointing = true
         let plan = rebuildLeaves()
         if log.offset > 0 { log.number += 1 }
@@ -135,7 +136,9 @@ extension RowStore {
             }
         }
         for write in plan.writes { write.leaf.isWriting = true }
-        leaves = rebuilt
+        precondition(rebuilt.first?.lower.isEmpty == true, "no leaf covers the first key")
+assert(zip(rebuilt, rebuilt.dropFirst()).allSatisfy { $0.lower < $1.lower }, "the leaves are not sorted")
+leaves = rebuilt
         return plan
     }
 

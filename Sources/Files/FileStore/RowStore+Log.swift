@@ -67,6 +67,7 @@ extension RowStore {
     }
 
     private func writeBatch() {
+precondition(log.sent == log.durable, "batch \(log.sent) is still in flight")
         let (batch, now) = (log.takeBatch(), environment.nowMilliseconds)
         let steps: [ObjectOperation] = [.tryWhenFull, .write(offset: UInt64(log.offset), data: batch)]
         (log.offset, log.bytes) = (log.offset + batch.count, log.bytes + batch.count)
@@ -74,6 +75,7 @@ extension RowStore {
         environment.perform(steps, onMetadata: logObject(log.number)) { [self] errno, _ in
             guard errno == 0 else { return fail("write its log", errno) }
             log.durable += 1
+precondition(log.durable == log.sent, "\(log.durable) of \(log.sent) batches are durable")
             confirmLease(asOf: now)
         }
     }

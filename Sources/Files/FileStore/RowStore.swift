@@ -114,6 +114,7 @@ package final class RowStore {
     }
 
     func load(_ leaf: Leaf) {
+precondition(!leaf.isLoaded && leaf.changed.isEmpty, "loading leaf \(leaf.id) would overwrite its rows")
         leaf.state = .loading
         readRows(of: object(of: leaf)) { [self] errno, rows in
             if errno == 0 {
@@ -149,6 +150,7 @@ package final class RowStore {
 
     /// Drops the leaves that were not used for the longest time, if the cache is too large.
     func trimCache() {
+precondition(!isInTransaction && cachedBytes >= 0, "the cache is trimmed in a transaction, or has \(cachedBytes) bytes")
         guard cachedBytes > limits.cacheBytes else { return }
         let candidates = leaves.filter(\.isEvictable).sorted { $0.lastUse < $1.lastUse }
         for leaf in candidates.dropLast(limits.fewestLeaves) where cachedBytes > limits.cacheBytes / 8 * 7 {

@@ -57,6 +57,7 @@ final class FileDataWorker: ServerComponent {
     }
 
     private func finishWork(on number: InodeNumber, errno: Int32, _ record: @escaping () throws -> Void) {
+precondition(busyInodes.contains(number), "a job for inode \(number) ends twice")
         guard errno == 0 else {
             environment.log("cannot work on the objects of inode \(number): \(String(cString: strerror(errno)))")
             return after(milliseconds: 5000) { [self] in

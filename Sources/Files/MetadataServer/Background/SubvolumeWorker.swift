@@ -38,7 +38,8 @@ final class SubvolumeWorker: ServerComponent {
                         environment.log("the work on subvolume '\(subvolume.name)' waits: \(error.errno) \(error)")
                     }
                     after(milliseconds: error == nil ? 0 : 10_000) { [self] in
-                        busySubvolumes.remove(id)
+                        precondition(busySubvolumes.contains(id), "a job for subvolume \(id) ends twice")
+busySubvolumes.remove(id)
                         maintain(id)
                     }
                 }
@@ -102,6 +103,7 @@ final class SubvolumeWorker: ServerComponent {
 
     /// Removes all files and rows of a subvolume, and then its record.
     private func delete(_ subvolume: Subvolume, then done: @escaping Completion) {
+precondition(subvolume.state == .removing, "subvolume \(subvolume.id) is deleted in state \(subvolume.state)")
         // Open files stay usable. Clients drop the others, since they have heard that those have no links.
         let user = capabilities.holder { $0.usesData && tree.subvolumeID(of: $0.inode) == subvolume.id }
         delayedRemovals[subvolume.id] = user.map {

@@ -77,8 +77,9 @@ final class Capability {
 
     /// Notes a message with these bits, and returns its content.
     func tell(_ rights: Rights, for inode: Inode) -> Grant {
-        assert(!usesGrantTable(inode) || GrantTable.allows(rights, after: meant), "clients cannot work with \(rights)")
-        sequence &+= 1
+        precondition(!usesGrantTable(inode) || GrantTable.allows(rights, after: meant), "clients cannot work with \(rights)")
+        precondition(mayWrite || !rights.subtracting(meant).overlaps(.changing), "read-only \(session.name) gets \(rights) on \(self.inode)")
+sequence &+= 1
         if sequence &- (resizeSequence ?? sequence) > 1 << 30 { resizeSequence = nil }
         (meant, has) = (rights, has.union(rights))
         unconfirmed.removeAll { rights.isSuperset(of: $0.rights) }

@@ -86,6 +86,7 @@ final class CapabilityManager: ServerComponent {
 
     /// Adds a capability that a client reports after a takeover.
     func restore(_ grant: Grant, on inode: InodeNumber, of session: Session) throws {
+precondition(!isActive, "\(session.name) reclaims a capability after the takeover")
         let signed = grant.id & (1 << Capability.serialShift - 1)
         let mayWrite =
             session.uniformAccess?.contains(.write) ?? (signed == signature(inode, mayWrite: true, of: session))
@@ -230,6 +231,7 @@ final class CapabilityManager: ServerComponent {
     }
 
     private func revoke(from capability: Capability, keeping kept: Rights, _ view: InodeView) {
+precondition(kept.isSubset(of: capability.meant), "a revocation adds rights on \(view.number)")
         tell(capability, .revoke, kept, view)
         table.trackRevocation(of: capability, now: now)
         if capability.session.isStale { scheduler.addTask { [self] in didRevokeFromStale(capability) } }
@@ -250,6 +252,7 @@ final class CapabilityManager: ServerComponent {
     /// Revokes what the holders of an inode may not keep, grants what they want, and begins the work on its objects that
     /// is due. `informed` gets the inode's fields in any case.
     func reconsider(_ number: InodeNumber, informing informed: Session? = nil) throws {
+precondition(isActive, "inode \(number) is reviewed before all clients have reconnected")
         var view = try view(of: number)
         let holders = table[number]
         try forgetFormerWriters(&view, holders)
@@ -280,7 +283,8 @@ final class CapabilityManager: ServerComponent {
                     || limit != capability.limit && rights.contains(.write)
             else { continue }
             capability.limit = limit
-            sharing.noteGranted(rights.subtracting(capability.has))
+            assert(limits.omittedRule != nil || !table.conflicts(with: rights.subtracting(kept), for: capability), "\(rights) conflicts with another client on \(number)")
+sharing.noteGranted(rights.subtracting(capability.has))
             tell(capability, .grant, rights, view)
         }
         if sharing.needsTurns || !turns.isEmpty { advanceTurns(on: number, sharing) }
@@ -344,6 +348,7 @@ final class CapabilityManager: ServerComponent {
 
     /// The operation runs again when a client gives up bits of these inodes, or another operation stops waiting for them.
     private func block(_ operation: Operation, on needs: [Operation.Need]) throws -> Never {
+precondition(!operation.isFinished, "a finished operation waits for capabilities")
         for need in needs {
             if !operation.needs.contains(where: { $0.inode == need.inode }) {
                 waiting[need.inode, default: []].append(operation)

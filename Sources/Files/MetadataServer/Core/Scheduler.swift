@@ -85,6 +85,7 @@ final class Scheduler {
         guard !operation.isFinished else { return }
         operation.isFinished = true
         willComplete(operation)
+precondition(operation.needs.isEmpty, "a finished operation still withholds rights")
         operation.done(error)
     }
 

@@ -53,6 +53,7 @@ final class RankBalancer: ServerComponent {
     /// Begins to move a subvolume that is not moving, as a part of the current transaction.
     func beginMove(of id: UInt32, to destination: Int) throws {
         var placement = try tree.placements[id] ?? newPlacement(of: id)
+precondition(rank == 0 && placement.move == nil, "rank \(rank) starts a migration of \(placement)")
         (placement.move, placement.lastMove) = (.init(from: placement.rank, to: destination), placement.lastMove + 1)
         try tree.setPlacement(of: id, to: placement)
         (usedRanks, obstacles[id]) = (max(usedRanks, destination + 1), nil)

@@ -27,7 +27,8 @@ final class SubvolumeTransfer: ServerComponent {
             return answer(nil, FileError(EAGAIN, "an earlier call is running"))
         }
         let done: Answer = { [self] report, error in
-            running.remove(placement.id)
+            precondition(running.contains(placement.id), "\(stage) of subvolume \(placement.id) ends twice")
+running.remove(placement.id)
             answer(report, error)
         }
         switch stage {

@@ -39,6 +39,7 @@ struct LockTable {
         }
         if lock.kind != .unlocked { kept.append(lock) }
         counts[given.client, default: 0] += kept.count - former.count
+precondition(count(of: given.client) >= 0, "client \(given.client) has a negative number of locks")
         locks[inode] = kept.isEmpty ? nil : kept
     }
 

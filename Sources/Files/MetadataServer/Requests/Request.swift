@@ -127,6 +127,7 @@ struct Request {
 
 extension MetadataCore {
     func begin(_ message: FileRequest, of session: Session) {
+precondition(state == .active, "a request begins in state \(state)")
         capabilities.apply(message.releases, of: session)
         guard session.requests[message.tid] == nil else { return }
         let progress = ListingProgress()

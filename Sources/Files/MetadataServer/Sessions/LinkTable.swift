@@ -130,7 +130,8 @@ final class LinkTable: ServerComponent {
         link.queued += 1
         store.whenDurable { [self, sequence = link.queued] in
             guard !link.isClosed else { return }
-            var numbered = message
+            precondition(sequence == (link.unacknowledged.last?.sequence ?? link.acknowledged) + 1, "message \(sequence) to \(link.client.name) is out of order")
+var numbered = message
             (numbered.sequence, numbered.acknowledged) = (sequence, link.received)
             link.unacknowledged.append(numbered)
             if let connection = link.connection { environment.send(numbered, to: connection) }
@@ -171,6 +172,7 @@ final class LinkTable: ServerComponent {
 
     /// Handles one message, so that clients take turns.
     private func drain(_ link: Link) {
+precondition(link.isDraining && link.queuedBytes >= 0, "the link to \(link.client.name) is inconsistent")
         let isControl = !link.control.isEmpty
         if !isControl { link.afterControl.take()?() }
         guard let message = link.control.first ?? (isActive ? link.inbox.first : nil) else {

@@ -69,7 +69,8 @@ extension MetadataCore {
         for (_, operation) in session.requests.sorted(by: { $0.key < $1.key }) { scheduler.finish(operation, nil) }
         for inode in locks.removeAll(of: session.id) { wakeLockRequests(inode) }
         for inode in session.inodes.sorted() { capabilities.dropCapability(on: inode, of: session) }
-        for action in session.afterEviction ?? [] { action() }
+        precondition(session.inodes.isEmpty && session.requests.isEmpty, "\(session.name) keeps capabilities or requests after its session")
+for action in session.afterEviction ?? [] { action() }
         arrived(session)
     }
 
@@ -143,6 +144,7 @@ extension MetadataCore {
     }
 
     private func activate() {
+precondition(state == .reconnect && absent.isEmpty, "activated in state \(state), without \(absent)")
         state = .active
         tree.updateGroupLimits()
         environment.log("serves file system '\(fileSystem?.name ?? "")' with \(sessions.count) client(s)")

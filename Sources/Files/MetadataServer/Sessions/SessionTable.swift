@@ -51,6 +51,7 @@ final class SessionTable: ServerComponent {
     }
 
     func create(_ id: UInt64, _ record: SessionRecord) throws -> Session {
+precondition(sessions[id] == nil, "client \(id) gets a second session")
         let session = Session(id: id, record)
         try save(session)
         return add(session)
@@ -66,6 +67,7 @@ final class SessionTable: ServerComponent {
     }
 
     func remove(_ session: Session, isClean: Bool) throws {
+precondition(sessions[session.id] === session, "the session of \(session.name) ends twice")
         try tree.transaction {
             try store.set(RowKey.session(session.id), to: nil)
             for kind in RowKey.Completion.allCases { _ = try forgetCompletions(kind, of: session, before: .max) }
