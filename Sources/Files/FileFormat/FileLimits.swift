@@ -1,20 +1,20 @@
 /// The limits of a file system.
 package enum FileLimits {
-    /// The bytes of a name, and of the target of a symbolic link.
+    /// The maximum lengths in bytes of a name and of a symbolic link's target.
     package static let (name, linkTarget) = (255, 4096)
-    /// The bytes of a path in a request.
+    /// The maximum length in bytes of a path in a request.
     package static let path = 1 << 16
     /// How many directories may be nested.
     package static let depth = 4096
-    /// The names of one file.
+    /// The maximum number of hard links to a file.
     package static let links: UInt32 = 1 << 20
-    /// The bytes of all extended attributes of a file: one value of Linux's largest size, and a few more.
+    /// The maximum total size of a file's extended attributes. It is slightly above Linux's limit for one value.
     package static let attributes = 68 << 10
     /// A file is a series of objects of this size.
     package static let objectSize: UInt64 = 4 << 20
-    /// The snapshots of a subvolume.
+    /// The maximum number of snapshots of a subvolume.
     package static let snapshots = 1000
-    /// The bytes of a subvolume's record, with its snapshots and their values.
+    /// The maximum size in bytes of a subvolume's record, including its snapshots and all custom metadata.
     package static let subvolumeRecord = 512 << 10
 
     /// Rounds a size up to a multiple of `objectSize`.

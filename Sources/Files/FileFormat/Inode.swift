@@ -1,8 +1,8 @@
 import Glibc
 import Wire
 
-/// An inode number has 48 bits, because `ceph-fuse` needs the others. The upper 24 name a range, which belongs to one
-/// subvolume. Numbers are never reused.
+/// An inode number has 48 bits, because `ceph-fuse` reserves the top 16. The upper 24 bits select a range, and the
+/// lower 24 are an index in it. Each range belongs to one subvolume. Numbers are never reused.
 package struct InodeNumber: Hashable, Comparable, Sendable, CustomStringConvertible {
     package let rawValue: UInt64
 
@@ -11,23 +11,26 @@ package struct InodeNumber: Hashable, Comparable, Sendable, CustomStringConverti
 
     package static let none = InodeNumber(0)
     package static let root = InodeNumber(1)
-    /// The indexes that files get. Linux refuses most lower numbers.
+    /// The indexes for new files. Linux rejects most inode numbers below 4096.
     package static let indexes: Range<UInt32> = 4096..<1 << 24
     package static let rangeCount: UInt32 = 1 << 24
 
-    /// Rank 0 hands out the lower half of the ranges. Each other rank has this many, for its subvolumes that grow.
+    /// Rank 0 allocates from the lower half of all ranges. Each other rank has this many ranges to extend its
+    /// subvolumes.
     private static let rangesPerRank: UInt32 = 1 << 18
 
-    /// The ranges that a rank hands out.
+    /// The ranges that a rank allocates from.
     package static func ranges(ofRank rank: Int) -> Range<UInt32> {
         let first = rangeCount / 2 + UInt32(rank) * rangesPerRank
         return rank == 0 ? 0..<rangeCount / 2 : first..<first + rangesPerRank
     }
 
-    /// The rank that hands out its range.
-    package var issuer: Int { Int((max(range, Self.rangeCount / 2) - Self.rangeCount / 2) / Self.rangesPerRank) }
+    /// The rank that allocates this number's range.
+    package var allocatingRank: Int {
+        Int((max(range, Self.rangeCount / 2) - Self.rangeCount / 2) / Self.rangesPerRank)
+    }
 
-    /// `rangeCount` for a number that no inode can have.
+    /// The upper 24 bits, or `rangeCount` if the number is invalid.
     package var range: UInt32 { UInt32(min(rawValue >> 24, UInt64(Self.rangeCount))) }
     package var index: UInt32 { UInt32(rawValue & 0xff_ffff) }
 
@@ -37,7 +40,7 @@ package struct InodeNumber: Hashable, Comparable, Sendable, CustomStringConverti
         return "\(self).\(String(repeating: "0", count: max(0, 8 - digits.utf8.count)))\(digits)"
     }
 
-    /// The file that an object belongs to; nil for another name.
+    /// Parses the name of a data object. Returns nil for any other name.
     package init?(ofObject name: Substring) {
         let parts = name.split(separator: ".", omittingEmptySubsequences: false).map { UInt64($0, radix: 16) }
         guard parts.count == 2, let number = parts[0], let index = parts[1],
@@ -55,33 +58,34 @@ package struct Inode: Equatable, Sendable {
     package var mode: UInt32
     package var uid: UInt32
     package var gid: UInt32
-    /// The number of names. A directory has one.
+    /// The number of hard links. It is 1 for a directory.
     package var links: UInt32 = 1
     package var device: UInt32 = 0
     package var size: UInt64 = 0
     package var modified: UInt64
     package var accessed: UInt64
     package var changed: UInt64
-    package var born: UInt64
-    /// Rises by 2 with each change. Clients ignore fields whose version they have.
+    package var created: UInt64
+    /// Increases by 2 with each change. Clients ignore an update unless its version is newer than theirs.
     package var version: UInt64 = 2
     /// The change counter that NFS servers show.
     package var changeCount: UInt64 = 0
-    /// Rises when the times are set. Clients accept earlier times only then.
+    /// Increases when the times are set explicitly. Only then do clients let the times go backwards.
     package var timeWarp: UInt32 = 0
     /// Rises when the file shrinks. Clients accept a smaller size only then.
     package var truncateSequence: UInt32 = 1
     package var truncateSize = UInt64.max
-    /// The entries of a directory.
+    /// For a directory: the numbers of files and subdirectories directly in it.
     package var files: UInt64 = 0
     package var subdirectories: UInt64 = 0
     /// No data lies beyond this offset. It is also the limit up to which clients may write.
-    package var reach: UInt64 = 0
+    package var maxSize: UInt64 = 0
     /// True from a truncation until the objects beyond the size are removed.
-    package var needsCut = false
+    package var needsTruncation = false
     /// The tokens of the sessions that may have written beyond the size.
     package var writers: [UInt64] = []
-    /// The directory and the name. For a file they are those of its newest link, or none once that is removed.
+    /// The parent directory and the name in it. For a file, they refer to its newest link, and are cleared when that
+    /// link is removed.
     package var parent = InodeNumber.none
     package var name = Bytes.empty
     package var linkTarget = Bytes.empty
@@ -90,7 +94,7 @@ package struct Inode: Equatable, Sendable {
 
     package init(mode: UInt32, uid: UInt32, gid: UInt32, time: UInt64) {
         (self.mode, self.uid, self.gid) = (mode, uid, gid)
-        (modified, accessed, changed, born) = (time, time, time, time)
+        (modified, accessed, changed, created) = (time, time, time, time)
     }
 
     /// The bits of the mode that give the type.
@@ -105,15 +109,17 @@ package struct Inode: Equatable, Sendable {
         self = try reader.versioned("inode", supported: 1) { r, _ throws(WireError) in
             var inode = Inode(
                 mode: try r.readVarint(), uid: try r.readVarint(), gid: try r.readVarint(), time: try r.readU64())
-            (inode.modified, inode.accessed) = (try r.readOffset(from: inode.born), try r.readOffset(from: inode.born))
-            inode.changed = try r.readOffset(from: inode.born)
+            (inode.modified, inode.accessed) = (
+                try r.readOffset(from: inode.created), try r.readOffset(from: inode.created)
+            )
+            inode.changed = try r.readOffset(from: inode.created)
             (inode.links, inode.device, inode.size) = (try r.readVarint(), try r.readVarint(), try r.readVarint())
             (inode.version, inode.changeCount, inode.timeWarp) = (
                 try r.readVarint(), try r.readVarint(), try r.readVarint()
             )
             (inode.truncateSequence, inode.truncateSize) = (try r.readVarint(), try r.readOffset(from: .max))
             (inode.files, inode.subdirectories) = (try r.readVarint(), try r.readVarint())
-            (inode.reach, inode.needsCut) = (try r.readVarint(), try r.readBool())
+            (inode.maxSize, inode.needsTruncation) = (try r.readVarint(), try r.readBool())
             for _ in 0..<(try r.readVarint() as UInt16) { inode.writers.append(try r.readU64()) }
             (inode.parent, inode.name) = (InodeNumber(try r.readVarint()), try r.readCounted(atMost: FileLimits.name))
             inode.linkTarget = try r.readCounted(atMost: FileLimits.linkTarget)
@@ -123,16 +129,16 @@ package struct Inode: Equatable, Sendable {
         }
     }
 
-    /// The size of this form decides how many files a server's cache holds.
+    /// The encoding is compact, because its size determines how many inodes fit in the cache.
     package func encode(into writer: inout ByteWriter) {
         writer.versioned(1) { w in
             w.writeVarint(mode)
             w.writeVarint(uid)
             w.writeVarint(gid)
-            w.writeU64(born)
-            w.writeOffset(modified, from: born)
-            w.writeOffset(accessed, from: born)
-            w.writeOffset(changed, from: born)
+            w.writeU64(created)
+            w.writeOffset(modified, from: created)
+            w.writeOffset(accessed, from: created)
+            w.writeOffset(changed, from: created)
             w.writeVarint(links)
             w.writeVarint(device)
             w.writeVarint(size)
@@ -143,8 +149,8 @@ package struct Inode: Equatable, Sendable {
             w.writeOffset(truncateSize, from: .max)
             w.writeVarint(files)
             w.writeVarint(subdirectories)
-            w.writeVarint(reach)
-            w.writeBool(needsCut)
+            w.writeVarint(maxSize)
+            w.writeBool(needsTruncation)
             w.writeVarint(UInt(writers.count))
             for token in writers { w.writeU64(token) }
             w.writeVarint(parent.rawValue)
@@ -155,11 +161,11 @@ package struct Inode: Equatable, Sendable {
         }
     }
 
-    /// Enough for nearly every inode.
+    /// An estimate for allocating the buffer.
     package var encodedSize: Int { 100 + 8 * writers.count + name.count + linkTarget.count + attributes.encoded.count }
 }
 
-/// The extended attributes of an inode, in the form in which clients take them.
+/// The extended attributes of an inode, in the CephFS wire format.
 package struct ExtendedAttributes: Equatable, Sendable {
     /// A count, and pairs of a name and a value. Empty if there are none.
     package fileprivate(set) var encoded = Bytes.empty

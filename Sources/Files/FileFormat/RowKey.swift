@@ -9,11 +9,11 @@ import Wire
 /// | 0, `r` or `f`, client, tid | a request or a flush that was executed: the inode of its result |
 /// | 0, `v`, subvolume | `Subvolume` |
 /// | 0, `x`, subvolume | a `Subvolume` that is moving to another rank |
-/// | 0, `p`, subvolume | `Placement`, only at rank 0 |
+/// | 0, `p`, subvolume | `RankAssignment`, only at rank 0 |
 /// | 0, `u`, subvolume | `Usage` |
 /// | 0, `q`, group name | `GroupQuota` |
 /// | 0, `n` | the next free range |
-/// | 1, inode | empty: the inode needs a cut or a purge |
+/// | 1, inode | empty: the inode needs a truncation or a purge |
 /// | 2, range, `i`, index | a generation and an `Inode` |
 /// | 2, range, `d`, index, hash, name | a generation and a `DirectoryEntry` |
 /// | the same with `I` or `D`, then 0 and a generation | an older value, which snapshots up to that generation need |
@@ -33,15 +33,15 @@ package enum RowKey {
 
     package static let sessions = Bytes([0, 0x73])
     package static let subvolumes = Bytes([0, 0x76])
-    package static let placements = Bytes([0, 0x70])
+    package static let assignments = Bytes([0, 0x70])
     package static let groupQuotas = Bytes([0, 0x71])
     package static let nextRange = Bytes([0, 0x6e])
     package static let work = Bytes([1])
 
     package static func session(_ client: UInt64) -> Bytes { sessions.appending(client, bytes: 8) }
     package static func subvolume(_ id: UInt32) -> Bytes { subvolumes.appending(UInt64(id), bytes: 3) }
-    package static func leaving(_ id: UInt32) -> Bytes { Bytes([0, 0x78]).appending(UInt64(id), bytes: 3) }
-    package static func placement(_ id: UInt32) -> Bytes { placements.appending(UInt64(id), bytes: 3) }
+    package static func exporting(_ id: UInt32) -> Bytes { Bytes([0, 0x78]).appending(UInt64(id), bytes: 3) }
+    package static func assignment(_ id: UInt32) -> Bytes { assignments.appending(UInt64(id), bytes: 3) }
     package static func work(inRange range: UInt32) -> Bytes { work.appending(UInt64(range), bytes: 3) }
     package static func groupQuota(_ group: Name) -> Bytes { Bytes(joining: [groupQuotas, Bytes(group.text)]) }
     package static func usage(_ id: UInt32) -> Bytes { Bytes([0, 0x75]).appending(UInt64(id), bytes: 3) }
@@ -87,25 +87,25 @@ package enum RowKey {
         }
     }
 
-    /// The inode that a key of the tree belongs to: for an entry, its directory.
+    /// The inode number in a key. For a directory entry, it is that of the directory.
     package static func owner(of key: Bytes) -> InodeNumber {
         InodeNumber(range: UInt32(key.number(at: 1, bytes: 3)), index: UInt32(key.number(at: kindOffset + 1, bytes: 3)))
     }
 
     package static func name(ofEntry key: Bytes) -> Bytes { key[min(entryLength, key.count)..<key.count] }
 
-    /// Nil for a row of the history.
+    /// Returns nil for a history key.
     package static func kind(of key: Bytes) -> Kind? {
         key.count >= inodeLength ? Kind(rawValue: key[kindOffset]) : nil
     }
 
-    /// The kind of the row that a key of the history is an older value of; nil for other keys.
+    /// The kind of row that a history key refers to. Returns nil for other keys.
     package static func kind(ofHistory key: Bytes) -> Kind? {
         guard key.count >= inodeLength + historySuffix, kind(of: key) == nil else { return nil }
         return Kind(rawValue: key[kindOffset] ^ historyBit)
     }
 
-    /// The same key or prefix in the history, without a generation. Applied twice, it returns the original.
+    /// Converts a key or prefix to its history prefix, or back.
     package static func inHistory(_ key: Bytes) -> Bytes {
         var bytes = key.array
         bytes[kindOffset] ^= historyBit

@@ -5,11 +5,11 @@ import Wire
 package struct Subvolume: Report, Equatable, Sendable {
     package enum State: String, Codable, Sendable {
         case complete
-        /// It is being filled from `source`.
+        /// The server is copying the files from `source`.
         case cloning
         /// The copying has failed, or was cancelled.
         case failed
-        /// It has no name in the tree any more, and is kept for its snapshots.
+        /// The subvolume was removed, but its snapshots remain.
         case retained
         /// Its files are being deleted.
         case removing
@@ -19,7 +19,7 @@ package struct Subvolume: Report, Equatable, Sendable {
         package var name: Name
         /// The snap id in the data pool.
         package var id: UInt64
-        /// It sees the rows that were written in earlier generations.
+        /// The snapshot contains the rows that were written before this generation.
         package var generation: UInt64
         package var created: UInt64
         package var values: [String: String] = [:]
@@ -37,13 +37,13 @@ package struct Subvolume: Report, Equatable, Sendable {
         package init(subvolume: UInt32, snap: UInt64) { (self.subvolume, self.snap) = (subvolume, snap) }
     }
 
-    /// Its first range.
+    /// The id is the number of the subvolume's first inode range.
     package var id: UInt32
     package var group: Name
     package var name: Name
     package var created: UInt64
     package var state = State.complete
-    /// The ranges of its inode numbers. New files get numbers of the last.
+    /// The subvolume's inode ranges. New files get their numbers from the last range.
     package var ranges: [UInt32]
     /// The namespace of its objects in the data pool.
     package var namespace: Name = ""
@@ -54,24 +54,24 @@ package struct Subvolume: Report, Equatable, Sendable {
     package var generation: UInt64 = 0
     /// The oldest first.
     package var snapshots: [Snapshot] = []
-    /// The generation of the temporary snapshot that a check reads. It covers only the rows.
+    /// The generation of the temporary snapshot that `fs check` reads. That snapshot covers only metadata.
     package var checkedGeneration: UInt64?
     /// The sequence of the snap context.
     package var sequence: UInt64 = 1
     /// Snap ids that the monitors still have to remove.
     package var removedSnaps: [UInt64] = []
-    /// True from the removal of a snapshot until the rows that only it needed are gone.
+    /// True if a removed snapshot may have left history rows behind.
     package var needsTrim = false
     package var source: Source?
     /// The errno with which the copying has failed.
     package var failure: Int32?
-    /// The values that administrators store with it.
+    /// The custom metadata from `fs subvolume metadata set`.
     package var values: [String: String] = [:]
-    /// The names down to its root. Only other ranks than 0 need that.
+    /// The path components of the subvolume's root. Nil on rank 0, which has the parent directories.
     package var path: [[UInt8]]?
-    /// Where its root was, if it is retained.
+    /// The path that a retained subvolume had before its removal.
     package var formerPath: String?
-    /// The number of the last move to another rank that was begun or refused.
+    /// The sequence number of the last migration that was started or refused.
     package var lastMove: UInt64 = 0
 
     package init(id: UInt32, group: Name, name: Name, created: UInt64) {
@@ -80,13 +80,13 @@ package struct Subvolume: Report, Equatable, Sendable {
 
     package var root: InodeNumber { InodeNumber(range: id, index: 1) }
 
-    /// True if its root has no name any more.
+    /// True if the subvolume is no longer visible in the directory tree.
     package var isRemoved: Bool { state == .retained || state == .removing }
 
     /// The generation of the newest snapshot; 0 if there is none.
     package var newestGeneration: UInt64 { max(snapshots.last?.generation ?? 0, checkedGeneration ?? 0) }
 
-    /// Whether a snapshot needs a row that was written in one generation, and replaced after another.
+    /// Whether any snapshot needs a row that was current from generation `written` to generation `last`.
     package func needs(rowOf written: UInt64, upTo last: UInt64) -> Bool {
         func sees(_ generation: UInt64) -> Bool { written < generation && generation <= last }
         return snapshots.contains { sees($0.generation) } || checkedGeneration.map(sees) == true
@@ -96,7 +96,7 @@ package struct Subvolume: Report, Equatable, Sendable {
 /// The counters of a subvolume, which change with its files.
 package struct Usage: Equatable, Sendable {
     package var bytes: UInt64 = 0
-    /// Its inodes that have a name, with its root.
+    /// The number of linked inodes, including the root.
     package var files: UInt64 = 0
     /// The next free index in its last range.
     package var nextIndex = InodeNumber.indexes.lowerBound
@@ -117,7 +117,7 @@ package struct Usage: Equatable, Sendable {
     }
 }
 
-/// What a successor must know of a client.
+/// The stored part of a client's session, which survives a takeover.
 package struct SessionRecord: Report, Sendable {
     /// A random number, which distinguishes the sessions of one client.
     package var token: UInt64
@@ -126,7 +126,7 @@ package struct SessionRecord: Report, Sendable {
     /// The address to blocklist.
     package var address: String
     package var entity: String
-    /// What the client says of itself, such as its host name.
+    /// The metadata that the client has sent, such as its host name.
     package var metadata: [String: String]
     /// True while the client may not know that it has lost some rights.
     package var isStale: Bool?

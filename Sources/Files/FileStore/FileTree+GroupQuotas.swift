@@ -2,8 +2,8 @@ import FileFormat
 import Reports
 import Wire
 
-/// Clients enforce a quota only within one snap realm, and each subvolume is its own realm. So the server turns a group's
-/// quota into a quota for each member: the group's quota minus the usage of the other members.
+/// Clients enforce a quota only within one snap realm, and each subvolume is its own realm. So the server turns a
+/// group's quota into a quota for each member: the group's quota minus the usage of the other members.
 extension FileTree {
     package func groupQuotas() throws -> [GroupQuota] {
         try store.rows(from: RowKey.groupQuotas, prefix: RowKey.groupQuotas, limit: .max).map {
@@ -36,9 +36,10 @@ extension FileTree {
         try members(of: group).reduce(0) { $0 &+ (try usage(of: $1).bytes) }
     }
 
-    /// The usage by rank, with the current value for this rank. Rank 0 leaves out the ranks that have no member any more.
+    /// The usage by rank, with the current value for this rank. Rank 0 leaves out the ranks that have no member any
+    /// more.
     package func currentUsage(of quota: GroupQuota) throws -> [Int: UInt64] {
-        let ranks = Set(placements.values.filter { $0.group == quota.group }.map(\.rank))
+        let ranks = Set(assignments.values.filter { $0.group == quota.group }.map(\.rank))
         var usage = quota.usage.filter { store.rank > 0 || ranks.contains($0.key) }
         usage[store.rank] = try localUsage(ofGroup: quota.group)
         return usage

@@ -13,12 +13,12 @@ package final class FileTree {
     package private(set) var subvolumes: [UInt32: Subvolume] = [:]
     /// The subvolume of each range.
     private var owners: [UInt32: UInt32] = [:]
-    /// At rank 0, the subvolumes of other ranks by their ids, and the id for each of their ranges.
-    package private(set) var placements: [UInt32: Placement] = [:]
-    private var placedRanges: [UInt32: UInt32] = [:]
+    /// On rank 0: the records of the subvolumes that other ranks own, by subvolume id.
+    package private(set) var assignments: [UInt32: RankAssignment] = [:]
+    private var assignedRanges: [UInt32: UInt32] = [:]
     /// Restores the decoded records that the current transaction has changed.
     private var undo: [() -> Void] = []
-    /// The subvolumes with a quota whose usage has changed. The server empties this.
+    /// The subvolumes whose quota or usage the server must announce to clients.
     package var changedQuotas: Set<UInt32> = []
     /// For each subvolume in a group with a quota: the size to which it may grow. See `updateGroupLimits`.
     var groupLimits: [UInt32: UInt64] = [:]
@@ -31,11 +31,11 @@ package final class FileTree {
     package func load() throws {
         for row in try store.rows(from: RowKey.subvolumes, prefix: RowKey.subvolumes, limit: .max) {
             let subvolume = try Subvolume(json: row.value)
-            remember(subvolume.id, subvolume)
+            cache(subvolume.id, subvolume)
         }
-        for row in try store.rows(from: RowKey.placements, prefix: RowKey.placements, limit: .max) {
-            let placement = try Placement(json: row.value)
-            remember(placement.id, placement: placement)
+        for row in try store.rows(from: RowKey.assignments, prefix: RowKey.assignments, limit: .max) {
+            let assignment = try RankAssignment(json: row.value)
+            cache(assignment.id, assignment: assignment)
         }
     }
 
@@ -58,19 +58,19 @@ package final class FileTree {
         return subvolume
     }
 
-    /// The subvolumes with a name. After a restore in place, the retained ones follow the present one.
+    /// All subvolumes with this name, newest first. There are several if older ones are retained for their snapshots.
     package func subvolumes(named name: Name, in group: Name) -> [Subvolume] {
         subvolumes.values.filter { $0.name == name && $0.group == group && $0.state != .removing }
             .sorted { $0.id > $1.id }
     }
 
-    /// The same for other ranks.
-    package func placements(named name: Name, in group: Name) -> [Placement] {
-        placements.values.filter { $0.name == name && $0.group == group && $0.state != .removing }
+    /// Like `subvolumes(named:in:)`, for the subvolumes on other ranks.
+    package func assignments(named name: Name, in group: Name) -> [RankAssignment] {
+        assignments.values.filter { $0.name == name && $0.group == group && $0.state != .removing }
             .sorted { $0.id > $1.id }
     }
 
-    /// The oldest first, with those from before a restore in place.
+    /// The names of all snapshots, oldest first. Includes those of retained subvolumes with the same name.
     package func snapshotNames(of subvolume: Subvolume) -> [Name] {
         subvolumes(named: subvolume.name, in: subvolume.group).reversed().flatMap { $0.snapshots.map(\.name) }
     }
@@ -82,7 +82,7 @@ package final class FileTree {
 
     package func subvolumeID(of number: InodeNumber) -> UInt32? { owners[number.range] }
 
-    private func remember(_ id: UInt32, _ subvolume: Subvolume?) {
+    private func cache(_ id: UInt32, _ subvolume: Subvolume?) {
         for range in subvolumes[id]?.ranges ?? [] { owners[range] = nil }
         subvolumes[id] = subvolume
         for range in subvolume?.ranges ?? [] { owners[range] = id }
@@ -90,13 +90,13 @@ package final class FileTree {
 
     private func setRecord(of id: UInt32, to subvolume: Subvolume?) throws {
         try store.set(RowKey.subvolume(id), to: subvolume?.json())
-        undo.append { [self, former = subvolumes[id]] in remember(id, former) }
-        remember(id, subvolume)
+        undo.append { [self, previous = subvolumes[id]] in cache(id, previous) }
+        cache(id, subvolume)
     }
 
     package func put(_ subvolume: Subvolume) throws { try setRecord(of: subvolume.id, to: subvolume) }
 
-    /// Changes the record of a subvolume that may be gone.
+    /// Changes the record of a subvolume. Throws ENOENT if it was removed.
     package func update(subvolume id: UInt32, _ change: (inout Subvolume) throws -> Void) throws {
         guard var subvolume = subvolumes[id] else { throw FileError(ENOENT, "the subvolume was removed") }
         try change(&subvolume)
@@ -105,7 +105,7 @@ package final class FileTree {
 
     /// Removes the record of a subvolume whose rows are gone.
     package func remove(subvolume id: UInt32) throws {
-        for key in [RowKey.leaving(id), RowKey.usage(id)] { try store.set(key, to: nil) }
+        for key in [RowKey.exporting(id), RowKey.usage(id)] { try store.set(key, to: nil) }
         try setRecord(of: id, to: nil)
     }
 
@@ -117,7 +117,9 @@ package final class FileTree {
         var usage = try usage(of: subvolume.id)
         change(&usage)
         try store.set(RowKey.usage(subvolume.id), to: usage.encoded)
-        if subvolume.quotaBytes > 0 || subvolume.quotaFiles > 0 || groupLimits[subvolume.id] != nil { changedQuotas.insert(subvolume.id) }
+        if subvolume.quotaBytes > 0 || subvolume.quotaFiles > 0 || groupLimits[subvolume.id] != nil {
+            changedQuotas.insert(subvolume.id)
+        }
     }
 
     package func newRange() throws -> UInt32 {
@@ -145,31 +147,31 @@ package final class FileTree {
 
     // MARK: Other ranks
 
-    /// Hides a subvolume that moves to another rank. Its rows no longer change.
-    package func setAside(_ subvolume: Subvolume) throws {
-        try store.set(RowKey.leaving(subvolume.id), to: subvolume.json())
+    /// Hides a subvolume that migrates to another rank. Its rows no longer change.
+    package func beginExport(_ subvolume: Subvolume) throws {
+        try store.set(RowKey.exporting(subvolume.id), to: subvolume.json())
         try setRecord(of: subvolume.id, to: nil)
     }
 
-    /// The record of a subvolume that was set aside.
-    package func leaving(_ id: UInt32) throws -> Subvolume? {
-        try store.value(of: RowKey.leaving(id)).map(Subvolume.init(json:))
+    /// The record of a subvolume after `beginExport`.
+    package func exporting(_ id: UInt32) throws -> Subvolume? {
+        try store.value(of: RowKey.exporting(id)).map(Subvolume.init(json:))
     }
 
-    package func placement(of number: InodeNumber) -> Placement? {
-        placedRanges[number.range].flatMap { placements[$0] }
+    package func assignment(of number: InodeNumber) -> RankAssignment? {
+        assignedRanges[number.range].flatMap { assignments[$0] }
     }
 
-    package func setPlacement(of id: UInt32, to placement: Placement?) throws {
-        try store.set(RowKey.placement(id), to: placement?.json())
-        undo.append { [self, former = placements[id]] in remember(id, placement: former) }
-        remember(id, placement: placement)
+    package func setAssignment(of id: UInt32, to assignment: RankAssignment?) throws {
+        try store.set(RowKey.assignment(id), to: assignment?.json())
+        undo.append { [self, previous = assignments[id]] in cache(id, assignment: previous) }
+        cache(id, assignment: assignment)
     }
 
-    private func remember(_ id: UInt32, placement: Placement?) {
-        for range in placements[id]?.ranges ?? [] { placedRanges[range] = nil }
-        placements[id] = placement
-        for range in placement?.ranges ?? [] { placedRanges[range] = id }
+    private func cache(_ id: UInt32, assignment: RankAssignment?) {
+        for range in assignments[id]?.ranges ?? [] { assignedRanges[range] = nil }
+        assignments[id] = assignment
+        for range in assignment?.ranges ?? [] { assignedRanges[range] = id }
     }
 
     // MARK: Inodes and entries
@@ -237,30 +239,32 @@ package final class FileTree {
         }
     }
 
-    /// Changes an inode, raises its version, and keeps the usage and the list of work in step with it.
+    /// Changes an inode and increases its version. Also updates the subvolume's usage, and the queue of truncations and
+    /// purges.
     @discardableResult
     package func update(_ number: InodeNumber, _ change: (inout Inode) throws -> Void) throws -> Inode {
-        let former = try existingInode(number)
-        var inode = former
+        let previous = try existingInode(number)
+        var inode = previous
         try change(&inode)
-        inode.version = former.version &+ 2
+        inode.version = previous.version &+ 2
         try set(number, to: inode)
-        let (before, after) = (former.share, inode.share)
+        let (before, after) = (previous.usageContribution, inode.usageContribution)
         if before != after {
             try changeUsage(of: try subvolume(of: number)) { usage in
                 usage.files = usage.files &+ after.files &- before.files
                 usage.bytes = usage.bytes &+ after.bytes &- before.bytes
             }
         }
-        if inode.hasWork != former.hasWork { try store.set(RowKey.work(number), to: inode.hasWork ? .empty : nil) }
+        if inode.hasWork != previous.hasWork { try store.set(RowKey.work(number), to: inode.hasWork ? .empty : nil) }
         return inode
     }
 
-    /// Changes who may write to a file, and how far. Snapshots do not need that, so this touches no other row. It cannot
-    /// fail for an inode that has just been read.
-    package func setWriters(of number: InodeNumber, _ inode: inout Inode, to writers: [UInt64], reach: UInt64) throws {
+    /// Sets a file's writers and its write limit. Snapshots do not need these, so no history row is written. This
+    /// cannot fail for an inode that has just been read.
+    package func setWriters(of number: InodeNumber, _ inode: inout Inode, to writers: [UInt64], maxSize: UInt64) throws
+    {
         let key = RowKey.inode(number), generation = try store.value(of: key).map(Self.generation) ?? 0
-        (inode.writers, inode.reach) = (writers, reach)
+        (inode.writers, inode.maxSize) = (writers, maxSize)
         let value = Bytes.encoding(capacity: 8 + inode.encodedSize) { w in
             w.writeU64(generation)
             inode.encode(into: &w)
@@ -268,8 +272,8 @@ package final class FileTree {
         try store.set(key, to: value)
     }
 
-    /// The names from the root down to an inode. Nil if the inode or a directory above it has no known name.
-    /// `generation` applies only within its subvolume.
+    /// The path components of an inode. Nil if it or an ancestor is unlinked. `generation` applies only inside the
+    /// inode's subvolume.
     package func path(of number: InodeNumber, at generation: UInt64? = nil) throws -> [Bytes]? {
         var (names, current, generation) = ([Bytes](), number, generation)
         while current != .root {
@@ -278,7 +282,7 @@ package final class FileTree {
             if current.index == 1, let above = subvolumes[current.range]?.path {
                 return above.map { Bytes($0) } + names.reversed()
             }
-            // Renames can exceed the limit of the depth, and damage can close a cycle.
+            // Renames can exceed the depth limit, and corruption can create a cycle.
             guard names.count < 16 * FileLimits.depth else { throw FileError(ELOOP) }
             names.append(inode.name)
             current = inode.parent
@@ -294,11 +298,12 @@ package final class FileTree {
         return (try? reader.readU64()) ?? 0
     }
 
-    /// Writes a row, or removes it if there is no size. The first change after a snapshot copies the row to the history.
+    /// Writes a row, or removes it if there is no size. The first change after a snapshot copies the row to the
+    /// history.
     private func write(_ key: Bytes, of number: InodeNumber, size: Int?, _ encode: (inout ByteWriter) -> Void) throws {
         let subvolume = try subvolume(of: number), newest = subvolume.newestGeneration
-        if newest > 0, let former = try store.value(of: key), Self.generation(of: former) < newest {
-            try store.set(RowKey.history(key, upTo: newest), to: former)
+        if newest > 0, let previous = try store.value(of: key), Self.generation(of: previous) < newest {
+            try store.set(RowKey.history(key, upTo: newest), to: previous)
         }
         let value = size.map { size in
             Bytes.encoding(capacity: 8 + size) { w in
@@ -317,8 +322,8 @@ package final class FileTree {
         return older.flatMap { Self.generation(of: $0) < generation ? $0 : nil }
     }
 
-    /// Some of the rows from `start` on that begin with `prefix`, as a snapshot sees them. `next` is where to go on, or
-    /// nil at the end. A page may be empty although more follow.
+    /// Reads one page of the rows with `prefix`, from `start` on. `next` is the start of the next page, or nil at the
+    /// end. A page may be empty although more follow.
     package func page(from start: Bytes, prefix: Bytes, limit: Int, at generation: UInt64?) throws -> (
         rows: [KeyValue], next: Bytes?
     ) {
@@ -335,13 +340,14 @@ package final class FileTree {
         return (rows, Self.start(after: bound))
     }
 
-    /// A start that sorts after a key and all its history, and before the next key. Names contain no zero byte.
+    /// A key that sorts after `key` and its history, but before the next row. This works because names contain no zero
+    /// byte.
     package static func start(after key: Bytes) -> Bytes { Bytes(key.array + [1]) }
 }
 
 extension Inode {
-    /// What it adds to the usage of its subvolume.
-    package var share: (files: UInt64, bytes: UInt64) { links == 0 ? (0, 0) : (1, usedBytes) }
+    /// The inode's contribution to the usage of its subvolume.
+    package var usageContribution: (files: UInt64, bytes: UInt64) { links == 0 ? (0, 0) : (1, usedBytes) }
 
-    package var hasWork: Bool { links == 0 || needsCut }
+    package var hasWork: Bool { links == 0 || needsTruncation }
 }

@@ -6,14 +6,14 @@ import Wire
 final class Leaf {
     enum State {
         case absent, loading, loaded
-        /// It could not be read at this time.
+        /// The last read failed at the given time.
         case unreadable(since: UInt64)
     }
 
     let id: UInt64
     let lower: Bytes
     var state = State.absent
-    /// With all changes.
+    /// The current rows, including changes that no checkpoint has written yet.
     var rows = PackedRows()
     /// The keys that have changed since the last checkpoint began, and whether each existed then.
     var changed: [Bytes: Bool] = [:]
@@ -34,9 +34,9 @@ final class Leaf {
     func fill(_ loaded: [KeyValue]) { (rows, state) = (PackedRows(loaded), .loaded) }
 
     func evict() {
-precondition(isEvictable, "leaf \(id) is evicted with unwritten or resident rows")
-(rows, state) = (PackedRows(), .absent)
-}
+        precondition(isEvictable, "leaf \(id) is evicted with unwritten or resident rows")
+        (rows, state) = (PackedRows(), .absent)
+    }
 }
 
 /// An operation needs rows that are being read. It must run again from its start; see `RowStore.whenLoaded`.

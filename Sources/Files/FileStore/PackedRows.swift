@@ -14,7 +14,7 @@ struct PackedRows: RandomAccessCollection {
     }
 
     private var slots: [Slot] = []
-    /// Keys and values. Those that were replaced stay until they are most of it.
+    /// The keys and values. It is compacted when more than half of it is garbage.
     private var buffer: [UInt8] = []
     private var usedBytes = 0
 
@@ -30,7 +30,7 @@ struct PackedRows: RandomAccessCollection {
     var startIndex: Int { 0 }
     var endIndex: Int { slots.count }
 
-    /// The memory that it takes when it is compact.
+    /// The memory use in bytes after compaction.
     var size: Int { usedBytes + slots.count * MemoryLayout<Slot>.stride }
 
     static func size(of row: KeyValue) -> Int { row.key.count + row.value.count + MemoryLayout<Slot>.stride }
@@ -60,10 +60,10 @@ struct PackedRows: RandomAccessCollection {
         return isFound ? copy(slots[index].value) : nil
     }
 
-    /// Returns the former value.
+    /// Returns the previous value.
     mutating func replace(_ key: Bytes, with value: Bytes?) -> Bytes? {
-        let (index, isFound) = search(key), former = isFound ? copy(slots[index].value) : nil
-        usedBytes -= former.map { key.count + $0.count } ?? 0
+        let (index, isFound) = search(key), previous = isFound ? copy(slots[index].value) : nil
+        usedBytes -= previous.map { key.count + $0.count } ?? 0
         if let value {
             let slot = append(key, value)
             if isFound { slots[index] = slot } else { slots.insert(slot, at: index) }
@@ -71,7 +71,7 @@ struct PackedRows: RandomAccessCollection {
             slots.remove(at: index)
         }
         if buffer.count > 2 * usedBytes + 4096 { compact() }
-        return former
+        return previous
     }
 
     /// Frees the memory beyond `size`.

@@ -6,10 +6,10 @@ import Wire
 struct TableState {
     static let key = Bytes("state")
 
-    /// The oldest log object that the leaves may lack.
+    /// The first log object that a new server must replay.
     var firstLog: UInt64 = 1
     var nextLeaf: UInt64 = 2
-    /// The objects that the last checkpoint has made useless. They may still exist.
+    /// The objects that the last checkpoint made obsolete. They may not be deleted yet.
     var garbage: [String] = []
 
     init() {}
@@ -45,9 +45,9 @@ extension Leaf {
     }
 }
 
-/// A checkpoint writes the changed rows to their leaves, and then one request to the table object makes the log
-/// obsolete. Leaves that are divided or merged become new objects, which only that request puts to use. So a crash at
-/// any point leaves a table whose leaves, overlaid with its log, are the truth.
+/// A checkpoint writes the changed rows to their leaves. Split or merged leaves go to new objects. One atomic update of
+/// the table object then switches to these and trims the log. After a crash at any point, replaying the log over the
+/// table's leaves restores all rows.
 extension RowStore {
     private struct Plan {
         var writes: [(leaf: Leaf, steps: [ObjectOperation])] = []
@@ -57,9 +57,9 @@ extension RowStore {
     /// How many objects are written at a time.
     private static let concurrency = 16
 
-    /// The rows in memory must be those of the batches that were sent.
+    /// All changes in memory must have been sent to the log.
     func beginCheckpoint() {
-precondition(!isCheckpointing && log.pending.isEmpty, "a checkpoint overlaps another, or has unlogged rows")
+        precondition(!isCheckpointing && log.pending.isEmpty, "a checkpoint overlaps another, or has unlogged rows")
         isCheckpointing = true
         let plan = rebuildLeaves()
         if log.offset > 0 { log.number += 1 }
@@ -90,7 +90,7 @@ precondition(!isCheckpointing && log.pending.isEmpty, "a checkpoint overlaps ano
         }
     }
 
-    /// The next checkpoint forgets the list, so it waits for this.
+    /// Deletes the obsolete objects. The next checkpoint waits for this, because it overwrites their list.
     func removeGarbage() {
         isCheckpointing = true
         runConcurrently(table.garbage, limit: Self.concurrency) { [self] object, done in
@@ -100,7 +100,7 @@ precondition(!isCheckpointing && log.pending.isEmpty, "a checkpoint overlaps ano
         }
     }
 
-    /// Divides the changed leaves that are too large, merges small ones, and drops empty ones.
+    /// Splits the changed leaves that are too large, merges small ones, and drops empty ones.
     private func rebuildLeaves() -> Plan {
         var (plan, rebuilt, index) = (Plan(), [Leaf](), 0)
         while index < leaves.count {
@@ -123,7 +123,7 @@ precondition(!isCheckpointing && log.pending.isEmpty, "a checkpoint overlaps ano
                 index += 1
             }
             if group.count > 1 || rows > 1 && (rows > limits.leafRows || size > limits.leafBytes) {
-                let parts = divide(group.flatMap(\.rows), from: leaf.lower)
+                let parts = split(group.flatMap(\.rows), from: leaf.lower)
                 (plan.retired, plan.added) = (plan.retired + group, plan.added + parts)
                 plan.writes += parts.map { ($0, Self.steps(toCreate: $0)) }
                 rebuilt += parts
@@ -137,13 +137,13 @@ precondition(!isCheckpointing && log.pending.isEmpty, "a checkpoint overlaps ano
         }
         for write in plan.writes { write.leaf.isWriting = true }
         precondition(rebuilt.first?.lower.isEmpty == true, "no leaf covers the first key")
-assert(zip(rebuilt, rebuilt.dropFirst()).allSatisfy { $0.lower < $1.lower }, "the leaves are not sorted")
-leaves = rebuilt
+        assert(zip(rebuilt, rebuilt.dropFirst()).allSatisfy { $0.lower < $1.lower }, "the leaves are not sorted")
+        leaves = rebuilt
         return plan
     }
 
     /// New leaves that are at most three quarters full.
-    private func divide(_ rows: [KeyValue], from lower: Bytes) -> [Leaf] {
+    private func split(_ rows: [KeyValue], from lower: Bytes) -> [Leaf] {
         var (parts, size) = ([[KeyValue]()], 0)
         for row in rows {
             if parts[parts.count - 1].count >= limits.leafRows / 4 * 3 || size >= limits.leafBytes / 4 * 3 {

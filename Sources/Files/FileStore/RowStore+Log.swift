@@ -15,7 +15,7 @@ struct LogState {
     /// How many batches were sent, and how many are durable. They differ by at most one.
     var sent: UInt64 = 0
     var durable: UInt64 = 0
-    /// The last batch that actions wait for. It may be the next one.
+    /// The newest batch that `whenDurable` must wait for. It may not have been sent yet.
     var awaited: UInt64 = 0
     var lastSendTime: UInt64 = 0
 
@@ -30,27 +30,27 @@ struct LogState {
     }
 }
 
-/// A server that has been replaced must not keep the caches of clients alive. OSDs refuse such a server, so each answer
-/// of an OSD shows that the server was still active when it sent the request.
+/// Stops a replaced server from renewing the sessions of clients. OSDs reject a replaced server, so each reply from an
+/// OSD proves that the server was still active when it sent the request.
 package struct Lease {
-    /// How long such an answer is valid, and the time between two requests for one.
+    /// The duration of the lease, and the interval between renewals.
     package static let milliseconds: UInt64 = 5000
     static let interval: UInt64 = 1000
 
-    /// When the newest request that was answered had been sent.
+    /// The send time of the newest request that an OSD has replied to.
     var confirmed: UInt64?
     var isRenewing = false
 }
 
 extension RowStore {
-    /// The log is written to the leaves after so long without a change.
+    /// A checkpoint starts when the log has been idle for this long.
     private static let idleMilliseconds: UInt64 = 5000
-    /// Changes that nothing waits for get a batch of their own after so long without one.
-    private static let unawaitedMilliseconds: UInt64 = 100
+    /// Lazy changes are written when the log has been idle for this long.
+    private static let lazyCommitMilliseconds: UInt64 = 100
 
     /// Writes the next batch if the last one is durable, and runs the actions that are due. Call it after each event.
     package func commit() {
-        // A transaction that was undone leaves its actions without a batch.
+        // An action from a rolled-back transaction may refer to a batch that is never written.
         while hasLease, let first = held.first, min(first.batch, log.awaited) <= log.durable {
             held.removeFirst().action()
         }
@@ -58,7 +58,7 @@ extension RowStore {
         let isIdle = log.bytes > 0 && pause >= Self.idleMilliseconds
         let isDue = isIdle || log.bytes >= limits.logBytes || changedLeafBytes >= limits.changedLeafBytes
         if log.sent == log.durable, !log.pending.isEmpty,
-            log.awaited > log.sent || pause >= Self.unawaitedMilliseconds || isDue || isBackedUp
+            log.awaited > log.sent || pause >= Self.lazyCommitMilliseconds || isDue || isBackedUp
         {
             writeBatch()
         }
@@ -67,7 +67,7 @@ extension RowStore {
     }
 
     private func writeBatch() {
-precondition(log.sent == log.durable, "batch \(log.sent) is still in flight")
+        precondition(log.sent == log.durable, "batch \(log.sent) is still in flight")
         let (batch, now) = (log.takeBatch(), environment.nowMilliseconds)
         let steps: [ObjectOperation] = [.tryWhenFull, .write(offset: UInt64(log.offset), data: batch)]
         (log.offset, log.bytes) = (log.offset + batch.count, log.bytes + batch.count)
@@ -75,7 +75,7 @@ precondition(log.sent == log.durable, "batch \(log.sent) is still in flight")
         environment.perform(steps, onMetadata: logObject(log.number)) { [self] errno, _ in
             guard errno == 0 else { return fail("write its log", errno) }
             log.durable += 1
-precondition(log.durable == log.sent, "\(log.durable) of \(log.sent) batches are durable")
+            precondition(log.durable == log.sent, "\(log.durable) of \(log.sent) batches are durable")
             confirmLease(asOf: now)
         }
     }

@@ -48,7 +48,7 @@ extension RowStore {
         log.number = table.firstLog
     }
 
-    /// Reads log objects until one is missing. The new server begins with that one.
+    /// Reads log objects until one is missing. This server then appends to the missing one.
     private func readLog(_ earlier: [Bytes: Bytes?], part: Bytes = .empty, then done: @escaping () -> Void) {
         let name = logObject(log.number)
         let step = ObjectOperation.read(offset: UInt64(part.count), length: OperationLimits.readSize)
@@ -78,7 +78,7 @@ extension RowStore {
             guard errno == 0 else { return fail("read a leaf that its log needs", errno) }
             for (key, value) in rows {
                 let leaf = leaves[index(of: key)]
-                noteChange(of: key, in: leaf, existed: replace(key, with: value, in: leaf) != nil)
+                markDirty(of: key, in: leaf, existed: replace(key, with: value, in: leaf) != nil)
             }
             log.lastSendTime = environment.nowMilliseconds
             removeGarbage()

@@ -7,8 +7,8 @@ import Wire
 
 /// The ordered rows of one rank, in the objects of the metadata pool. A state machine without I/O.
 ///
-/// Rows change in memory, in transactions. `commit` appends the changes to a log, one batch at a time, and a checkpoint
-/// later writes them to the leaves. The truth is the leaves, overlaid with the log.
+/// Rows change in memory, in transactions. `commit` appends the changes to a log, one batch at a time. A checkpoint
+/// later writes them to the leaves. Opening the store replays the log over the leaves.
 ///
 /// | object | contents |
 /// |---|---|
@@ -17,7 +17,7 @@ import Wire
 /// | `log.RANK.N` | batches |
 package final class RowStore {
     unowned let environment: any StoreEnvironment
-    let limits: StoreLimits
+    let limits: RowStoreLimits
     package internal(set) var rank = 0
     /// Sorted by their lower bounds. The first begins with the empty key.
     var leaves: [Leaf] = []
@@ -28,11 +28,12 @@ package final class RowStore {
     var changedLeafBytes = 0
     var isCheckpointing = false
     private var useCount: UInt64 = 0
-    /// The former values of the rows that the current transaction has changed.
+    /// The previous values of the rows that the current transaction has changed.
     private var undo: [(leaf: Leaf, key: Bytes, value: Bytes?)] = []
     private var isInTransaction = false
-    /// True within `unawaited`, and once the current transaction has changed a row outside it.
-    private var (isUnawaited, hasAwaitedChange) = (false, false)
+    /// `isLazy` is true inside `withLazyCommit`. `hasAwaitedChange` is true once the transaction has made any other
+    /// change.
+    private var (isLazy, hasAwaitedChange) = (false, false)
     /// The actions that wait for a batch, in order.
     var held: Deque<(batch: UInt64, action: () -> Void)> = []
     var lease = Lease()
@@ -40,7 +41,7 @@ package final class RowStore {
     /// The time after which an unreadable leaf is read again.
     private static let retryMilliseconds: UInt64 = 10_000
 
-    package init(environment: any StoreEnvironment, limits: StoreLimits) {
+    package init(environment: any StoreEnvironment, limits: RowStoreLimits) {
         (self.environment, self.limits) = (environment, limits)
     }
 
@@ -114,7 +115,7 @@ package final class RowStore {
     }
 
     func load(_ leaf: Leaf) {
-precondition(!leaf.isLoaded && leaf.changed.isEmpty, "loading leaf \(leaf.id) would overwrite its rows")
+        precondition(!leaf.isLoaded && leaf.changed.isEmpty, "loading leaf \(leaf.id) would overwrite its rows")
         leaf.state = .loading
         readRows(of: object(of: leaf)) { [self] errno, rows in
             if errno == 0 {
@@ -148,12 +149,13 @@ precondition(!leaf.isLoaded && leaf.changed.isEmpty, "loading leaf \(leaf.id) wo
         }
     }
 
-    /// Drops the leaves that were not used for the longest time, if the cache is too large.
+    /// Evicts the least recently used leaves if the cache is too large.
     func trimCache() {
-precondition(!isInTransaction && cachedBytes >= 0, "the cache is trimmed in a transaction, or has \(cachedBytes) bytes")
+        precondition(
+            !isInTransaction && cachedBytes >= 0, "the cache is trimmed in a transaction, or has \(cachedBytes) bytes")
         guard cachedBytes > limits.cacheBytes else { return }
         let candidates = leaves.filter(\.isEvictable).sorted { $0.lastUse < $1.lastUse }
-        for leaf in candidates.dropLast(limits.fewestLeaves) where cachedBytes > limits.cacheBytes / 8 * 7 {
+        for leaf in candidates.dropLast(limits.minimumLeaves) where cachedBytes > limits.cacheBytes / 8 * 7 {
             cachedBytes -= leaf.size
             leaf.evict()
         }
@@ -166,13 +168,13 @@ precondition(!isInTransaction && cachedBytes >= 0, "the cache is trimmed in a tr
         precondition(isInTransaction, "a row changes outside a transaction")
         let leaf = try loaded(index(of: key))
         undo.append((leaf, key, replace(key, with: value, in: leaf)))
-        if !isUnawaited { hasAwaitedChange = true }
+        if !isLazy { hasAwaitedChange = true }
     }
 
-    /// Nothing waits for the changes in `body`, and they may wait for a later batch. It must be harmless to lose them.
-    package func unawaited(_ body: () throws -> Void) rethrows {
-        isUnawaited = true
-        defer { isUnawaited = false }
+    /// Makes changes that `whenDurable` does not wait for. It must be harmless to lose them in a crash.
+    package func withLazyCommit(_ body: () throws -> Void) rethrows {
+        isLazy = true
+        defer { isLazy = false }
         try body()
     }
 
@@ -192,30 +194,30 @@ precondition(!isInTransaction && cachedBytes >= 0, "the cache is trimmed in a tr
         }
         do {
             let result = try body()
-            for (leaf, key, former) in undo {
-                noteChange(of: key, in: leaf, existed: former != nil)
+            for (leaf, key, previous) in undo {
+                markDirty(of: key, in: leaf, existed: previous != nil)
                 log.add(key, leaf.rows.value(of: key))
             }
             if hasAwaitedChange { log.awaited = log.sent + 1 }
             return result
         } catch {
-            for (leaf, key, former) in undo.reversed() { _ = replace(key, with: former, in: leaf) }
+            for (leaf, key, previous) in undo.reversed() { _ = replace(key, with: previous, in: leaf) }
             throw error
         }
     }
 
-    func noteChange(of key: Bytes, in leaf: Leaf, existed: Bool) {
+    func markDirty(of key: Bytes, in leaf: Leaf, existed: Bool) {
         if leaf.changed.isEmpty { changedLeafBytes += leaf.size }
         if leaf.changed[key] == nil { leaf.changed[key] = existed }
     }
 
-    /// Calls `action` once all changes so far are durable, and after all earlier actions. So nobody sees a state that a
-    /// crash could undo. That includes the changes of the current transaction.
+    /// Calls `action` once all changes so far are durable, including those of the current transaction. Actions run in
+    /// order.
     package func whenDurable(_ action: @escaping () -> Void) {
         held.append((hasAwaitedChange ? log.sent + 1 : log.awaited, action))
     }
 
-    /// True while changes must wait. This bounds the time and the memory that a successor needs for the log.
+    /// True while new changes must wait for the log or a checkpoint. This bounds the time and memory for a replay.
     package var isBackedUp: Bool {
         log.pendingBytes > limits.logBytes / 2 || log.bytes > 4 * limits.logBytes
             || changedLeafBytes > 2 * limits.changedLeafBytes

@@ -1,25 +1,25 @@
 import Protocol
 import Wire
 
-/// What a `RowStore` needs from the world. All calls and callbacks happen on one thread.
+/// The I/O and the clock of a `RowStore`. All calls and callbacks happen on one thread.
 package protocol StoreEnvironment: AnyObject {
     /// Executes steps on an object of the metadata pool. Calls back later, with an errno and the outputs.
     func perform(_ steps: [ObjectOperation], onMetadata object: String, then: @escaping (Int32, [Bytes]) -> Void)
     /// A monotonic clock.
     var nowMilliseconds: UInt64 { get }
-    /// The server cannot go on, and must start anew.
+    /// Reports a fatal error. The server must restart.
     func fail(_ reason: String)
 }
 
-/// The sizes that govern a `RowStore`. They are no part of the format.
-package struct StoreLimits: Sendable {
-    /// A leaf is divided when it exceeds one of these.
+/// The tunable sizes of a `RowStore`. They do not affect the stored format.
+package struct RowStoreLimits: Sendable {
+    /// A leaf is split when it exceeds either limit.
     package var (leafRows, leafBytes) = (512, 256 << 10)
-    /// The log is written to the leaves when it has this size, or has changed so many bytes of leaves.
+    /// A checkpoint starts when the log or the dirty leaves reach these sizes.
     package var (logBytes, changedLeafBytes) = (8 << 20, 32 << 20)
     package var cacheBytes = 256 << 20
-    /// The cache keeps so many leaves in any case, so that an operation finds all its rows when it runs again.
-    package var fewestLeaves = 64
+    /// The cache keeps at least this many leaves, so that a restarted operation finds all its rows.
+    package var minimumLeaves = 64
 
     package init() {}
 }

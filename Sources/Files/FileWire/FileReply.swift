@@ -3,7 +3,7 @@ import FileFormat
 import Glibc
 import Wire
 
-/// The state of a capability, as a message tells it to the client.
+/// The fields of a capability in a message.
 package struct Grant {
     package var id: UInt64 = 0
     package var sequence: UInt32 = 0
@@ -29,20 +29,20 @@ package struct RecursiveTotals {
     package init() {}
 }
 
-/// An inode with all that a client is told about it.
+/// An inode with everything else that a reply or a capability message says about it.
 package struct InodeView {
     package var number: InodeNumber
     package var inode: Inode
     package var subvolume: Subvolume
     package var dataPool: PoolID
-    /// Nil for the present.
+    /// Nil for the live file system.
     package var snapshot: Subvolume.Snapshot?
     /// Only for the root of a subvolume.
     package var usage: Usage?
     /// Only if the client has asked for them.
     package var totals: RecursiveTotals?
-    /// The time that this view shows. Changes below a directory are not tracked, so this is its `rctime`: a backup program
-    /// then skips nothing.
+    /// The current time, or that of the snapshot. Directories report it as `rctime`, because the server does not track
+    /// changes below them. So backup programs never skip a changed directory.
     package var time: UInt64 = 0
     package var grant = Grant()
 
@@ -50,15 +50,15 @@ package struct InodeView {
         (self.number, self.inode, self.subvolume, self.dataPool) = (number, inode, subvolume, dataPool)
     }
 
-    /// The root of a subvolume of another rank. Version 0 keeps a client from replacing the fields that it has, and
-    /// without a capability it asks that rank before it uses any.
-    package init(stubOf placement: Placement, dataPool: PoolID) {
+    /// A placeholder for the root of a subvolume on another rank. Its version is 0, so clients keep their cached
+    /// fields. It has no capability, so they ask the owning rank before they use it.
+    package init(stubOf assignment: RankAssignment, dataPool: PoolID) {
         var inode = Inode(mode: S_IFDIR | 0o700, uid: 0, gid: 0, time: 0)
         (inode.version, inode.attributesVersion) = (0, 0)
-        var subvolume = Subvolume(id: placement.id, group: placement.group, name: placement.name, created: 0)
-        subvolume.namespace = placement.namespace
-        (subvolume.quotaBytes, subvolume.quotaFiles) = (placement.summary.quotaBytes, placement.summary.quotaFiles)
-        self.init(placement.root, inode, in: subvolume, dataPool: dataPool)
+        var subvolume = Subvolume(id: assignment.id, group: assignment.group, name: assignment.name, created: 0)
+        subvolume.namespace = assignment.namespace
+        (subvolume.quotaBytes, subvolume.quotaFiles) = (assignment.summary.quotaBytes, assignment.summary.quotaFiles)
+        self.init(assignment.root, inode, in: subvolume, dataPool: dataPool)
         grant.isAuthoritative = false
     }
 
@@ -66,7 +66,7 @@ package struct InodeView {
 
     private var isRoot: Bool { number == subvolume.root }
 
-    /// Other directories inherit the layout.
+    /// Only files and the roots of subvolumes have a layout. Other directories inherit it.
     private var hasLayout: Bool { inode.isRegular || isRoot }
 
     var links: UInt32 { subvolume.isRemoved ? 0 : inode.links }
@@ -139,9 +139,9 @@ package struct InodeView {
             w.writeU64(isRoot ? subvolume.quotaFiles : 0)
         }
         w.writeName(namespace)
-        w.writeCephTime(inode.born)
+        w.writeCephTime(inode.created)
         w.writeU64(inode.changeCount)
-        // The pin to a rank.
+        // No export pin.
         w.writeI32(-1)
         w.writeCephTime(snapshot?.created ?? 0)
         w.writeU64(0)
@@ -188,7 +188,7 @@ package struct FileReply {
         return CephMessage(.fileReply, tid: request.tid, front: front)
     }
 
-    /// The `extra` of a listing. `isWhole` is true if the entries are all of the directory.
+    /// Encodes the `extra` field of a `readdir` reply. `isWhole` is true if it contains the whole directory.
     package static func listing(
         _ entries: [(name: Bytes, view: InodeView)], isAtEnd: Bool, isWhole: Bool, isInHashOrder: Bool, from rank: Int
     ) -> Bytes {
@@ -221,7 +221,7 @@ extension ByteWriter {
         versioned(1) { w in for value in [0, UInt32(rank), 0] { w.writeU32(value) } }
     }
 
-    /// Clients then cache a name only while they have `Fs` on its directory.
+    /// Writes an empty dentry lease. Clients then cache a name only while they have `Fs` on its directory.
     fileprivate mutating func writeNoLease() { versioned(1) { $0.writeZeros(10) } }
 }
 
@@ -254,7 +254,7 @@ extension Subvolume {
 }
 
 extension CephMessage {
-    /// A message that changes nothing. But libcephfs answers it by repeating its request to close the session.
+    /// A no-op message that makes libcephfs repeat a pending request to close its session.
     package static var closeReminder: CephMessage { quota(of: .none, bytes: 0, files: 0, Usage()) }
 
     fileprivate static func quota(of inode: InodeNumber, bytes: UInt64, files: UInt64, _ usage: Usage) -> CephMessage {

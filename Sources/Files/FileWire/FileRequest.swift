@@ -32,7 +32,7 @@ package struct FileRequest {
         case renameSnapshot = 0x1403
     }
 
-    /// Names below an inode, joined by `/`. An empty name stands for `.snap`.
+    /// A path relative to an inode. An empty component stands for `.snap`.
     package struct Path {
         package var base: InodeNumber
         package var text: Bytes
@@ -55,7 +55,7 @@ package struct FileRequest {
         }
     }
 
-    /// Bits that the client gives up with the request.
+    /// Rights that the client releases with the request.
     package struct Release {
         package var inode: InodeNumber
         package var id: UInt64
@@ -68,7 +68,7 @@ package struct FileRequest {
     /// The client has the replies to all requests before this one.
     package var oldestTid: UInt64
     package var code: UInt32
-    /// How often a rank has sent the client to another one.
+    /// How often the request has been forwarded between ranks.
     package var forwards: UInt8
     /// True if the reply to `open` must have the directory entry.
     package var wantsEntry: Bool
@@ -132,7 +132,7 @@ package struct FileRequest {
     }
 }
 
-/// A lock on the bytes of a file, which belongs to a client and an owner there.
+/// A byte-range lock. The client and its lock owner identify the holder.
 package struct FileLock: Equatable, Sendable {
     package enum Kind: UInt8, Sendable {
         case shared = 1

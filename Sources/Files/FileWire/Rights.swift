@@ -21,7 +21,7 @@ package struct Rights: OptionSet, Hashable, Sendable {
     package static var write: Rights { Rights(rawValue: 0x1000) }
     package static var buffer: Rights { Rights(rawValue: 0x2000) }
 
-    /// All `F` bits.
+    /// All `F` rights.
     package static var content: Rights { Rights(rawValue: 0x3f00) }
     /// `FcFrFwFb`.
     package static var data: Rights { Rights(rawValue: 0x3c00) }
@@ -31,14 +31,14 @@ package struct Rights: OptionSet, Hashable, Sendable {
     package static var reading: Rights { Rights(rawValue: 0xd00) }
     /// `FwFb`.
     package static var writing: Rights { Rights(rawValue: 0x3000) }
-    /// `AxFxFwFb`: the bits with which a client can have changes that the server lacks.
+    /// `AxFxFwFb`: the rights with which a client can have unflushed changes.
     package static var changing: Rights { Rights(rawValue: 0x3208) }
-    /// All bits that the server ever grants.
+    /// All rights that the server ever grants.
     package static var all: Rights { Rights(rawValue: 0x3f5d) }
 
     package func overlaps(_ other: Rights) -> Bool { rawValue & other.rawValue != 0 }
 
-    /// The bits that no other client may have while one has these.
+    /// The rights that no other client may have while one has these.
     package var conflicts: Rights {
         var found: Rights = []
         if contains(.cacheOwner) { found.formUnion(.changeOwner) }

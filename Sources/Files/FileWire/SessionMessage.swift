@@ -21,7 +21,8 @@ package struct SessionMessage {
     package var capabilityLimit: UInt32 = 0
     package var metadata: [String: String] = [:]
 
-    /// Old releases, versioned replies, and reconnects in several messages. Other bits change formats or add messages.
+    /// The CephFS feature bits of this server: the legacy release bits, versioned replies, and multi-message
+    /// reconnects. Other features would change the wire format.
     private static let features: UInt64 = 0x13ff
 
     package init(_ operation: Operation, sequence: UInt64 = 0) {
@@ -60,13 +61,13 @@ package struct SessionMessage {
 
 /// What a client tells a new server: its capabilities and its locks.
 package struct Reconnect {
-    package struct Holding {
+    package struct Claim {
         package var inode: InodeNumber
         package var grant = Grant()
         package var locks: [FileLock] = []
     }
 
-    package var holdings: [Holding]
+    package var claims: [Claim]
     /// True if another such message follows.
     package var hasMore = false
 
@@ -74,22 +75,22 @@ package struct Reconnect {
         guard message.version >= 2 else { throw WireError("a reconnect of version \(message.version)") }
         let data = message.data.joined
         var reader = ByteReader(data)
-        holdings = try reader.readArray(atMost: .max) { r throws(WireError) in
-            let holding = Holding(inode: InodeNumber(try r.readU64()))
+        claims = try reader.readArray(atMost: .max) { r throws(WireError) in
+            let claim = Claim(inode: InodeNumber(try r.readU64()))
             // Linux sends version 2 for a session that was not open yet. Its records have no header.
-            guard message.version > 2 else { return try Self.read(holding, from: &r) }
+            guard message.version > 2 else { return try Self.read(claim, from: &r) }
             return try r.versioned("capability", supported: 2) { r, _ throws(WireError) in
-                try Self.read(holding, from: &r)
+                try Self.read(claim, from: &r)
             }
         }
         hasMore = message.version >= 5 && reader.remaining > 0 && data[data.count - 1] != 0
     }
 
-    private static func read(_ empty: Holding, from r: inout ByteReader) throws(WireError) -> Holding {
-        var holding = empty
+    private static func read(_ empty: Claim, from r: inout ByteReader) throws(WireError) -> Claim {
+        var claim = empty
         _ = try r.readBytes(atMost: .max)
-        holding.grant.id = try r.readU64()
-        (holding.grant.wanted, holding.grant.rights) = (
+        claim.grant.id = try r.readU64()
+        (claim.grant.wanted, claim.grant.rights) = (
             Rights(rawValue: try r.readU32()), Rights(rawValue: try r.readU32())
         )
         _ = try r.readRaw(8 + 8)
@@ -97,9 +98,9 @@ package struct Reconnect {
         for isWholeFile in [false, true] where locks.remaining > 0 {
             for var lock in try locks.readArray(atMost: .max, FileLock.init(from:)) where lock.kind != .unlocked {
                 lock.isWholeFile = isWholeFile
-                holding.locks.append(lock)
+                claim.locks.append(lock)
             }
         }
-        return holding
+        return claim
     }
 }

@@ -15,7 +15,7 @@ import Wire
         try world.result { client.write(7, at: offset, to: path, then: $0) }
     }
 
-    @Test func silentWriterIsEvictedOnlyWhenSomebodyWaitsAndItsDataIsFound() throws {
+    @Test func silentWriterIsEvictedOnConflictAndItsFileSizeIsRecovered() throws {
         let (writer, reader) = (world.addClient(), world.addClient())
         let inode = try write(writer, at: 0, to: "file")
         // It has written data, but has not reported the size.
@@ -45,7 +45,7 @@ import Wire
         #expect(world.blocklist == [gone.address])
     }
 
-    @Test func linuxSeesTheFirstWriteToAFileThatItHasReadEmpty() throws {
+    @Test func linuxSeesTheFirstWriteToAnEmptyFile() throws {
         let (reader, writer) = (world.addClient(isLinux: true), world.addClient(isLinux: true))
         for client in [reader, writer] { try client.call(.create, "file", arguments: [0: 0x42]) }
         world.run(seconds: 10)
@@ -54,7 +54,7 @@ import Wire
         #expect(try world.result { reader.read("file", then: $0) } == [7])
     }
 
-    /// The server is replaced after so many steps, so that one takeover comes between the grant and the revocation.
+    /// The server is replaced after `steps` events. One of these takeovers falls between the grant and the revocation.
     @Test(arguments: 0..<12) func linuxDropsThePagesThatItHasMappedWhileOthersWrote(steps: Int) throws {
         let (reader, writer) = (world.addClient(isLinux: true), world.addClient())
         let inode = try write(writer, at: 0, to: "file")
@@ -74,7 +74,7 @@ import Wire
         var late: CephMessage?
         client.tamper = { message in
             guard message.kind == CephMessage.Kind.capability.rawValue, message.tid != 0 else { return }
-            // The client gives up its bits, but the flush is held back.
+            // The client releases its rights, but the flush is held back.
             late = message
             var front = message.front.array
             front.replaceSubrange(44..<48, with: [0, 0, 0, 0])
@@ -94,7 +94,7 @@ import Wire
         let other = try write(client, at: 0, to: "other")
         client.forgetAll()
         for index: UInt64 in [1, 255, 25_599] { world.data[inode.objectName(index)] = .init(data: [1]) }
-        world.restart { try $0.update(inode) { ($0.size, $0.reach) = (100 << 30, 100 << 30) } }
+        world.restart { try $0.update(inode) { ($0.size, $0.maxSize) = (100 << 30, 100 << 30) } }
         #expect(try client.call(.setattr, "file", arguments: [28: 1, 44: 0x20]).errno == 0)
         #expect(try world.result { client.read("file", then: $0) } == [7])
         #expect(Set(world.data.keys) == [inode.objectName(0), other.objectName(0)] && world.dataRequests < 10)
@@ -106,9 +106,9 @@ import Wire
         try client.call(.unlink, "file")
         client.forgetAll()
         world.run { world.data.isEmpty }
-        world.server.isCutOff = true
+        world.server.isPartitioned = true
         world.run(seconds: 1)
-        // Only a second purge removes this again.
+        // Recreate the object, to detect that the purge runs again.
         world.data[inode.objectName(0)] = .init(data: [7])
         world.startServer()
         world.run { world.data.isEmpty }
@@ -119,7 +119,7 @@ import Wire
         let (writer, other) = (world.addClient(), world.addClient()), inode = try write(writer, at: 2, to: "file")
         writer.report(inode)
         world.run(seconds: 1)
-        world.server.isCutOff = true
+        world.server.isPartitioned = true
         writer.forgetAll()
         world.run(seconds: 1)
         var writers = 0
@@ -131,7 +131,7 @@ import Wire
         #expect(try world.result { world.addClient().read("file", then: $0) } == [7, 0, 7])
     }
 
-    @Test func successorWaitsUntilAMissingClientHasStoppedTrustingItsCache() throws {
+    @Test func takeoverWaitsForTheSessionTimeoutOfAMissingClient() throws {
         let (missing, other) = (world.addClient(), world.addClient()), start = world.now
         missing.isAlive = false
         world.startServer()
@@ -150,7 +150,7 @@ import Wire
         #expect((world.now - start < 5000) == hostIsSilent && world.blocklist == [missing.address])
     }
 
-    @Test func clientWhoseMonitorWasOnTheLostHostHasTimeToFindAnother() throws {
+    @Test func takeoverFromADeadHostGivesClientsTimeToFindAMonitor() throws {
         let late = world.addClient(), lost = CephAddress(.second, .v4(1), port: 6800, nonce: 1)
         (late.isAlive, world.silentHosts) = (false, [lost.host])
         world.record.ranks[0].silentAddress = lost.description
@@ -189,14 +189,14 @@ import Wire
 
     @Test func serverWithoutOSDsStopsRenewingSessions() {
         let client = world.addClient()
-        world.server.isCutOff = true
+        world.server.isPartitioned = true
         world.run(seconds: 6)
         let renewals = client.renewals
         world.run(seconds: 60)
         #expect(client.renewals == renewals && world.blocklist.isEmpty)
     }
 
-    @Test func clientThatDoesNotReleaseIsNamedAndFailsSnapshots() throws {
+    @Test func unresponsiveClientIsReportedAndFailsSnapshots() throws {
         let (stuck, other) = (world.addClient(), world.addClient())
         _ = try write(stuck, at: 0, to: "file")
         stuck.isStuck = true
@@ -217,7 +217,7 @@ import Wire
         world.run { content != nil }
     }
 
-    @Test func clientThatKeepsAllInodesGetsNoMore() throws {
+    @Test func clientThatIgnoresRecallsHitsTheCapabilityLimit() throws {
         (world.limits.recallAbove, world.limits.capabilities) = (10, 20)
         world.startServer()
         let client = world.addClient()
@@ -239,7 +239,7 @@ import Wire
         #expect(limits.allSatisfy { $0 == FileLimits.objectSize })
     }
 
-    @Test func keyForOnePathReachesNoOtherName() throws {
+    @Test func pathRestrictedKeyCannotAccessOtherPaths() throws {
         let administrator = world.addClient()
         for path in ["web", "web/inner", "mail"] { try administrator.call(.mkdir, path) }
         let (secret, mail) = (
@@ -260,7 +260,7 @@ import Wire
                 && client.call(.rename, "mail/x", "web/own").errno == EACCES)
         #expect(try client.call(.rmdir, "web").errno == EACCES && client.call(.getattr, "web//s/inner").errno == 0)
 
-        // A new server accepts its own capabilities, and no others.
+        // After a takeover, the client can reclaim its own capabilities, but not a forged one.
         world.startServer()
         #expect(try client.call(.getattr, "", base: own).errno == 0)
         client.files[secret] = client.files[own]
@@ -272,7 +272,7 @@ import Wire
     func grantThatIsNotUnderstoodIsRefused(text: String) { #expect(PathGrants(text, in: "files") == nil) }
 
     @Test func checkFindsAndRepairsDamage() throws {
-        // With one leaf, the damage below needs no rows that are not in memory.
+        // With a single leaf, the test can corrupt rows without cache misses.
         world.limits = ServerLimits()
         world.startServer()
         let client = world.addClient()

@@ -4,7 +4,7 @@ import Testing
 import Wire
 
 @Suite struct FormatTests {
-    @Test func inodeKeepsNumbersOfEverySize() throws {
+    @Test func inodeEncodingRoundTrips() throws {
         var random = Seeded("inodes")
         func number<Value: FixedWidthInteger>() -> Value {
             let shifted = Value(truncatingIfNeeded: random.next()) >> Int.random(in: 0...Value.bitWidth, using: &random)
@@ -15,7 +15,7 @@ import Wire
             (inode.modified, inode.accessed, inode.changed, inode.size) = (number(), number(), number(), number())
             (inode.links, inode.device, inode.version, inode.changeCount) = (number(), number(), number(), number())
             (inode.timeWarp, inode.truncateSequence, inode.truncateSize) = (number(), number(), number())
-            (inode.files, inode.subdirectories, inode.reach) = (number(), number(), number())
+            (inode.files, inode.subdirectories, inode.maxSize) = (number(), number(), number())
             (inode.writers, inode.parent, inode.attributesVersion) = (
                 [number(), number()], InodeNumber(number()), number()
             )

@@ -30,7 +30,7 @@ import Testing
             try client.call(.setLock, "", base: file, arguments: arguments(.unlocked, at: start, rule: 3)).errno == 0)
     }
 
-    /// The cancellation follows the holder's release by so many steps. With -1, it comes first.
+    /// The cancellation comes `steps` events after the holder's unlock. With -1, it comes first.
     @Test(arguments: -1..<12) func cancelledRequestLeavesNoLock(steps: Int) throws {
         var result: Int32?
         #expect(try lock(other, .exclusive) == 0)
@@ -75,7 +75,7 @@ import Testing
         #expect(try lock(other, .exclusive) == EAGAIN)
     }
 
-    @Test func libcephfsKeepsAGrantThatCrossesItsCancellation() throws {
+    @Test func libcephfsKeepsALockThatRacesWithItsCancellation() throws {
         #expect(try lock(other, .exclusive, waits: true) == 0)
         try cancel(other)
         #expect(try lock(linux, .shared) == EAGAIN)

@@ -15,7 +15,7 @@ final class ModelClient {
         var truncateSequence: UInt32 = 0
         /// The content, while the client may cache or buffer it.
         var cached: [UInt8]?
-        /// What Linux has read through a mapping although it could not cache. Only a revocation of that right drops it.
+        /// The pages that Linux has mapped without `Fc`. Only a revocation of `Fc` drops them.
         var mapped: [UInt8]?
         var isBuffered = false
         var isDirty = false
@@ -40,7 +40,7 @@ final class ModelClient {
     unowned let world: World
     let id: UInt64
     let capability: String
-    /// Such a client takes a file for empty while its cached size is 0, and maps each file that it reads.
+    /// A Linux client treats a file as empty while its cached size is 0, and maps each file that it reads.
     let isLinux: Bool
     var files: [InodeNumber: File] = [:]
     var (isOpen, isRefused, isAlive) = (false, false, true)
@@ -110,7 +110,7 @@ final class ModelClient {
         }
     }
 
-    /// The socket breaks, with all that is in it.
+    /// Breaks the socket, which loses the messages in flight, and resumes the link.
     func resume(with rank: Int) {
         guard let link = links[rank] else { return }
         let core: MetadataCore = world.servers[rank].core
@@ -169,7 +169,7 @@ final class ModelClient {
         )
     }
 
-    /// Like real clients, it repeats a flush with the bits that it has now, and with the sequences of a new session.
+    /// Like real clients, it resends a flush with its current rights and with reset sequence numbers.
     private func refreshed(_ flush: CephMessage) -> CephMessage {
         guard let grant = (try? CapabilityUpdate(flush)).flatMap({ files[$0.inode] })?.grant else { return flush }
         var (message, front) = (flush, flush.front.array)
@@ -232,7 +232,7 @@ final class ModelClient {
 
     // MARK: Requests
 
-    /// Paths begin at the root, unless `base` is given. `arguments` has numbers by their byte offsets.
+    /// Paths start at `base`. `arguments` maps byte offsets in the request's arguments to their values.
     func request(
         _ operation: FileRequest.Operation, _ path: String, _ second: String = "", base: InodeNumber = .root,
         arguments: [Int: UInt32] = [:], then done: @escaping (Reply) -> Void
@@ -370,7 +370,7 @@ final class ModelClient {
         if update.operation == .revoke { report(update.inode) }
     }
 
-    /// Writes what is buffered, and tells the server the size, the bits and the wishes.
+    /// Writes buffered data, and sends the size and the held and wanted rights to the server.
     func report(_ number: InodeNumber) {
         guard let file = files[number] else { return }
         if file.isBuffered { world.data[number.objectName(0), default: .init()].data = file.cached ?? [] }
@@ -409,7 +409,7 @@ final class ModelClient {
                 }), to: rank)
     }
 
-    /// Drops an inode from the cache, unless the server may lack changes of it.
+    /// Drops an inode from the cache, unless changes are unflushed.
     func forget(_ number: InodeNumber) {
         guard let file = files[number], !file.isDirty, flushes.isEmpty else { return }
         files[number] = nil
@@ -430,7 +430,7 @@ final class ModelClient {
 
     // MARK: Content
 
-    /// Opens a file, and waits for a bit.
+    /// Opens a file, and waits for a right.
     private func open(
         _ path: String, flags: UInt32, until right: Rights, then done: @escaping (InodeNumber, File) -> Void
     ) {
@@ -456,7 +456,7 @@ final class ModelClient {
             let changed = content(of: number, file).setting(byte, at: offset)
             file.isBuffered = file.grant.rights.contains(.buffer)
             if !file.isBuffered { world.data[number.objectName(0), default: .init()].data = changed }
-            // libcephfs writes past its cache unless it buffers.
+            // Without `Fb`, libcephfs writes to the OSDs and leaves its cache stale.
             if file.isBuffered || isLinux && file.cached != nil { file.cached = changed }
             (file.size, file.isDirty) = (max(file.size, UInt64(offset + 1)), true)
             done(number)

@@ -35,7 +35,7 @@ import Wire
 
     private func read(_ path: String) throws -> [UInt8] { try world.result { client.read(path, then: $0) } }
 
-    @Test func newSubvolumeGoesToTheRankWithTheFewest() throws {
+    @Test func newSubvolumeGoesToTheLeastLoadedRank() throws {
         for name in ["a", "b", "c"] { try world.command("fs subvolume create", ["sub_name": name]) }
         #expect(try ["a", "b", "c"].map(rank) == [0, 1, 0])
         world.record.ranks[1].server = nil
@@ -45,7 +45,7 @@ import Wire
         #expect(try world.command("fs subvolume ls").report?.json.count { $0 == "{" } == 5)
     }
 
-    @Test func nothingCrossesTheBorderOfARank() throws {
+    @Test func renamesAndLinksAcrossRanksAreRefused() throws {
         for path in ["file", "home/mail/file"] { try write(path) }
         for operation in [FileRequest.Operation.rename, .link] {
             #expect(try client.call(operation, "home/mail/new", "file").errno == EXDEV)
@@ -59,7 +59,7 @@ import Wire
         #expect(try client.call(.getattr, "", base: ofRank1).errno == ESTALE)
     }
 
-    @Test func subvolumeMovesWithItsSnapshotsOnlyWhileNoClientUsesIt() throws {
+    @Test func onlyAnUnusedSubvolumeMigratesAndItKeepsItsSnapshots() throws {
         try write("home/mail/file")
         try world.command("fs subvolume snapshot create", ["sub_name": "mail", "snap_name": "s"])
         try client.call(.unlink, "home/mail/file")
@@ -78,7 +78,7 @@ import Wire
             try tree.changeUsage(of: try tree.subvolume(of: root)) { $0.nextIndex = InodeNumber.indexes.upperBound - 1 }
         }
         let inodes = try ["a", "b"].map { try client.call(.mkdir, "home/mail/\($0)").inode }
-        #expect(inodes.map(\.issuer) == [0, 1])
+        #expect(inodes.map(\.allocatingRank) == [0, 1])
         for rank in [1, 0, 1] {
             client.forgetAll()
             world.run(seconds: 2)
@@ -93,7 +93,7 @@ import Wire
         #expect(try world.command("fs check").errno == 0)
     }
 
-    @Test func moveWaitsForSpaceAndEvictsASilentClient() throws {
+    @Test func migrationWaitsForSpaceAndEvictsASilentClient() throws {
         try write("home/mail/file")
         client.isAlive = false
         world.run(seconds: 290)
@@ -126,7 +126,7 @@ import Wire
         #expect(try world.command("fs check", ["data": "true"]).errno == 0)
     }
 
-    @Test func unwantedRankIsEmptiedOnceItsClientsHaveLeft() throws {
+    @Test func rankAboveMaxMDSIsDrainedAfterItsClientsUnmount() throws {
         try write("home/mail/file")
         world.record.wantedRanks = 1
         world.publish()
@@ -139,7 +139,7 @@ import Wire
         #expect(try read("home/mail/file") == [7])
     }
 
-    @Test func rankThatIsAddedAgainWaitsForNoFormerSession() throws {
+    @Test func recreatedRankIgnoresItsOldSessions() throws {
         try write("home/mail/file")
         client.isAlive = false
         world.record.ranks[1].isFormatted = false
@@ -148,7 +148,7 @@ import Wire
         #expect(world.beacon(of: 1).state == .active && world.blocklist.isEmpty)
     }
 
-    @Test func keyForAPathReachesNothingElseAtAnotherRank() throws {
+    @Test func pathRestrictionAppliesOnOtherRanks() throws {
         for path in ["home/mail/anna", "home/mail/ben"] { try client.call(.mkdir, path) }
         let ben = try client.call(.lookup, "home/mail/ben").inode
         let anna = world.addClient("allow rw path=/home/mail/anna", root: "/home/mail/anna")

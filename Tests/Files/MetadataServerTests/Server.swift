@@ -14,7 +14,7 @@ final class Server: ServerEnvironment {
     private(set) var core: MetadataCore!
     var connections: [SessionID: ModelClient] = [:]
     /// While true, the OSDs do not answer.
-    var isCutOff = false
+    var isPartitioned = false
 
     init(_ world: World, rank: Int) {
         (self.world, self.rank) = (world, rank)
@@ -42,7 +42,7 @@ final class Server: ServerEnvironment {
     private func request(
         _ channel: String, _ execute: @escaping () -> (Int32, [Bytes]), _ then: @escaping (Int32, [Bytes]) -> Void
     ) {
-        guard !isCutOff else { return }
+        guard !isPartitioned else { return }
         post(channel) { [self] in
             let (errno, outputs) = execute()
             post("reply \(channel)") { then(errno, outputs) }
@@ -59,7 +59,8 @@ final class Server: ServerEnvironment {
     }
 
     func listData(
-        from position: ListingPosition, prefix: String, at snap: SnapID, then: @escaping (Int32, [ObjectName], ListingPosition?) -> Void
+        from position: ListingPosition, prefix: String, at snap: SnapID,
+        then: @escaping (Int32, [ObjectName], ListingPosition?) -> Void
     ) {
         post("listing") { [world] in
             let rest = world.data.keys.sorted().dropFirst(Int(position.reversedHash))
@@ -70,18 +71,18 @@ final class Server: ServerEnvironment {
     }
 
     func call(
-        rank callee: Int, _ words: String, _ arguments: [String: String],
+        rank callee: Int, _ command: String, _ arguments: [String: String],
         then: @escaping (MetadataBeacon.CommandResult) -> Void
     ) {
         let timesOut =
-            world.callsTimeOut && !words.hasPrefix("fs ") && words != "record" && world.random.next() % 4 == 0
+            world.callsTimeOut && !command.hasPrefix("fs ") && command != "record" && world.random.next() % 4 == 0
         if timesOut {
             post("timeout") { then(.init(id: 0, errno: ETIMEDOUT)) }
             world.later(milliseconds: world.random.next() % 5000) { [world] in
-                world.relay(words, arguments, to: callee) { _ in }
+                world.relay(command, arguments, to: callee) { _ in }
             }
         } else {
-            world.relay(words, arguments, to: callee) { [self] result in if core.state != .stopping { then(result) } }
+            world.relay(command, arguments, to: callee) { [self] result in if core.state != .stopping { then(result) } }
         }
     }
 

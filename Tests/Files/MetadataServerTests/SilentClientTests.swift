@@ -74,7 +74,7 @@ import Wire
         #expect(world.blocklist == [reader.address])
     }
 
-    @Test func successorDoesNotRestoreTheBitsOfAStaleClient() throws {
+    @Test func takeoverEvictsAStaleClient() throws {
         let reader = try pausedReader()
         try write(2)
         reader.isAlive = true
@@ -82,14 +82,14 @@ import Wire
         #expect(try read(writer) == [2] && world.blocklist == [reader.address])
     }
 
-    @Test func readerIsEvictedIfASuccessorMightNotKnowStaleSessions() throws {
+    @Test func silentReaderIsEvictedAtAnOldFormatLevel() throws {
         world.level = ClusterFeature.fileSystems.level
         let reader = try pausedReader()
         try write(2)
         #expect(world.blocklist == [reader.address])
     }
 
-    /// The client asks again after so many steps of its eviction.
+    /// The client requests a new session `steps` events after its eviction has started.
     @Test(arguments: [0, 1, 2, 100]) func evictedClientGetsNoNewSession(steps: Int) throws {
         world.core.execute(.init(id: 1, words: "fs client evict", arguments: ["id": "\(writer.id)"]))
         for _ in 0..<steps { world.step() }

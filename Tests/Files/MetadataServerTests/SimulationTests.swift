@@ -104,8 +104,8 @@ import Wire
             }
             for (one, other) in [(0, 1), (0, 2), (1, 2)] {
                 for (inode, file) in world.clients[one].files {
-                    let theirs = world.clients[other].files[inode]?.grant.rights ?? []
-                    if file.grant.rights.conflicts.overlaps(theirs) {
+                    let otherRights = world.clients[other].files[inode]?.grant.rights ?? []
+                    if file.grant.rights.conflicts.overlaps(otherRights) {
                         Issue.record("two clients have conflicting bits on \(inode)")
                     }
                 }
@@ -122,10 +122,10 @@ import Wire
             return found
         }
 
-        func changeSnapshots(_ round: Int) throws {
+        func changeSnapshots(_ iteration: Int) throws {
             world.run { busy.isEmpty }
-            #expect(try world.clients[1].call(.makeSnapshot, "/s\(round)").errno == 0)
-            snapshots["s\(round)"] = sizes
+            #expect(try world.clients[1].call(.makeSnapshot, "/s\(iteration)").errno == 0)
+            snapshots["s\(iteration)"] = sizes
             for (name, sizes) in snapshots.sorted(by: { $0.key < $1.key }) {
                 #expect(try listing(below: "/\(name)/") == sizes, "snapshot \(name)")
                 guard number(below: 3) == 0 else { continue }
@@ -135,11 +135,11 @@ import Wire
         }
     }
 
-    @Test(arguments: 0..<3 as Range<UInt64>) func clientsSeeTheModelWhileServersCrash(offset: UInt64) throws {
+    @Test(arguments: 0..<3 as Range<UInt64>) func filesMatchTheModelWhileServersCrash(offset: UInt64) throws {
         let run = try Run(Seeded(seed: Seeded("files").seed &+ offset)), world = run.world
-        for round in 0..<5 {
+        for iteration in 0..<5 {
             for _ in 0..<4000 { run.step() }
-            try run.changeSnapshots(round)
+            try run.changeSnapshots(iteration)
         }
         #expect(world.blocklist.isEmpty && world.record.ranks[0].since > 10)
         for client in world.clients { for inode in client.files.keys.sorted() { client.close(inode) } }
@@ -161,12 +161,12 @@ import Wire
         #expect(rows.count == 4 + 3, "the inodes and the names of the directories")
     }
 
-    /// The first attempts of a move meet idle clients, and later ones busy clients.
-    @Test(arguments: 0..<3 as Range<UInt64>) func clientsSeeTheModelWhileSubvolumesMove(offset: UInt64) throws {
+    /// Each migration starts with idle clients, which become busy while it runs.
+    @Test(arguments: 0..<3 as Range<UInt64>) func filesMatchTheModelWhileSubvolumesMigrate(offset: UInt64) throws {
         let run = try Run(Seeded(seed: Seeded("ranks").seed &+ offset), ranks: 3), world = run.world
         world.callsTimeOut = true
         var results: [Int32] = []
-        for round in 0..<12 {
+        for iteration in 0..<12 {
             world.run { run.busy.isEmpty }
             for client in world.clients { client.forgetAll() }
             world.run(seconds: 2)
@@ -179,7 +179,7 @@ import Wire
                 world.step()
             }
             for _ in 0..<1500 { run.step() }
-            world.run { results.count == 2 * round + 2 }
+            world.run { results.count == 2 * iteration + 2 }
         }
         #expect(
             results.allSatisfy { $0 == 0 || $0 == EBUSY } && results.count { $0 == 0 } > 8 && world.blocklist.isEmpty)
@@ -188,7 +188,7 @@ import Wire
         #expect(try run.listing(below: "") == run.sizes)
         #expect(try world.command("fs check", ["data": "true"]).errno == 0)
 
-        // Without subvolumes, no rank has anything left of them.
+        // After the subvolumes are removed, no rank has rows or objects of them.
         for client in world.clients { client.forgetAll() }
         for name in run.subvolumes { #expect(try world.command("fs subvolume rm", ["sub_name": name]).errno == 0) }
         world.run(seconds: 90)

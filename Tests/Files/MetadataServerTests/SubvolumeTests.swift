@@ -10,8 +10,8 @@ import Wire
 @Suite struct SubvolumeTests {
     @Test(arguments: 1...2) func subvolumeIsRestoredWhereItWas(ranks: Int) throws {
         let world = World(Seeded(seed: 1), ranks: ranks), client = world.addClient()
-        func run(_ words: String, _ more: [String: String] = [:]) throws -> Int32 {
-            try world.command("fs subvolume \(words)", more.merging(["sub_name": "anna"]) { $1 }).errno
+        func run(_ command: String, _ more: [String: String] = [:]) throws -> Int32 {
+            try world.command("fs subvolume \(command)", more.merging(["sub_name": "anna"]) { $1 }).errno
         }
         func snapshots() throws -> String? {
             try world.command("fs subvolume snapshot ls", ["sub_name": "anna"]).report?.json
@@ -19,8 +19,8 @@ import Wire
         let restore = ["snap_name": "s0", "target_sub_name": "anna"]
         #expect(try run("create", ["path": "/anna", "pool_layout": "cephfs.files.data"]) == 0)
         try client.call(.mkdir, "anna/kept")
-        for round in 0..<2 {
-            #expect(try run("snapshot create", ["snap_name": "s\(round)"]) == 0)
+        for iteration in 0..<2 {
+            #expect(try run("snapshot create", ["snap_name": "s\(iteration)"]) == 0)
             try client.call(.mkdir, "anna/lost")
             #expect(try run("snapshot clone", restore) == EEXIST)
             #expect(try run("rm", ["retain_snapshots": "true"]) == 0)
@@ -117,7 +117,8 @@ import Wire
         try client.call(.makeSnapshot, "/s")
         try client.call(.unlink, "a/b/f")
         let expected: [(String, [UInt64])] = [
-            ("a/b", [300, 1, 2]), ("a/v", [4000, 1, 1]), ("a", [4300, 2, 4]), ("", [4301, 3, 5]), ("/s/a", [320, 2, 3]),
+            ("a/b", [300, 1, 2]), ("a/v", [4000, 1, 1]), ("a", [4300, 2, 4]), ("", [4301, 3, 5]),
+            ("/s/a", [320, 2, 3]),
         ]
         for (path, totals) in expected {
             try client.call(.getattr, path, arguments: [0: 0x4040])
@@ -145,7 +146,7 @@ import Wire
         let inode = try client.call(.mknod, "v/file").inode
         client.forgetAll()
         world.data[inode.objectName(25_599)] = .init(data: [1])
-        world.restart { try $0.update(inode) { ($0.size, $0.reach) = (100 << 30, 100 << 30) } }
+        world.restart { try $0.update(inode) { ($0.size, $0.maxSize) = (100 << 30, 100 << 30) } }
         let arguments = ["sub_name": "v", "snap_name": "s", "target_sub_name": "copy", "path": "/copy"]
         for command in ["create", "clone"] { try world.command("fs subvolume snapshot \(command)", arguments) }
         world.run(seconds: 5)

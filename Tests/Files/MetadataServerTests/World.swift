@@ -41,13 +41,13 @@ final class World {
     private var timers: [(due: UInt64, event: () -> Void)] = []
     private var channels: [String: [() -> Void]] = [:]
 
-    /// The sizes are so small that leaves are divided, merged and evicted all the time.
+    /// The limits are tiny, so that leaves are split, merged and evicted all the time.
     init(_ random: Seeded, ranks: Int = 1, omitting rule: CoherenceRule? = nil) {
         (self.random, limits.omittedRule) = (random, rule)
-        (limits.store.leafRows, limits.store.logBytes, limits.store.cacheBytes, limits.store.fewestLeaves) = (
+        (limits.store.leafRows, limits.store.logBytes, limits.store.cacheBytes, limits.store.minimumLeaves) = (
             8, 8000, 4000, 12
         )
-        limits.movePartBytes = 1000
+        limits.migrationPartBytes = 1000
         (record.ranks, record.wantedRanks) = (Array(repeating: .init(), count: ranks), ranks)
         for rank in 0..<ranks { startServer(rank) }
         guard ranks > 1 else { return }
@@ -75,7 +75,8 @@ final class World {
 
     func drop(channels prefix: String) { channels = channels.filter { !$0.key.hasPrefix(prefix) } }
 
-    /// Whatever the former server had in flight is lost. `prepare` may change the pools before the successor reads them.
+    /// Replaces a server, and drops its events in flight. `prepare` may change the pools before the new server reads
+    /// them.
     func startServer(_ rank: Int = 0, prepare: () -> Void = {}) {
         if rank < servers.count { servers[rank].core.shutdown() }
         drop(channels: "\(rank) ")
@@ -88,10 +89,10 @@ final class World {
         for each in commands where each.rank == rank { deliver(each.command, to: rank) }
     }
 
-    /// Changes the rows of a rank between two of its servers.
+    /// Stops a rank's server, changes its rows, and starts a new server.
     func restart(_ rank: Int = 0, after change: @escaping (FileTree) throws -> Void) {
         startServer(rank) {
-            let store = RowStore(environment: servers[rank], limits: StoreLimits())
+            let store = RowStore(environment: servers[rank], limits: RowStoreLimits())
             var (isOpen, isDurable) = (false, false)
             store.open(rank: rank, mayCreate: false) { isOpen = true }
             run { isOpen }
@@ -109,10 +110,10 @@ final class World {
     }
 
     func relay(
-        _ words: String, _ arguments: [String: String], to rank: Int,
+        _ prefix: String, _ arguments: [String: String], to rank: Int,
         then done: @escaping (MetadataBeacon.CommandResult) -> Void
     ) {
-        let command = MetadataBeacon.Command(id: nextNumber(), words: words, arguments: arguments)
+        let command = MetadataBeacon.Command(id: nextNumber(), words: prefix, arguments: arguments)
         commands.append((rank, command, done))
         deliver(command, to: rank)
     }
@@ -145,8 +146,7 @@ final class World {
     /// Runs one event, or lets time pass.
     func step() {
         let ready = channels.keys.filter { delays[$0] ?? 0 <= now }
-        if let name = ready.sorted().randomElement(using: &random), Int.random(in: 0..<200, using: &random) > 0
-        {
+        if let name = ready.sorted().randomElement(using: &random), Int.random(in: 0..<200, using: &random) > 0 {
             let event = channels[name]?.removeFirst()
             if channels[name]?.isEmpty == true { channels[name] = nil }
             event?()
@@ -181,9 +181,9 @@ final class World {
     var beacon: MetadataBeacon { beacon(of: 0) }
 
     @discardableResult
-    func command(_ words: String, _ arguments: [String: String] = [:]) throws -> MetadataBeacon.CommandResult {
-        let result = try result { relay(words, arguments, to: 0, then: $0) }
-        return result.errno == EINPROGRESS ? try command(words, arguments) : result
+    func command(_ prefix: String, _ arguments: [String: String] = [:]) throws -> MetadataBeacon.CommandResult {
+        let result = try result { relay(prefix, arguments, to: 0, then: $0) }
+        return result.errno == EINPROGRESS ? try command(prefix, arguments) : result
     }
 
     static func execute(_ steps: [ObjectOperation], on stored: inout Object?) -> (Int32, [Bytes]) {

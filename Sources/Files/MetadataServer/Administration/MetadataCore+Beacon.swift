@@ -25,32 +25,36 @@ extension MetadataCore {
         return beacon
     }
 
-    /// The monitors have got the results in this beacon.
+    /// Drops the command results that this beacon has delivered to the monitors.
     package func confirm(_ beacon: MetadataBeacon) {
         let ids = Set(beacon.results.map(\.id))
         commands.results.removeAll { ids.contains($0.id) }
     }
 
     private var statistics: MetadataBeacon.Statistics {
-        var figures = MetadataBeacon.Statistics()
-        (figures.clients, figures.capabilities, figures.cacheBytes) = (
+        var metrics = MetadataBeacon.Statistics()
+        (metrics.clients, metrics.capabilities, metrics.cacheBytes) = (
             sessions.count, capabilities.count, store.cachedBytes
         )
-        (figures.requests, figures.waitingRequests) = (
-            answeredRequests, sessions.all.reduce(0) { $0 + $1.requests.count }
+        (metrics.requests, metrics.waitingRequests) = (
+            completedRequests, sessions.all.reduce(0) { $0 + $1.requests.count }
         )
         for subvolume in tree.subvolumes.values where subvolume.state != .removing {
             guard let usage = try? tree.usage(of: subvolume.id) else { continue }
-            (figures.files, figures.bytes) = (figures.files &+ usage.files, figures.bytes &+ usage.bytes)
+            (metrics.files, metrics.bytes) = (metrics.files &+ usage.files, metrics.bytes &+ usage.bytes)
         }
-        figures.removals = tree.subvolumes.values.count { $0.state == .removing }
-        figures.waits =
-            waits(longerThan: 1000) + (balancer.stalledMoves + subvolumeWorker.delayedRemovals.values.sorted()).prefix(20)
-            + absent.sorted().prefix(20).compactMap { sessions[$0].map { "all wait for \($0.name) to reconnect" } }
-        return figures
+        metrics.removals = tree.subvolumes.values.count { $0.state == .removing }
+        metrics.waits =
+            waits(longerThan: 1000)
+            + (balancer.stalledMigrations + subvolumeWorker.delayedRemovals.values.sorted()).prefix(20)
+            + awaitedClients.sorted().prefix(20).compactMap {
+                sessions[$0].map { "all wait for \($0.name) to reconnect" }
+            }
+        return metrics
     }
 
-    /// The oldest request of a client, and what it waits for. Programs may wait for each other's locks for any time.
+    /// The oldest pending request, and what it waits for. Requests for file locks are left out, because they may wait
+    /// indefinitely.
     package var oldestWait: DaemonReport.Wait? {
         let requests = sessions.all.lazy.flatMap(\.requests.values).filter { !$0.hasWaitedForLock }
         guard let oldest = requests.min(by: { $0.arrival < $1.arrival }) else { return nil }
@@ -59,11 +63,13 @@ extension MetadataCore {
     }
 
     private func cause(of operation: Operation) -> String {
-        for need in operation.needs {
-            if let holder = capabilities[need.inode].first(where: { $0.has != $0.meant }) {
-                return "\(holder.session.name) to release \(shortPath(of: need.inode))"
+        for requirement in operation.requirements {
+            if let holder = capabilities[requirement.inode].first(where: { $0.held != $0.granted }) {
+                return "\(holder.session.name) to release \(shortPath(of: requirement.inode))"
             }
-            if fileData.busyInodes.contains(need.inode) { return "the objects of \(shortPath(of: need.inode))" }
+            if fileData.busyInodes.contains(requirement.inode) {
+                return "the objects of \(shortPath(of: requirement.inode))"
+            }
         }
         return "the server: see `nacre fs status`"
     }
@@ -77,11 +83,13 @@ extension MetadataCore {
         let late = capabilities.revoking.filter { now - $0.revokedSince >= milliseconds }
         return late.sorted { ($0.revokedSince, $0.inode) < ($1.revokedSince, $1.inode) }.prefix(20).map { capability in
             let wanting = capabilities[capability.inode].filter {
-                !$0.meant.isSuperset(of: $0.wanted.intersection([.read, .write]))
+                !$0.granted.isSuperset(of: $0.wanted.intersection([.read, .write]))
             }
-            let others = (capabilities.operations(waitingFor: capability.inode).compactMap(\.session) + wanting.map(\.session)).filter {
-                $0 !== capability.session
-            }
+            let others =
+                (capabilities.operations(waitingFor: capability.inode).compactMap(\.session) + wanting.map(\.session))
+                .filter {
+                    $0 !== capability.session
+                }
             let names = Set(others.map(\.name)).sorted().prefix(5).joined(separator: ", ")
             let path = shortPath(of: capability.inode)
             return "\(capability.session.name) has not released \(path) for \((now - capability.revokedSince) / 1000) s"

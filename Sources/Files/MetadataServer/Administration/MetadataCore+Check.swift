@@ -3,10 +3,10 @@ import Glibc
 import Reports
 
 extension MetadataCore {
-    /// A command waits so long for the check. It then reports the progress, and is sent again.
+    /// After this time, the command returns its progress with EINPROGRESS. The caller then sends it again.
     private static let checkWait: UInt64 = 15_000
 
-    func check(_ id: UInt64, _ options: Check.Options) {
+    func check(_ id: UInt64, _ options: ConsistencyCheck.Options) {
         if let running = commands.check, running.options != options, !running.isFinished {
             return finish(id, nil, FileError(EBUSY, "another check is running: try again later"))
         }
@@ -20,20 +20,20 @@ extension MetadataCore {
         }
     }
 
-    private func beginCheck(_ options: Check.Options) -> Check {
-        let check = Check(self, options)
+    private func beginCheck(_ options: ConsistencyCheck.Options) -> ConsistencyCheck {
+        let check = ConsistencyCheck(self, options)
         commands.check = check
         check.run { [self] in
             damage =
                 check.damagedRows == 0 ? [] : ["`fs check` has found \(check.damagedRows) problem(s) at rank \(rank)"]
             if !check.commands.isEmpty { return deliver(check) }
-            // The command is between two of its requests, or has been interrupted.
+            // No command is waiting. Keep the result briefly, in case the caller is about to ask again.
             after(milliseconds: 5000) { [self] in if commands.check === check { commands.check = nil } }
         }
         return check
     }
 
-    private func deliver(_ check: Check) {
+    private func deliver(_ check: ConsistencyCheck) {
         let advice =
             if !failedRanks.isEmpty { "start a server for each rank" } else if check.options.listsData {
                 "--repair corrects rows, and `rados rm` removes objects"
@@ -41,13 +41,13 @@ extension MetadataCore {
                 "run it again, since files that were in use are not repaired"
             } else { "run it with --repair" }
         let error =
-            check.left == 0
-            ? nil : FileError(EUCLEAN, "the check has left \(check.left) problem(s): \(advice)")
+            check.unrepaired == 0
+            ? nil : FileError(EUCLEAN, "the check has left \(check.unrepaired) problem(s): \(advice)")
         for id in check.commands.sorted() { finish(id, check.report, error) }
         (check.commands, commands.check) = ([], nil)
     }
 }
 
-extension Check {
-    fileprivate var left: Int { findings.found - findings.repaired }
+extension ConsistencyCheck {
+    fileprivate var unrepaired: Int { findings.found - findings.repaired }
 }

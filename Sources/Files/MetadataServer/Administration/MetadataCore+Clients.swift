@@ -21,7 +21,7 @@ extension MetadataCore {
     var clientSummaries: [ClientSummary] {
         sessions.sortedByID.map { session in
             let state =
-                if session.afterEviction != nil { "killing" } else if absent.contains(session.id) {
+                if session.afterEviction != nil { "killing" } else if awaitedClients.contains(session.id) {
                     "reconnecting"
                 } else {
                     silence(of: session) >= sessionTimeout ? "stale" : "open"
@@ -37,24 +37,24 @@ extension MetadataCore {
     private func gatherClients(then done: @escaping ([ClientSummary], FileError?) -> Void) {
         var (all, failure) = (clientSummaries, FileError?.none)
         let ranks = otherRanks.filter { !failedRanks.contains($0) }
-        runConcurrently(ranks, limit: ranks.count) { [self] rank, answered in
+        runConcurrently(ranks, limit: ranks.count) { [self] rank, replied in
             call(rank: rank, RankCall.clients.rawValue) { result in
                 switch result.decoded([ClientSummary].self) {
                 case .success(let summaries): all += summaries
                 case .failure(let error): failure = error
                 }
-                answered(0)
+                replied(0)
             }
         } then: { _ in
             done(all.sorted { $0.rank < $1.rank }, failure)
         }
     }
 
-    func listClients(then answer: @escaping Answer) {
+    func listClients(then respond: @escaping CommandCompletion) {
         gatherClients { all, error in
-            guard error == nil else { return answer(nil, error) }
+            guard error == nil else { return respond(nil, error) }
             let clients = Dictionary(grouping: all, by: \.id).sorted { $0.key < $1.key }.map(\.value)
-            answer(Self.report(clients.map { $0.dropFirst().reduce($0[0]) { $0.adding($1) } }), nil)
+            respond(Self.report(clients.map { $0.dropFirst().reduce($0[0]) { $0.adding($1) } }), nil)
         }
     }
 
@@ -78,10 +78,10 @@ extension MetadataCore {
         return CephReport(fields, text: Layout.table(titles, rows).split(separator: "\n").joined(separator: "\n"))
     }
 
-    /// Evicts the clients with a key that have mounted a directory, or something below it.
-    func evictClients(of entity: String, mounting path: String, then answer: @escaping Answer) {
+    /// Evicts the clients that use the key `entity` and have mounted `path` or a directory below it.
+    func evictClients(of entity: String, mounting path: String, then respond: @escaping CommandCompletion) {
         gatherClients { [self] all, error in
-            guard error == nil else { return answer(nil, error) }
+            guard error == nil else { return respond(nil, error) }
             let found = all.filter {
                 $0.entity == entity
                     && ($0.metadata["root"] ?? "").split(separator: "/").starts(with: path.split(separator: "/"))
@@ -89,29 +89,29 @@ extension MetadataCore {
             runConcurrently(Set(found.map(\.id)).sorted(), limit: 16) { [self] id, evicted in
                 evictClient("\(id)") { _, error in evicted(error?.errno == ENOENT ? 0 : error?.errno ?? 0) }
             } then: { errno in
-                answer(nil, errno == 0 ? nil : FileError(errno))
+                respond(nil, errno == 0 ? nil : FileError(errno))
             }
         }
     }
 
     /// One rank blocklists the client. The others then end their sessions by themselves.
-    func evictClient(_ text: String, then answer: @escaping Answer) {
+    func evictClient(_ text: String, then respond: @escaping CommandCompletion) {
         let id = UInt64(text.trimmingPrefix("client.").trimmingPrefix("id="))
         if let session = id.flatMap({ sessions[$0] }) {
-            return evict(session, "an administrator has asked for that") { answer(nil, nil) }
+            return evict(session, "an administrator has asked for that") { respond(nil, nil) }
         }
         gatherClients { [self] all, error in
             guard let found = all.first(where: { $0.id == id }) else {
-                return answer(
+                return respond(
                     nil, error ?? FileError(ENOENT, "there is no client '\(Text.short(text))': see `fs client ls`"))
             }
-            call(rank: found.rank, "fs client evict", ["id": text]) { answer(nil, $0.error) }
+            call(rank: found.rank, "fs client evict", ["id": text]) { respond(nil, $0.error) }
         }
     }
 }
 
 extension ClientSummary {
-    /// Two sessions of one client together.
+    /// Combines the sessions of one client on two ranks.
     fileprivate func adding(_ other: ClientSummary) -> ClientSummary {
         var sum = self
         (sum.capabilities, sum.requests) = (capabilities + other.capabilities, requests + other.requests)

@@ -5,18 +5,18 @@ import Reports
 import Wire
 
 /// Receives the result of a command.
-typealias Answer = (CephReport?, FileError?) -> Void
+typealias CommandCompletion = (CephReport?, FileError?) -> Void
 
 /// The commands that the monitors have passed on.
 struct CommandState {
-    /// Those that wait for the end of a takeover.
-    var early: [MetadataBeacon.Command] = []
+    /// The commands that wait for the end of a takeover.
+    var deferred: [MetadataBeacon.Command] = []
     var running: Set<UInt64> = []
     /// The results that the monitors have not confirmed.
     var results: [MetadataBeacon.CommandResult] = []
-    /// The ids of the last commands. A reply to an older beacon may bring one again.
+    /// The ids of recent commands, to detect duplicates.
     var recent: [UInt64] = []
-    var check: Check?
+    var check: ConsistencyCheck?
 }
 
 extension MetadataCore {
@@ -24,83 +24,84 @@ extension MetadataCore {
         guard !commands.running.contains(command.id), !commands.recent.contains(command.id) else { return }
         commands.running.insert(command.id)
         commands.recent = commands.recent.suffix(255) + [command.id]
-        // These help to end a takeover.
+        // Client commands run during a takeover, so that an administrator can evict a client that delays it.
         let isUrgent =
             state == .reconnect && (command.words.hasPrefix("fs client ") || command.words == RankCall.clients.rawValue)
-        if state == .active || isUrgent { dispatch(command) } else { commands.early.append(command) }
+        if state == .active || isUrgent { dispatch(command) } else { commands.deferred.append(command) }
     }
 
     func resumeCommands() {
-        for command in commands.early { dispatch(command) }
-        commands.early = []
+        for command in commands.deferred { dispatch(command) }
+        commands.deferred = []
     }
 
     private func dispatch(_ command: MetadataBeacon.Command) {
-        let (words, arguments) = (command.words, command.arguments)
-        let answer: Answer = { [self] in finish(command.id, $0, $1) }
-        switch (words, RankCall(rawValue: words)) {
-        case ("fs check", _): check(command.id, Check.Options(arguments))
-        case ("fs client ls", _): listClients(then: answer)
-        case ("fs client evict", _): evictClient(arguments["id"] ?? "", then: answer)
+        let (prefix, arguments) = (command.words, command.arguments)
+        let respond: CommandCompletion = { [self] in finish(command.id, $0, $1) }
+        switch (prefix, RankCall(rawValue: prefix)) {
+        case ("fs check", _): check(command.id, ConsistencyCheck.Options(arguments))
+        case ("fs client ls", _): listClients(then: respond)
+        case ("fs client evict", _): evictClient(arguments["id"] ?? "", then: respond)
         case ("fs subvolume evict", _):
             execute("fs subvolume getpath", arguments) { [self] path, error in
-                guard error == nil, let path else { return answer(nil, error) }
-                evictClients(of: "client.\(arguments["auth_id"] ?? "")", mounting: path.text, then: answer)
+                guard error == nil, let path else { return respond(nil, error) }
+                evictClients(of: "client.\(arguments["auth_id"] ?? "")", mounting: path.text, then: respond)
             }
-        case (_, .clients): answer(CephReport(encoding: clientSummaries), nil)
-        case (_, .subvolumes): summarizeSubvolumes(arguments, then: answer)
-        case (_, .survey): balancer.survey(Int(arguments["sender"] ?? "") ?? 0) { answer(nil, nil) }
+        case (_, .clients): respond(CephReport(encoding: clientSummaries), nil)
+        case (_, .subvolumes): summarizeSubvolumes(arguments, then: respond)
+        case (_, .poll): balancer.poll(Int(arguments["sender"] ?? "") ?? 0) { respond(nil, nil) }
         case (_, let stage?) where stage != .record:
-            guard let placement = try? Placement(json: Bytes(arguments["placement"] ?? "")) else {
-                return answer(nil, FileError(EINVAL, "the placement cannot be read"))
+            guard let assignment = try? RankAssignment(json: Bytes(arguments["placement"] ?? "")) else {
+                return respond(nil, FileError(EINVAL, "the placement cannot be read"))
             }
-            transfer.execute(stage, placement, then: answer)
+            transfer.execute(stage, assignment, then: respond)
         default:
-            execute(words, arguments) { report, error in
-                let isForced = error?.errno == ENOENT && words.hasSuffix(" rm") && arguments["force"] != nil
-                answer(report, isForced ? nil : error)
+            execute(prefix, arguments) { report, error in
+                let isForced = error?.errno == ENOENT && prefix.hasSuffix(" rm") && arguments["force"] != nil
+                respond(report, isForced ? nil : error)
             }
         }
     }
 
-    private func summarizeSubvolumes(_ arguments: [String: String], then answer: @escaping Answer) {
+    private func summarizeSubvolumes(_ arguments: [String: String], then respond: @escaping CommandCompletion) {
         var report: CephReport?
         perform { [self] _ in
             if let quotas = try GroupQuota.list(in: arguments) { try tree.replaceGroupQuotas(with: quotas) }
             tree.updateGroupLimits()
             report = CephReport(encoding: try SubvolumeSummaries(of: tree))
         } then: {
-            answer(report, $0)
+            respond(report, $0)
         }
     }
 
-    /// Executes a command about subvolumes. `source` is the record of a clone's source that another rank has.
+    /// Executes a subvolume command. `source` is the record of a clone's source, if another rank owns it.
     private func execute(
-        _ words: String, _ arguments: [String: String], source: Subvolume? = nil, then answer: @escaping Answer
+        _ prefix: String, _ arguments: [String: String], source: Subvolume? = nil,
+        then respond: @escaping CommandCompletion
     ) {
         var outcome = SubvolumeCommand.Outcome.done(nil)
         perform { [self] operation in
             outcome = try SubvolumeCommand(core: self, arguments: arguments, operation: operation, source: source)
-                .execute(words)
+                .execute(prefix)
         } then: { [self] error in
-            guard error == nil else { return answer(nil, error) }
+            guard error == nil else { return respond(nil, error) }
             tree.updateGroupLimits()
             switch outcome {
-            case .done(let report): answer(report, nil)
-            case .moving(let id, let destination): balancer.finishMove(of: id, to: destination, then: answer)
-            case .elsewhere(let placement) where words == SubvolumeCommand.cloneWords:
-                balancer.pass(RankCall.record.rawValue, arguments, to: placement) { [self] result in
+            case .done(let report): respond(report, nil)
+            case .migrating(let id, let destination): balancer.reportMigration(of: id, to: destination, then: respond)
+            case .remote(let assignment) where prefix == SubvolumeCommand.cloneCommand:
+                balancer.forward(RankCall.record.rawValue, arguments, to: assignment) { [self] result in
                     switch result.decoded(Subvolume.self) {
-                    case .success(let record): execute(words, arguments, source: record, then: answer)
-                    case .failure(let error): answer(nil, error)
+                    case .success(let record): execute(prefix, arguments, source: record, then: respond)
+                    case .failure(let error): respond(nil, error)
                     }
                 }
-            case .elsewhere(let placement):
-                balancer.pass(words, arguments, to: placement) { [self] result in
-                    guard SubvolumeCommand.summaryChanges.contains(words) else {
-                        return answer(result.report, result.error)
+            case .remote(let assignment):
+                balancer.forward(prefix, arguments, to: assignment) { [self] result in
+                    guard SubvolumeCommand.commandsThatChangeSummaries.contains(prefix) else {
+                        return respond(result.report, result.error)
                     }
-                    balancer.survey(placement.rank) { answer(result.report, result.error) }
+                    balancer.poll(assignment.rank) { respond(result.report, result.error) }
                 }
             }
         }
@@ -119,7 +120,7 @@ extension MetadataCore {
     }
 
     /// Why a subvolume cannot leave this rank now, or nil if it can.
-    func obstacle(toMoving subvolume: Subvolume) throws -> String? {
+    func reasonToStay(for subvolume: Subvolume) throws -> String? {
         let isInside = { [tree] (number: InodeNumber) in tree.subvolumeID(of: number) == subvolume.id }
         if let user = capabilities.holder(where: { isInside($0.inode) }) {
             guard silence(of: user) < staleTimeout else {

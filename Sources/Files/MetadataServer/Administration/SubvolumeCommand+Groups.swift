@@ -48,14 +48,15 @@ extension SubvolumeCommand {
     /// Nil if the group has members on other ranks but no quota, because rank 0 does not track their usage then.
     private func usedBytes(ofGroup name: Name) throws -> UInt64? {
         if let quota = try tree.quota(ofGroup: name) { return try tree.totalUsage(of: quota) }
-        return tree.placements.values.contains { $0.group == name } ? nil : try tree.localUsage(ofGroup: name)
+        return tree.assignments.values.contains { $0.group == name } ? nil : try tree.localUsage(ofGroup: name)
     }
 
     func groupInfo() throws -> CephReport {
         let name = try name("group_name"), inode = try tree.existingInode(try group(name).number)
         let fields: JSONFields = [
             "uid": inode.uid, "gid": inode.gid, "mode": inode.mode, "data_pool": dataPool,
-            "created_at": Self.time(inode.born), "atime": Self.time(inode.accessed), "mtime": Self.time(inode.modified),
+            "created_at": Self.time(inode.created), "atime": Self.time(inode.accessed),
+            "mtime": Self.time(inode.modified),
             "ctime": Self.time(inode.changed),
         ]
         let usage = Self.usageFields(try usedBytes(ofGroup: name), quota: try tree.quota(ofGroup: name)?.bytes ?? 0)
@@ -80,7 +81,7 @@ extension SubvolumeCommand {
 
     /// The bytes that a group uses on each other rank. Throws `Blocked` until these ranks have replied.
     private func remoteUsage(ofGroup name: Name) throws -> [Int: UInt64] {
-        let members = tree.placements.values.filter { $0.group == name }
+        let members = tree.assignments.values.filter { $0.group == name }
         guard !members.isEmpty else { return [:] }
         guard let sizes = try operation.remoteSizes?.get() else {
             core.balancer.fetchSizes(of: members) { [core, operation] in

@@ -4,7 +4,7 @@ import Glibc
 import Reports
 import Wire
 
-/// Snapshots, clones, and the values that are stored with subvolumes and snapshots.
+/// Snapshots, clones, and custom metadata.
 extension SubvolumeCommand {
     private func snapshotIndex(in subvolume: Subvolume) throws -> Int {
         let name = try name("snap_name")
@@ -25,7 +25,7 @@ extension SubvolumeCommand {
 
     /// As in Ceph, an existing snapshot is not an error, because drivers repeat the command.
     func createSnapshot() throws {
-        let (subvolume, name) = (try complete(), try name("snap_name"))
+        let (subvolume, name) = (try completeSubvolume(), try name("snap_name"))
         guard !subvolume.snapshots.contains(where: { $0.name == name }) else { return }
         _ = try core.snapshots.takeSnapshot(name, of: subvolume, by: operation)
         core.snapshots.announceSnapshots(of: subvolume.id)
@@ -47,14 +47,14 @@ extension SubvolumeCommand {
         return CephReport(clones.isEmpty ? fields : fields.with(["pending_clones": clones]))
     }
 
-    /// The clone gets as many ranges as its source, so that each inode keeps its index. It goes to the rank of its
-    /// source, which copies it.
+    /// Creates a clone, and migrates it to the rank of its source, which copies the files. The clone gets as many inode
+    /// ranges as the source, so each inode keeps its index.
     func clone(to rank: Int) throws -> Outcome {
         let source = try source ?? ownerOfSnapshot(), snapshot = source.snapshots[try snapshotIndex(in: source)]
         let (name, group) = (try name("target_sub_name"), try name("target_group_name", default: Self.defaultGroup))
         let isInPlace = (name, group) == (source.name, source.group)
-        if let state = findPlacement(name, in: group)?.state
-            ?? find(name, in: group).map({ Placement.Summary($0).state })
+        if let state = findAssignment(name, in: group)?.state
+            ?? find(name, in: group).map({ RankAssignment.Summary($0).state })
         {
             guard isInPlace, state == .retained else {
                 let advice = isInPlace ? ": to restore it, first remove it with --retain-snapshots" : ""
@@ -69,14 +69,14 @@ extension SubvolumeCommand {
         let root = Inode(mode: S_IFDIR | 0o700, uid: 0, gid: 0, time: core.environment.wallNanoseconds)
         let path = arguments["path"] ?? (isInPlace ? source.formerPath : nil)
         var clone = try add(name, to: group, at: path, root: root, isIsolated: !source.namespace.isEmpty)
-        // Its keys name the namespace.
+        // Existing keys grant access to the old namespace, so a restore keeps it.
         if isInPlace { (clone.namespace, clone.values) = (source.namespace, source.values) }
         (clone.state, clone.source) = (.cloning, Subvolume.Source(subvolume: source.id, snap: snapshot.id))
         (clone.quotaBytes, clone.quotaFiles) = (source.quotaBytes, source.quotaFiles)
         clone.ranges += try source.ranges.dropFirst().map { _ in try tree.newRange() }
         try tree.put(clone)
-        core.subvolumeWorker.maintain(clone.id)
-        return try core.balancer.dispatch(new: clone.id, to: rank)
+        core.subvolumeWorker.scheduleJob(clone.id)
+        return try core.balancer.assign(new: clone.id, to: rank)
     }
 
     func cloneStatus() throws -> CephReport {
@@ -97,7 +97,7 @@ extension SubvolumeCommand {
             ]
             status = status.with(["source": fields])
         }
-        // Ceph has this within the status, and go-ceph looks for it beside that.
+        // Ceph puts `failure` inside `status`, but go-ceph expects it at the top level.
         let reason = clone.failure.map { ["errno": "\($0)", "errstr": String(cString: strerror($0))] as JSONFields }
         return CephReport(["status": status.with(["failure": reason]), "failure": reason] as JSONFields)
     }
@@ -109,16 +109,16 @@ extension SubvolumeCommand {
     }
 
     /// `metadata set`, `get`, `ls` and `rm`, of a subvolume or of a snapshot. As in Ceph, keys are in lower case.
-    func values(_ words: Substring) throws -> CephReport? {
-        var subvolume = try words.contains("snapshot") ? ownerOfSnapshot() : subvolume()
+    func executeMetadata(_ command: Substring) throws -> CephReport? {
+        var subvolume = try command.contains("snapshot") ? ownerOfSnapshot() : subvolume()
         let path: WritableKeyPath<Subvolume, [String: String]> =
-            words.contains("snapshot") ? \.snapshots[try snapshotIndex(in: subvolume)].values : \.values
-        if words.hasSuffix(" ls") {
+            command.contains("snapshot") ? \.snapshots[try snapshotIndex(in: subvolume)].values : \.values
+        if command.hasSuffix(" ls") {
             return CephReport(
                 JSONFields(subvolume[keyPath: path].sorted { $0.key < $1.key }.map { ($0.key, $0.value) }))
         }
         let key = (arguments["key_name"] ?? "").lowercased()
-        if words.hasSuffix(" set") {
+        if command.hasSuffix(" set") {
             subvolume[keyPath: path][key] = arguments["value"] ?? ""
             guard subvolume.json().count <= FileLimits.subvolumeRecord else {
                 throw FileError(
@@ -130,7 +130,7 @@ extension SubvolumeCommand {
             guard let value = subvolume[keyPath: path].removeValue(forKey: key) else {
                 throw FileError(ENOENT, "key '\(Text.short(key))' does not exist")
             }
-            if words.hasSuffix(" get") { return Self.value(value) }
+            if command.hasSuffix(" get") { return Self.value(value) }
         }
         try tree.put(subvolume)
         return nil

@@ -5,62 +5,64 @@ import Glibc
 import Reports
 import Wire
 
-/// One attempt to execute a command about subvolumes. The answers have the fields that ceph-csi reads.
+/// One attempt to execute a subvolume command. The replies have the fields that ceph-csi reads.
 struct SubvolumeCommand {
     let core: MetadataCore
     let arguments: [String: String]
     let operation: Operation
-    /// The record of a clone's source, if another rank has that.
+    /// The record of a clone's source, if another rank owns it.
     let source: Subvolume?
 
     enum Outcome {
         case done(CephReport?)
         /// Another rank has the subvolume.
-        case elsewhere(Placement)
-        /// The command ends with the move of a subvolume.
-        case moving(UInt32, to: Int)
+        case remote(RankAssignment)
+        /// The command completes when this subvolume has migrated.
+        case migrating(UInt32, to: Int)
     }
 
     static let (volumes, defaultGroup): (Name, Name) = ("volumes", "_nogroup")
-    static let cloneWords = "fs subvolume snapshot clone"
-    /// The commands that can change a `Placement.Summary`.
-    static let summaryChanges = ["create", "resize", "rm", "snapshot rm"].map { "fs subvolume " + $0 }
+    static let cloneCommand = "fs subvolume snapshot clone"
+    /// The commands that can change a `RankAssignment.Summary`.
+    static let commandsThatChangeSummaries = ["create", "resize", "rm", "snapshot rm"].map { "fs subvolume " + $0 }
 
     var tree: FileTree { core.tree }
 
-    func execute(_ words: String) throws -> Outcome {
+    func execute(_ command: String) throws -> Outcome {
         if let pool = arguments["pool_layout"], !pool.isEmpty, pool != dataPool.text {
             throw FileError(EINVAL, "'\(Text.short(pool))' is not the data pool of the file system: give \(dataPool)")
         }
         let key = arguments["clone_name"] == nil ? "sub_name" : "clone_name"
-        let placement = arguments[key] == nil ? nil : findPlacement(try name(key), in: try groupName)
-        if let placement {
-            guard !core.failedRanks.contains(placement.rank) else {
+        let assignment = arguments[key] == nil ? nil : findAssignment(try name(key), in: try groupName)
+        if let assignment {
+            guard !core.failedRanks.contains(assignment.rank) else {
                 throw FileError(
                     EAGAIN,
-                    "subvolume '\(placement.name)' belongs to rank \(placement.rank), which has no server: start one")
+                    "subvolume '\(assignment.name)' belongs to rank \(assignment.rank), which has no server: start one")
             }
-            try core.balancer.awaitMove(of: placement.id, operation)
+            try core.balancer.awaitMigration(of: assignment.id, operation)
         }
-        if words == "fs subvolume pin" { return try pin(placement) }
-        if words == "fs subvolume create", let placement, placement.state == .retained {
-            return try recreate(at: placement.rank, namespace: placement.namespace)
+        if command == "fs subvolume pin" { return try pin(assignment) }
+        if command == "fs subvolume create", let assignment, assignment.state == .retained {
+            return try recreate(at: assignment.rank, namespace: assignment.namespace)
         }
-        if let placement, source == nil { return .elsewhere(placement) }
-        switch words {
+        if let assignment, source == nil { return .remote(assignment) }
+        switch command {
         case "fs subvolume create": return try create()
-        case Self.cloneWords: return try clone(to: placement?.rank ?? 0)
-        default: return .done(try report(words))
+        case Self.cloneCommand: return try clone(to: assignment?.rank ?? 0)
+        default: return .done(try executeLocally(command))
         }
     }
 
-    private func report(_ words: String) throws -> CephReport? {
-        switch words.trimmingPrefix("fs ") {
+    private func executeLocally(_ command: String) throws -> CephReport? {
+        switch command.trimmingPrefix("fs ") {
         case RankCall.record.rawValue[...]: return CephReport(encoding: try ownerOfSnapshot())
         case "authorize": return CephReport(try namespaces())
         case "subvolume authorize":
-            return CephReport([Name(try core.describe(try complete().root)), try complete().namespace])
-        case "subvolume authorized_list": _ = try complete()
+            return CephReport([
+                Name(try core.describe(try completeSubvolume().root)), try completeSubvolume().namespace,
+            ])
+        case "subvolume authorized_list": _ = try completeSubvolume()
         case "subvolumegroup info": return try groupInfo()
         case "subvolumegroup pin": try pinGroup()
         case "subvolumegroup resize": return try resizeGroup()
@@ -74,7 +76,7 @@ struct SubvolumeCommand {
         case "subvolumegroup rm": try removeGroup()
         case "subvolume ls": return Self.names(try list())
         case "subvolume exist": return Self.value(try list().isEmpty ? "no subvolume exists" : "subvolume exists")
-        case "subvolume getpath": return Self.value(try core.describe(try complete().root))
+        case "subvolume getpath": return Self.value(try core.describe(try completeSubvolume().root))
         case "subvolume info": return try info()
         case "subvolume resize": return try resize()
         case "subvolume rm": try remove()
@@ -84,8 +86,8 @@ struct SubvolumeCommand {
         case "subvolume snapshot rm": try removeSnapshot()
         case "clone status": return try cloneStatus()
         case "clone cancel": try cancelClone()
-        case let rest where rest.contains("metadata "): return try values(rest)
-        default: throw FileError(EINVAL, "the metadata server knows no command '\(words)'")
+        case let rest where rest.contains("metadata "): return try executeMetadata(rest)
+        default: throw FileError(EINVAL, "the metadata server knows no command '\(command)'")
         }
         return nil
     }
@@ -96,7 +98,7 @@ struct SubvolumeCommand {
 
     static func names(_ names: [Name]) -> CephReport { CephReport(names.map { ["name": $0] as JSONFields }) }
 
-    /// An argument that becomes a name in a directory.
+    /// Reads an argument that must be a valid file name.
     func name(_ key: String, default standard: Name? = nil) throws -> Name {
         let text = arguments[key] ?? ""
         if text.isEmpty, let standard { return standard }
@@ -114,7 +116,7 @@ struct SubvolumeCommand {
 
     func size(_ key: String) throws -> UInt64? {
         guard let text = arguments[key] else { return nil }
-        guard let size = ["inf", "infinite"].contains(text) ? 0 : UInt64(typedSize: text) else {
+        guard let size = ["inf", "infinite"].contains(text) ? 0 : UInt64(sizeWithUnit: text) else {
             throw FileError(EINVAL, "'\(Text.short(text))' is no size: give bytes, a size such as 500G, or inf")
         }
         return size
@@ -142,20 +144,23 @@ struct SubvolumeCommand {
         var new = try directory(owner: old)
         if arguments["mode"] ?? "" == "" { new.mode = old.mode }
         guard (new.mode, new.uid, new.gid) != (old.mode, old.uid, old.gid) else { return }
-        try core.capabilities.require(Operation.Need(inode: number, fromAll: [.cacheOwner, .changeOwner]), for: operation)
-        try core.change(number, at: new.born, by: operation) { ($0.mode, $0.uid, $0.gid) = (new.mode, new.uid, new.gid) }
+        try core.capabilities.require(
+            Operation.Requirement(inode: number, fromAll: [.cacheOwner, .changeOwner]), for: operation)
+        try core.change(number, at: new.created, by: operation) {
+            ($0.mode, $0.uid, $0.gid) = (new.mode, new.uid, new.gid)
+        }
     }
 
     func find(_ name: Name, in group: Name) -> Subvolume? { tree.subvolumes(named: name, in: group).first }
 
-    func findPlacement(_ name: Name, in group: Name) -> Placement? {
-        tree.placements(named: name, in: group).first { $0.id >= find(name, in: group)?.id ?? 0 }
+    func findAssignment(_ name: Name, in group: Name) -> RankAssignment? {
+        tree.assignments(named: name, in: group).first { $0.id >= find(name, in: group)?.id ?? 0 }
     }
 
     /// The subvolumes of a group, at all ranks.
     func members(of group: Name) -> Set<Name> {
         Set(tree.subvolumes.values.filter { $0.group == group && $0.state != .removing }.map(\.name))
-            .union(tree.placements.values.filter { $0.group == group && $0.state != .removing }.map(\.name))
+            .union(tree.assignments.values.filter { $0.group == group && $0.state != .removing }.map(\.name))
     }
 
     func subvolume(_ key: String = "sub_name") throws -> Subvolume {
@@ -166,7 +171,7 @@ struct SubvolumeCommand {
         return found
     }
 
-    func complete() throws -> Subvolume {
+    func completeSubvolume() throws -> Subvolume {
         let found = try subvolume()
         switch found.state {
         case .complete: return found
@@ -185,12 +190,12 @@ struct SubvolumeCommand {
         return (current, true)
     }
 
-    /// For each path of `fs authorize`, the namespace that has all data below it; empty if there is none.
+    /// The pool namespace for each path of `fs authorize`. It is empty unless the path is in an isolated subvolume.
     private func namespaces() throws -> [Name] {
-        let words = (arguments["caps"] ?? "").split(separator: "\n")
-        return try stride(from: 0, to: words.count, by: 2).map {
-            let number = try walk(words[$0].split(separator: "/")).number
-            return try tree.placement(of: number)?.namespace ?? tree.subvolume(of: number).namespace
+        let tokens = (arguments["caps"] ?? "").split(separator: "\n")
+        return try stride(from: 0, to: tokens.count, by: 2).map {
+            let number = try walk(tokens[$0].split(separator: "/")).number
+            return try tree.assignment(of: number)?.namespace ?? tree.subvolume(of: number).namespace
         }
     }
 
@@ -200,7 +205,7 @@ struct SubvolumeCommand {
     private func create() throws -> Outcome {
         let (name, group, size) = (try name("sub_name"), try groupName, try size("size"))
         let isIsolated = arguments["namespace_isolated"] != nil
-        guard let existing = find(name, in: group) else { return try createNew(at: core.balancer.emptiestRank) }
+        guard let existing = find(name, in: group) else { return try createNew(at: core.balancer.leastLoadedRank) }
         if existing.state == .retained { return try recreate(at: 0, namespace: existing.namespace) }
         guard existing.state == .complete else {
             throw FileError(EEXIST, "subvolume '\(name)' exists as an unfinished clone: remove it first")
@@ -219,24 +224,27 @@ struct SubvolumeCommand {
         let isIsolated = arguments["namespace_isolated"] != nil
         let owner = try groupName == Self.defaultGroup ? nil : tree.existingInode(group(groupName).number)
         var new = try add(
-            try name("sub_name"), to: try groupName, at: arguments["path"], root: try directory(owner: owner), isIsolated: isIsolated)
+            try name("sub_name"), to: try groupName, at: arguments["path"], root: try directory(owner: owner),
+            isIsolated: isIsolated)
         if isIsolated, !namespace.isEmpty { new.namespace = namespace }
         new.quotaBytes = try size("size") ?? 0
         try tree.put(new)
-        return try core.balancer.dispatch(new: new.id, to: rank)
+        return try core.balancer.assign(new: new.id, to: rank)
     }
 
-    /// Creates an empty subvolume with the name of a retained one. Both must be on one rank, which lists their snapshots.
+    /// Creates an empty subvolume with the name of a retained one. Both must be on one rank, which lists their
+    /// snapshots.
     private func recreate(at rank: Int, namespace: Name) throws -> Outcome {
         guard core.environment.level.supports(.restoredSubvolumes) else {
             throw FileError(
-                EEXIST, "subvolume '\(try name("sub_name"))' has retained snapshots: remove them, or finish the upgrade")
+                EEXIST, "subvolume '\(try name("sub_name"))' has retained snapshots: remove them, or finish the upgrade"
+            )
         }
         return try createNew(at: rank, namespace: namespace)
     }
 
-    private func pin(_ placement: Placement?) throws -> Outcome {
-        let id = try placement?.id ?? subvolume().id, setting = arguments["pin_setting"] ?? ""
+    private func pin(_ assignment: RankAssignment?) throws -> Outcome {
+        let id = try assignment?.id ?? subvolume().id, setting = arguments["pin_setting"] ?? ""
         guard arguments["pin_type"] == "export" else {
             throw FileError(ENOTSUP, "'\(Text.short(arguments["pin_type"] ?? ""))' is no kind of pin here: give export")
         }
@@ -245,19 +253,19 @@ struct SubvolumeCommand {
             throw FileError(
                 EINVAL, "'\(Text.short(setting))' is no active rank: give one of \(ranks), or raise max_mds")
         }
-        guard rank != placement?.rank ?? 0 else { return .done(nil) }
+        guard rank != assignment?.rank ?? 0 else { return .done(nil) }
         let (name, group) = (try name("sub_name"), try groupName)
-        guard tree.subvolumes(named: name, in: group).count + tree.placements(named: name, in: group).count == 1 else {
+        guard tree.subvolumes(named: name, in: group).count + tree.assignments(named: name, in: group).count == 1 else {
             throw FileError(EBUSY, "subvolume '\(name)' has snapshots from before it was restored: remove them first")
         }
         guard !core.balancer.hasForwardedCommands(for: id) else {
             throw FileError(EBUSY, "another command for the subvolume is running: try again")
         }
-        try core.balancer.beginMove(of: id, to: rank)
-        return .moving(id, to: rank)
+        try core.balancer.beginMigration(of: id, to: rank)
+        return .migrating(id, to: rank)
     }
 
-    /// Creates an empty subvolume, and its name in the tree.
+    /// Creates an empty subvolume and its directory entry.
     func add(_ name: Name, to group: Name, at path: String?, root: Inode, isIsolated: Bool) throws -> Subvolume {
         guard core.rank == 0 else { throw FileError(EAGAIN, "subvolume '\(name)' was just removed: try again") }
         var (parent, entry) = (InodeNumber.none, Bytes(name.text))
@@ -280,7 +288,7 @@ struct SubvolumeCommand {
             throw FileError(EEXIST, "'\(String(entry))' exists in \(try core.describe(parent)): choose another name")
         }
         try core.capabilities.require(.entries(of: parent), for: operation)
-        var subvolume = Subvolume(id: try tree.newRange(), group: group, name: name, created: root.born)
+        var subvolume = Subvolume(id: try tree.newRange(), group: group, name: name, created: root.created)
         if isIsolated { subvolume.namespace = Name("fsvolumens_\(subvolume.id)") }
         try tree.put(subvolume)
         _ = try core.create(root, as: entry, in: parent, number: subvolume.root, by: operation)
@@ -310,11 +318,14 @@ struct SubvolumeCommand {
     }
 
     private func resize() throws -> CephReport {
-        let (subvolume, size) = (try complete(), try size("new_size") ?? 0),
+        let (subvolume, size) = (try completeSubvolume(), try size("new_size") ?? 0),
             used = try tree.usage(of: subvolume.id).bytes
         guard arguments["no_shrink"] == nil || size == 0 || size >= used else {
             // Manila looks for the text "would be lesser than".
-            throw FileError(EINVAL, "the quota would be lesser than the \(used) bytes that subvolume '\(subvolume.name)' uses: give at least that size")
+            throw FileError(
+                EINVAL,
+                "the quota would be lesser than the \(used) bytes that subvolume '\(subvolume.name)' uses: give at least that size"
+            )
         }
         try setQuota(of: subvolume, to: size)
         return Self.resizeReport(used, quota: size)
@@ -343,7 +354,7 @@ struct SubvolumeCommand {
             "features": ["snapshot-clone", "snapshot-autoprotect", "snapshot-retention"],
         ]
         guard try subvolume().state != .retained else { return CephReport(common.with(["state": "snapshot-retained"])) }
-        let subvolume = try complete(), root = try tree.existingInode(subvolume.root)
+        let subvolume = try completeSubvolume(), root = try tree.existingInode(subvolume.root)
         let fields: JSONFields = [
             "state": "complete", "path": try core.describe(subvolume.root), "uid": root.uid, "gid": root.gid,
             "mode": root.mode, "rank": core.rank,
@@ -376,13 +387,13 @@ struct SubvolumeCommand {
         (subvolume.state, subvolume.path) = (subvolume.snapshots.isEmpty ? .removing : .retained, nil)
         try tree.put(subvolume)
         // A restore from an older snapshot needs the present settings too.
-        for former in tree.subvolumes(named: subvolume.name, in: subvolume.group) {
-            try tree.update(subvolume: former.id) {
+        for previous in tree.subvolumes(named: subvolume.name, in: subvolume.group) {
+            try tree.update(subvolume: previous.id) {
                 ($0.formerPath, $0.values) = (subvolume.formerPath, subvolume.values)
                 ($0.quotaBytes, $0.quotaFiles) = (subvolume.quotaBytes, subvolume.quotaFiles)
             }
         }
         core.capabilities.announceRemoval(of: subvolume.id)
-        core.subvolumeWorker.maintain(subvolume.id)
+        core.subvolumeWorker.scheduleJob(subvolume.id)
     }
 }

@@ -5,7 +5,8 @@ import Glibc
 import Protocol
 import Wire
 
-/// Works on the objects of files: truncates them, recovers a file's size after its writer has died, and purges removed files.
+/// Works on the objects of files: truncates them, recovers a file's size after its writer has died, and purges removed
+/// files.
 ///
 /// Each file has at most one job. A job starts only after its cause is durable and no client can write to the file.
 final class FileDataWorker: ServerComponent {
@@ -36,52 +37,54 @@ final class FileDataWorker: ServerComponent {
             name: file.objectName(index), namespace: subvolume.namespace, context: context ?? .none, snap: snap)
     }
 
-    /// Begins the work that an inode needs, if no client can write to it any more.
+    /// Starts a pending purge, truncation or size recovery, once no client can write to the file.
     func beginWork(on view: InodeView) {
         let (number, inode) = (view.number, view.inode)
-        guard inode.hasWork || sessions.isUnready(inode), !busyInodes.contains(number) else { return }
+        guard inode.hasWork || sessions.hasPendingDataWork(inode), !busyInodes.contains(number) else { return }
         let holders = capabilities[number], isPurged = inode.links == 0 && holders.isEmpty
-        guard isPurged ? busyInodes.count < Self.concurrentPurges : sessions.isUnready(inode),
-            !holders.contains(where: { $0.has.overlaps([.changeSize, .write, .buffer]) })
+        guard isPurged ? busyInodes.count < Self.concurrentPurges : sessions.hasPendingDataWork(inode),
+            !holders.contains(where: { $0.held.overlaps([.changeSize, .write, .buffer]) })
         else { return }
         busyInodes.insert(number)
         store.whenDurable { [self] in
             if isPurged {
                 purge(view)
-            } else if inode.needsCut {
-                cut(view)
+            } else if inode.needsTruncation {
+                truncate(view)
             } else {
-                findSize(of: view, below: inode.reach)
+                recoverSize(of: view, below: inode.maxSize)
             }
         }
     }
 
     private func finishWork(on number: InodeNumber, errno: Int32, _ record: @escaping () throws -> Void) {
-precondition(busyInodes.contains(number), "a job for inode \(number) ends twice")
+        precondition(busyInodes.contains(number), "a job for inode \(number) ends twice")
         guard errno == 0 else {
             environment.log("cannot work on the objects of inode \(number): \(String(cString: strerror(errno)))")
             return after(milliseconds: 5000) { [self] in
                 busyInodes.remove(number)
-                capabilities.review(number)
+                capabilities.scheduleReview(number)
             }
         }
         perform { _ in
             try record()
         } then: { [self] _ in
             busyInodes.remove(number)
-            if !capabilities[number].isEmpty || !capabilities.operations(waitingFor: number).isEmpty { capabilities.settle(number) }
+            if !capabilities[number].isEmpty || !capabilities.operations(waitingFor: number).isEmpty {
+                capabilities.wakeWaiters(number)
+            }
             scanWork()
         }
         environment.requestTurn()
     }
 
-    /// Removes the objects of a file from an index on. Object 0 may exist even in an empty file, because clients test their
-    /// rights on it.
+    /// Removes a file's objects from index `first` on. Even an empty file may have object 0, because clients write it
+    /// to test their pool permissions.
     func removeObjects(
         of number: InodeNumber, _ inode: Inode, from first: UInt64, in subvolume: Subvolume,
         then done: @escaping (Int32) -> Void
     ) {
-        let end = inode.isRegular ? max(first, inode.reach / FileLimits.objectSize, 1) : first
+        let end = inode.isRegular ? max(first, inode.maxSize / FileLimits.objectSize, 1) : first
         findObjects(first..<end, of: number, in: subvolume) { [self] indexes in
             runConcurrently(
                 indexes, limit: Self.requestsPerFile,
@@ -117,7 +120,7 @@ precondition(busyInodes.contains(number), "a job for inode \(number) ends twice"
     private func purge(_ view: InodeView) {
         removeObjects(of: view.number, view.inode, from: 0, in: view.subvolume) { [self] errno in
             finishWork(on: view.number, errno: errno) { [self] in
-                try store.unawaited {
+                try store.withLazyCommit {
                     try tree.set(view.number, to: nil)
                     try store.set(RowKey.work(view.number), to: nil)
                 }
@@ -125,12 +128,14 @@ precondition(busyInodes.contains(number), "a job for inode \(number) ends twice"
         }
     }
 
-    /// The truncation has taken all rights to the content, so no write is in flight.
-    private func cut(_ view: InodeView) {
+    /// Removes the data beyond the new size. All data rights were revoked, so no write is in flight.
+    private func truncate(_ view: InodeView) {
         let (number, size) = (view.number, view.inode.size), kept = FileLimits.wholeObjects(size)
         func finish(_ errno: Int32) {
             finishWork(on: number, errno: errno) { [self] in
-                try tree.update(number) { ($0.needsCut, $0.writers, $0.reach) = (false, [], min($0.reach, kept)) }
+                try tree.update(number) {
+                    ($0.needsTruncation, $0.writers, $0.maxSize) = (false, [], min($0.maxSize, kept))
+                }
             }
         }
         removeObjects(of: number, view.inode, from: kept / FileLimits.objectSize, in: view.subvolume) { [self] errno in
@@ -155,7 +160,7 @@ precondition(busyInodes.contains(number), "a job for inode \(number) ends twice"
     }
 
     /// Looks for the last object with data, from the write limit down to the recorded size.
-    private func findSize(of view: InodeView, below end: UInt64) {
+    private func recoverSize(of view: InodeView, below end: UInt64) {
         let (number, lowest) = (view.number, view.inode.size / FileLimits.objectSize)
         let top = max(lowest, end / FileLimits.objectSize), bottom = max(lowest, top - min(top, 64))
         var found: (size: UInt64, modified: UInt64) = (0, 0)
@@ -169,19 +174,19 @@ precondition(busyInodes.contains(number), "a job for inode \(number) ends twice"
             }
         } then: { [self] errno in
             if errno == 0, found.size == 0, bottom > lowest {
-                return findSize(of: view, below: bottom * FileLimits.objectSize)
+                return recoverSize(of: view, below: bottom * FileLimits.objectSize)
             }
             finishWork(on: number, errno: errno) { [self] in
                 try tree.update(number) { inode in
                     (inode.size, inode.modified) = (max(inode.size, found.size), max(inode.modified, found.modified))
                     inode.changeCount &+= 1
-                    inode.writers.removeAll(where: sessions.isLost)
+                    inode.writers.removeAll(where: sessions.isLostWriter)
                 }
             }
         }
     }
 
-    /// Looks at the next work rows. They are those of files without a name, and of cuts that a former server has begun.
+    /// Reads the next part of the stored queue of purges and truncations, and starts their jobs.
     func scanWork() {
         guard !isScanning, busyInodes.count < Self.concurrentPurges / 2 else { return }
         isScanning = true

@@ -19,7 +19,10 @@ final class SubvolumeWorker: ServerComponent {
     /// For each removed subvolume that cannot be deleted yet: the reason.
     private(set) var delayedRemovals: [UInt32: String] = [:]
 
-    init(_ context: ServerContext, capabilities: CapabilityManager, fileData: FileDataWorker, isBeingChecked: @escaping (UInt32) -> Bool) {
+    init(
+        _ context: ServerContext, capabilities: CapabilityManager, fileData: FileDataWorker,
+        isBeingChecked: @escaping (UInt32) -> Bool
+    ) {
         self.context = context
         self.capabilities = capabilities
         self.fileData = fileData
@@ -27,7 +30,7 @@ final class SubvolumeWorker: ServerComponent {
     }
 
     /// Begins the next job that a subvolume needs, unless one is running.
-    func maintain(_ id: UInt32) {
+    func scheduleJob(_ id: UInt32) {
         scheduler.addBackgroundTask { [self] in
             guard let subvolume = tree.subvolumes[id], !busySubvolumes.contains(id), let job = job(for: subvolume)
             else { return }
@@ -39,8 +42,8 @@ final class SubvolumeWorker: ServerComponent {
                     }
                     after(milliseconds: error == nil ? 0 : 10_000) { [self] in
                         precondition(busySubvolumes.contains(id), "a job for subvolume \(id) ends twice")
-busySubvolumes.remove(id)
-                        maintain(id)
+                        busySubvolumes.remove(id)
+                        scheduleJob(id)
                     }
                 }
             }
@@ -74,7 +77,7 @@ busySubvolumes.remove(id)
             }, then: done)
     }
 
-    /// Removes the rows of the history that no snapshot needs. If one is removed meanwhile, the job stays due.
+    /// Removes the history rows that no snapshot needs. If another snapshot is removed meanwhile, the job runs again.
     private func trimHistory(of subvolume: Subvolume, then done: @escaping Completion) {
         let prefixes = subvolume.ranges.flatMap { range in
             [RowKey.Kind.entry, .inode].map { RowKey.inHistory(RowKey.rows($0, ofRange: range)) }
@@ -103,8 +106,8 @@ busySubvolumes.remove(id)
 
     /// Removes all files and rows of a subvolume, and then its record.
     private func delete(_ subvolume: Subvolume, then done: @escaping Completion) {
-precondition(subvolume.state == .removing, "subvolume \(subvolume.id) is deleted in state \(subvolume.state)")
-        // Open files stay usable. Clients drop the others, since they have heard that those have no links.
+        precondition(subvolume.state == .removing, "subvolume \(subvolume.id) is deleted in state \(subvolume.state)")
+        // Wait until clients have closed their files. They drop other inodes by themselves, after `announceRemoval`.
         let user = capabilities.holder { $0.usesData && tree.subvolumeID(of: $0.inode) == subvolume.id }
         delayedRemovals[subvolume.id] = user.map {
             "the removal of subvolume '\(subvolume.name)' waits for \($0.name) to close its files"
@@ -123,7 +126,7 @@ precondition(subvolume.state == .removing, "subvolume \(subvolume.id) is deleted
         }
     }
 
-    /// The regular files among rows. Those that cannot be read are left out.
+    /// Decodes the regular files in these rows, and skips damaged ones.
     private func files(in rows: [KeyValue]) -> [(number: InodeNumber, inode: Inode)] {
         rows.filter { RowKey.kind(of: $0.key) == .inode }.compactMap { row in
             let number = RowKey.owner(of: row.key)
@@ -148,7 +151,7 @@ precondition(subvolume.state == .removing, "subvolume \(subvolume.id) is deleted
             let snapshot = source.snapshots.first(where: { $0.id == origin.snap })
         else { return finish(FileError(ENOENT)) }
         let ranges = Dictionary(uniqueKeysWithValues: zip(source.ranges, clone.ranges))
-        let counterpart = { (number: InodeNumber) in
+        let numberInClone = { (number: InodeNumber) in
             ranges[number.range].map { InodeNumber(range: $0, index: number.index) } ?? .none
         }
         let prefixes = source.ranges.prefix(clone.ranges.count).flatMap { range in
@@ -158,21 +161,25 @@ precondition(subvolume.state == .removing, "subvolume \(subvolume.id) is deleted
         let sameLastRange = source.ranges.count == clone.ranges.count
         usage.nextIndex =
             (sameLastRange ? try? tree.usage(of: source.id).nextIndex : nil) ?? InodeNumber.indexes.upperBound
-        // The rows come first, so that the removal of a failed clone finds all its objects.
+        // Copy the inodes before their data, so that deleting a failed clone finds all its objects.
         scheduler.scan(prefixes[...], at: snapshot.generation) { [self] rows, next in
             perform { [self] _ in
                 guard tree.subvolumes[clone.id]?.state == .cloning else { throw FileError(EINTR) }
-                let added = try rows.map { try copy($0, into: clone, counterpart) }
-                for share in added {
-                    (usage.files, usage.bytes) = (usage.files + share.files, usage.bytes &+ share.bytes)
+                let added = try rows.map { try copy($0, into: clone, numberInClone) }
+                for usageContribution in added {
+                    (usage.files, usage.bytes) = (
+                        usage.files + usageContribution.files, usage.bytes &+ usageContribution.bytes
+                    )
                 }
             } then: { [self] error in
                 guard error == nil else { return next(error) }
                 let copies = files(in: rows).filter { $0.inode.links > 0 }.map {
-                    FileCopy($0.inode, from: $0.number, to: counterpart($0.number))
+                    FileCopy($0.inode, from: $0.number, to: numberInClone($0.number))
                 }
                 store.whenDurable { [self] in
-                    copyData(copies, from: source, at: SnapID(snapshot.id), to: clone) { next($0 == 0 ? nil : FileError($0)) }
+                    copyData(copies, from: source, at: SnapID(snapshot.id), to: clone) {
+                        next($0 == 0 ? nil : FileError($0))
+                    }
                 }
             }
         } then: { error in
@@ -189,7 +196,7 @@ precondition(subvolume.state == .removing, "subvolume \(subvolume.id) is deleted
 
         init(_ inode: Inode, from source: InodeNumber, to target: InodeNumber) {
             (self.source, self.target, size) = (source, target, inode.size)
-            range = 0..<FileLimits.wholeObjects(min(inode.size, inode.reach)) / FileLimits.objectSize
+            range = 0..<FileLimits.wholeObjects(min(inode.size, inode.maxSize)) / FileLimits.objectSize
             objects = AnyCollection(range)
         }
     }
@@ -210,7 +217,8 @@ precondition(subvolume.state == .removing, "subvolume \(subvolume.id) is deleted
                 environment.perform([.writeFull(data: data)], onData: to) { errno, _ in copied(errno) }
             }
         }
-        runConcurrently(files.filter { $0.range.count >= FileDataWorker.listingThreshold }, limit: 4) { [self] file, listed in
+        runConcurrently(files.filter { $0.range.count >= FileDataWorker.listingThreshold }, limit: 4) {
+            [self] file, listed in
             fileData.findObjects(file.range, of: file.source, in: source, at: snap) {
                 file.objects = $0
                 listed(0)
@@ -222,26 +230,26 @@ precondition(subvolume.state == .removing, "subvolume \(subvolume.id) is deleted
     }
 
     /// Returns what the row adds to the usage.
-    private func copy(_ row: KeyValue, into clone: Subvolume, _ counterpart: (InodeNumber) -> InodeNumber) throws -> (
+    private func copy(_ row: KeyValue, into clone: Subvolume, _ numberInClone: (InodeNumber) -> InodeNumber) throws -> (
         files: UInt64, bytes: UInt64
     ) {
-        let owner = RowKey.owner(of: row.key), number = counterpart(owner)
+        let owner = RowKey.owner(of: row.key), number = numberInClone(owner)
         guard RowKey.kind(of: row.key) == .inode else {
             var entry = try tree.entry(of: owner, in: row.value)
-            entry.inode = counterpart(entry.inode)
+            entry.inode = numberInClone(entry.inode)
             try tree.set(RowKey.name(ofEntry: row.key), in: number, to: entry)
             return (0, 0)
         }
         var inode = try tree.inode(owner, in: row.value)
         guard inode.links > 0 else { return (0, 0) }
-        (inode.parent, inode.writers, inode.needsCut) = (counterpart(inode.parent), [], false)
-        inode.reach = min(inode.reach, FileLimits.wholeObjects(inode.size))
+        (inode.parent, inode.writers, inode.needsTruncation) = (numberInClone(inode.parent), [], false)
+        inode.maxSize = min(inode.maxSize, FileLimits.wholeObjects(inode.size))
         if number == clone.root {
             let placeholder = try tree.existingInode(number)
             (inode.parent, inode.name, inode.version) = (placeholder.parent, placeholder.name, placeholder.version + 2)
             inode.attributesVersion += placeholder.attributesVersion
         }
         try tree.set(number, to: inode)
-        return inode.share
+        return inode.usageContribution
     }
 }

@@ -7,19 +7,20 @@ final class Capability {
     let session: Session
     let inode: InodeNumber
     var id: UInt64
-    /// False if the client has reached the inode only by paths that its key may not change.
+    /// False if the client's key is read-only for every path by which the client has found this inode.
     var mayWrite: Bool
-    /// The sequence of the last message, and that of the last reply.
+    /// The sequence numbers of the last message of any kind, and of the last reply to a request.
     private(set) var sequence: UInt32 = 0
     var replySequence: UInt32 = 0
     var wanted: Rights = []
-    /// The bits of the last message.
-    private(set) var meant: Rights = []
-    /// The bits that the client may still be using.
-    private(set) var has: Rights = []
+    /// The rights that the client should have, according to the last message.
+    private(set) var granted: Rights = []
+    /// The rights that the client may still be using.
+    private(set) var held: Rights = []
     /// The messages that the client has not confirmed.
     private var unconfirmed: [(sequence: UInt32, rights: Rights)] = []
-    /// The write limit that the client was told, and the one that it has asked for. It never asks twice for the same.
+    /// The granted and the requested write limit. The server must remember the request, because clients do not repeat
+    /// it.
     var (limit, requestedLimit): (UInt64, UInt64) = (0, 0)
     /// True if the inode may list the session among its writers.
     var isWriter = false
@@ -37,7 +38,7 @@ final class Capability {
     enum Pages {
         case current, stale, dropping
 
-        /// The bits that the client must not have in this state.
+        /// The rights that the client must not have in this state.
         var withheld: Rights {
             switch self {
             case .current: []
@@ -52,36 +53,39 @@ final class Capability {
         (self.session, self.inode, self.id, self.mayWrite) = (session, inode, id, mayWrite)
     }
 
-    /// The upper bits of an id tell the capabilities of one client and inode apart. The others sign its rights.
+    /// The upper bits of a capability's id are a serial number. The lower bits are a signature of its write permission.
     static let serialShift: UInt64 = 41
 
     func matches(_ other: UInt64) -> Bool { id >> Self.serialShift == other >> Self.serialShift }
 
     /// True if the inode is a file that the client may have open.
-    var usesData: Bool { has.union(wanted).overlaps(.data) }
+    var usesData: Bool { held.union(wanted).overlaps(.data) }
 
-    /// The bits that the client was told to give up, and may still be using.
-    var revoked: Rights { has.subtracting(meant) }
+    /// The rights that the client was told to release, and may still be using.
+    var revoked: Rights { held.subtracting(granted) }
 
     private func usesGrantTable(_ inode: Inode) -> Bool { inode.isRegular && omittedRule != .grantOnlyKnownSets }
 
-    /// The bits for a message that grants.
+    /// The rights to send in a grant.
     func rights(adding available: Rights, for inode: Inode) -> Rights {
-        usesGrantTable(inode) ? GrantTable.grow(meant, by: available) : meant.union(available)
+        usesGrantTable(inode) ? GrantTable.grow(granted, by: available) : granted.union(available)
     }
 
-    /// The bits for a message that revokes.
+    /// The rights to send in a revocation.
     func rights(within allowed: Rights, for inode: Inode) -> Rights {
-        usesGrantTable(inode) ? GrantTable.shrink(meant, to: allowed) : meant.intersection(allowed)
+        usesGrantTable(inode) ? GrantTable.shrink(granted, to: allowed) : granted.intersection(allowed)
     }
 
-    /// Notes a message with these bits, and returns its content.
-    func tell(_ rights: Rights, for inode: Inode) -> Grant {
-        precondition(!usesGrantTable(inode) || GrantTable.allows(rights, after: meant), "clients cannot work with \(rights)")
-        precondition(mayWrite || !rights.subtracting(meant).overlaps(.changing), "read-only \(session.name) gets \(rights) on \(self.inode)")
-sequence &+= 1
+    /// Records that these rights are being sent, and returns the fields for the message.
+    func nextGrant(_ rights: Rights, for inode: Inode) -> Grant {
+        precondition(
+            !usesGrantTable(inode) || GrantTable.allows(rights, after: granted), "clients cannot work with \(rights)")
+        precondition(
+            mayWrite || !rights.subtracting(granted).overlaps(.changing),
+            "read-only \(session.name) gets \(rights) on \(self.inode)")
+        sequence &+= 1
         if sequence &- (resizeSequence ?? sequence) > 1 << 30 { resizeSequence = nil }
-        (meant, has) = (rights, has.union(rights))
+        (granted, held) = (rights, held.union(rights))
         unconfirmed.removeAll { rights.isSuperset(of: $0.rights) }
         unconfirmed.append((sequence, rights))
         trackPages()
@@ -91,32 +95,33 @@ sequence &+= 1
         return grant
     }
 
-    /// The client uses only these bits as of a message. Later messages may give it more.
+    /// Records that the client held only these rights after message `seen`. Later messages may have granted more.
     func confirm(_ rights: Rights, asOf seen: UInt32) {
         unconfirmed.removeAll { !Self.isLater($0.sequence, than: seen) }
-        has.formIntersection(unconfirmed.reduce(rights) { $0.union($1.rights) })
-        meant.formIntersection(has)
+        held.formIntersection(unconfirmed.reduce(rights) { $0.union($1.rights) })
+        granted.formIntersection(held)
         trackPages()
     }
 
     private func trackPages() {
         guard omittedRule != .dropMappedPages else { return pages = .current }
-        if pages == .dropping, !has.contains(.cacheData) { pages = .current }
-        if session.isLinux, meant.contains(.read), !meant.contains(.cacheData) { pages = .stale }
+        if pages == .dropping, !held.contains(.cacheData) { pages = .current }
+        if session.isLinux, granted.contains(.read), !granted.contains(.cacheData) { pages = .stale }
     }
 
-    func noteResize() { resizeSequence = sequence }
+    func recordResize() { resizeSequence = sequence }
 
-    /// True for a report that the client made before the size was set. Linux sends its reports after it has dropped its
-    /// lock, so a flush can arrive later than the report that gives up the bits.
+    /// True if the client created an update before the last resize. Linux can reorder its updates, so an old flush may
+    /// arrive after it has released its rights.
     func predatesResize(_ seen: UInt32) -> Bool { resizeSequence.map { !Self.isLater(seen, than: $0) } ?? false }
 
     /// Sequences wrap around.
     static func isLater(_ one: UInt32, than other: UInt32) -> Bool { Int32(bitPattern: one &- other) > 0 }
 
-    /// Takes the bits that a client reports to a new server. The former one may have been dropping its pages.
+    /// Restores the rights that a client reports after a takeover. The previous server may have been interrupted while
+    /// it invalidated the client's page cache.
     func restore(_ rights: Rights) {
-        (meant, has) = (rights, rights)
+        (granted, held) = (rights, rights)
         guard session.isLinux, !rights.contains([.cacheData, .read]) else { return }
         pages = rights.contains(.cacheData) ? .dropping : .stale
     }

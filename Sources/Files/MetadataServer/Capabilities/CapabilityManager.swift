@@ -6,7 +6,8 @@ import Glibc
 import SecureTransport
 import Wire
 
-/// Grants and revokes capabilities, and blocks operations until clients have released the rights that conflict with them.
+/// Grants and revokes capabilities, and blocks operations until clients have released the rights that conflict with
+/// them.
 ///
 /// A client gets a right only if no other client holds a conflicting one, and no waiting operation needs it released.
 final class CapabilityManager: ServerComponent {
@@ -21,7 +22,7 @@ final class CapabilityManager: ServerComponent {
     private var lastSerial: UInt64 = 0
     /// The inodes for which a review is queued.
     private var underReview: Set<InodeNumber> = []
-    private var turns: [InodeNumber: Turn] = [:]
+    private var timeSlices: [InodeNumber: TimeSlice] = [:]
     /// The operations that wait for the capabilities of each inode.
     private var waiting: [InodeNumber: [Operation]] = [:]
     /// Has one element for each snapshot in progress.
@@ -30,7 +31,10 @@ final class CapabilityManager: ServerComponent {
     private var barrier: UInt32 = 0
     private var isActive = false
 
-    init(_ context: ServerContext, links: LinkTable, sessions: SessionTable, didReview: @escaping (InodeView) -> Void, didRevokeFromStale: @escaping (Capability) -> Void) {
+    init(
+        _ context: ServerContext, links: LinkTable, sessions: SessionTable, didReview: @escaping (InodeView) -> Void,
+        didRevokeFromStale: @escaping (Capability) -> Void
+    ) {
         self.context = context
         self.links = links
         self.sessions = sessions
@@ -44,7 +48,7 @@ final class CapabilityManager: ServerComponent {
     /// Call it once all clients have reported their capabilities. Nothing is granted or revoked before.
     func activate() {
         isActive = true
-        review { $0.isWriter || !$0.meant.isSuperset(of: $0.wanted) }
+        scheduleReview { $0.isWriter || !$0.granted.isSuperset(of: $0.wanted) }
     }
 
     func shutdown() { (table, waiting, isActive) = (CapabilityTable(), [:], false) }
@@ -63,7 +67,7 @@ final class CapabilityManager: ServerComponent {
 
     func holder(where matches: (Capability) -> Bool) -> Session? { table.holder(where: matches) }
 
-    /// A write limit doubles, by at most this much.
+    /// A write limit doubles each time, but grows by at most this many bytes.
     private static let limitStep: UInt64 = 1 << 30
 
     private var isShortOfCapabilities: Bool { table.count >= limits.totalCapabilities }
@@ -74,7 +78,8 @@ final class CapabilityManager: ServerComponent {
         session.inodes.count < (isShortOfCapabilities ? limits.fairShare : limits.capabilities)
     }
 
-    /// The lower bits of a capability's id. A new server learns from them what a key for some paths may do with a file.
+    /// Signs the write permission of a path-restricted key for an inode. The signature is part of the capability's id,
+    /// so a new server can verify what a client reclaims.
     private func signature(_ inode: InodeNumber, mayWrite: Bool, of session: Session) -> UInt64 {
         guard session.uniformAccess == nil else { return 0 }
         let statement = Bytes.encoding { w in
@@ -86,7 +91,7 @@ final class CapabilityManager: ServerComponent {
 
     /// Adds a capability that a client reports after a takeover.
     func restore(_ grant: Grant, on inode: InodeNumber, of session: Session) throws {
-precondition(!isActive, "\(session.name) reclaims a capability after the takeover")
+        precondition(!isActive, "\(session.name) reclaims a capability after the takeover")
         let signed = grant.id & (1 << Capability.serialShift - 1)
         let mayWrite =
             session.uniformAccess?.contains(.write) ?? (signed == signature(inode, mayWrite: true, of: session))
@@ -94,7 +99,8 @@ precondition(!isActive, "\(session.name) reclaims a capability after the takeove
             throw WireError("it claims a capability that its key did not get")
         }
         guard table[inode, session] == nil else { return }
-        let capability = Capability(of: session, on: inode, id: grant.id, mayWrite: mayWrite, omitting: limits.omittedRule)
+        let capability = Capability(
+            of: session, on: inode, id: grant.id, mayWrite: mayWrite, omitting: limits.omittedRule)
         capability.restore(grant.rights.intersection(.all))
         capability.wanted = grant.wanted.intersection(.all)
         capability.isWriter = grant.rights.union(grant.wanted).overlaps(.writing)
@@ -102,14 +108,15 @@ precondition(!isActive, "\(session.name) reclaims a capability after the takeove
         if !grant.rights.overlaps([.cacheData, .read, .write]) { session.directories.insert(inode) }
     }
 
-    /// Makes a client distrust all names that it has cached. It handles that before any later reply.
+    /// Invalidates all directory entries that a client has cached. The client handles this before any later reply.
     func revokeCachedNames(of session: Session) throws {
         for number in session.directories.sorted() {
-            guard let capability = table[number, session], capability.meant.contains(.cacheSize),
+            guard let capability = table[number, session], capability.granted.contains(.cacheSize),
                 try tree.inode(number)?.isDirectory == true
             else { continue }
             revoke(
-                from: capability, keeping: capability.meant.subtracting([.cacheSize, .changeSize]), try view(of: number)
+                from: capability, keeping: capability.granted.subtracting([.cacheSize, .changeSize]),
+                try view(of: number)
             )
         }
     }
@@ -117,33 +124,35 @@ precondition(!isActive, "\(session.name) reclaims a capability after the takeove
     func dropCapability(on inode: InodeNumber, of session: Session) {
         guard let capability = table[inode, session] else { return }
         table.remove(capability)
-        // Otherwise the inode need not be read. The scan for work finds it if it has no name.
-        if capability.isWriter || !table[inode].isEmpty || waiting[inode] != nil { settle(inode) }
+        // Avoid loading the inode if nothing depends on it. If it is unlinked, `scanWork` will find it.
+        if capability.isWriter || !table[inode].isEmpty || waiting[inode] != nil { wakeWaiters(inode) }
     }
 
-    // MARK: Deciding
+    // MARK: Granting and revoking
 
-    private func sharing(of view: InodeView, among holders: [Capability]) -> Sharing {
-        Sharing(of: view.inode, among: holders, turn: turns[view.number], now: now)
+    private func sharing(of view: InodeView, among holders: [Capability]) -> SharingPolicy {
+        SharingPolicy(of: view.inode, among: holders, slice: timeSlices[view.number], now: now)
     }
 
-    /// The bits that a client may keep.
-    private func allowed(_ capability: Capability, _ view: InodeView, _ sharing: Sharing) -> Rights {
+    /// The rights that a client may keep.
+    private func allowed(_ capability: Capability, _ view: InodeView, _ sharing: SharingPolicy) -> Rights {
         guard view.subvolume.state == .complete || view.subvolume.isRemoved && view.inode.isRegular else { return .pin }
-        var rights = sharing.policy(for: capability)
+        var rights = sharing.allowedRights(for: capability)
         for operation in waiting[view.number] ?? [] {
-            rights.subtract(operation.withholds(view.number, from: capability.session))
+            rights.subtract(operation.withheldRights(view.number, from: capability.session))
         }
-        if sessions.isUnready(view.inode) { rights.subtract(.content) }
+        if sessions.hasPendingDataWork(view.inode) { rights.subtract(.content) }
         if frozenSubvolumes.contains(view.subvolume.id) { rights.subtract(.changing) }
         return rights
     }
 
-    /// The bits that a client can get now. It gets none for the content while it is giving up some of those.
-    private func grantable(_ capability: Capability, offered: Rights, _ view: InodeView, _ sharing: Sharing) -> Rights {
+    /// The rights that a client can get now. It gets no `F` right while another `F` right is being revoked from it.
+    private func grantable(_ capability: Capability, offered: Rights, _ view: InodeView, _ sharing: SharingPolicy)
+        -> Rights
+    {
         var useful = capability.wanted.union(offered).union(.shared).union(.reading), pending = capability.revoked
         if view.inode.isRegular {
-            if useful.overlaps(.writing) || capability.meant.overlaps([.writing, .changeSize]) {
+            if useful.overlaps(.writing) || capability.granted.overlaps([.writing, .changeSize]) {
                 useful.formUnion(.content)
             }
             if pending.overlaps(.content) { pending.formUnion(.content) }
@@ -152,30 +161,30 @@ precondition(!isActive, "\(session.name) reclaims a capability after the takeove
         return allowed(capability, view, sharing).intersection(useful).subtracting(pending)
     }
 
-    /// How far a client with these bits may write. The limit is durable before the client learns it, so that its data
-    /// can be found and removed after it has died.
+    /// The offset up to which a client may write. The limit is stored before it is granted, so the server can find all
+    /// data of a client that has died.
     private func writeLimit(for capability: Capability, with rights: Rights, _ view: inout InodeView) throws -> UInt64 {
         let (token, inode) = (capability.session.record.token, view.inode)
         let isListed = inode.writers.contains(token)
-        guard rights.contains(.write) else { return isListed ? inode.reach : 0 }
-        // A file that was only extended has no data to find, so its size does not raise the limit.
+        guard rights.contains(.write) else { return isListed ? inode.maxSize : 0 }
+        // Extending a file with `truncate` writes no data, so that size does not raise the limit.
         let used = max(
-            inode.size > inode.reach ? 0 : inode.size,
-            capability.requestedLimit > inode.reach ? capability.requestedLimit : 0)
-        let reach =
-            2 * used < inode.reach
-            ? inode.reach : max(inode.reach, FileLimits.wholeObjects(min(2 * used + 1, used + Self.limitStep)))
-        if reach != inode.reach || !isListed {
+            inode.size > inode.maxSize ? 0 : inode.size,
+            capability.requestedLimit > inode.maxSize ? capability.requestedLimit : 0)
+        let maxSize =
+            2 * used < inode.maxSize
+            ? inode.maxSize : max(inode.maxSize, FileLimits.wholeObjects(min(2 * used + 1, used + Self.limitStep)))
+        if maxSize != inode.maxSize || !isListed {
             view.inode.version &+= 2
             try tree.setWriters(
-                of: view.number, &view.inode, to: isListed ? inode.writers : inode.writers + [token], reach: reach)
+                of: view.number, &view.inode, to: isListed ? inode.writers : inode.writers + [token], maxSize: maxSize)
         }
         capability.isWriter = true
-        return reach
+        return maxSize
     }
 
-    /// Adds a capability to an inode of a reply. `opens` are the bits that an open file needs. `forced` bits are granted
-    /// against the policy, and may be revoked at once; the caller has waited until nothing conflicts with them.
+    /// Issues a capability for an inode in a reply. `opens` are the rights that an open file needs. `forced` rights
+    /// bypass the sharing policy, so the caller must have waited for conflicts.
     func issue(
         _ view: inout InodeView, to session: Session, mayWrite: Bool, opens: Rights = [], offered: Rights = [],
         forced: Rights = [], mayAdd: Bool = true
@@ -191,18 +200,21 @@ precondition(!isActive, "\(session.name) reclaims a capability after the takeove
         let holders = table[view.number]
         var added = grantable(capability, offered: offered, view, sharing(of: view, among: holders))
         added.subtract(capability.pages.withheld)
-        // A reply cannot carry the barrier, so a capability message must give the first access to data.
+        // Only capability messages carry the epoch barrier. The client must not access data before it has received one.
         if view.inode.isRegular, session.barrier < barrier { added.subtract(Rights.content.subtracting(.cacheSize)) }
         let rights = capability.rights(adding: added, for: view.inode).union(forced)
         if view.inode.isDirectory { session.directories.insert(view.number) }
-        // Linux would otherwise open the file for writing without a request, and wait for bits that it never gets.
+        // With an authoritative read-only capability, Linux would open the file for writing locally, and then wait
+        // forever for `Fw`.
         let isAuthoritative =
             capability.mayWrite || !session.isLinux || !view.inode.isRegular || session.uniformAccess != nil
-        if !isAuthoritative, capability.sequence > 0 { tell(capability, .grant, capability.meant, view) }
+        if !isAuthoritative, capability.sequence > 0 { sendUpdate(capability, .grant, capability.granted, view) }
         capability.limit = try writeLimit(for: capability, with: rights, &view)
-        view.grant = capability.tell(rights, for: view.inode)
+        view.grant = capability.nextGrant(rights, for: view.inode)
         (view.grant.isAuthoritative, capability.replySequence) = (isAuthoritative, view.grant.sequence)
-        if holders.count > 1 || !rights.isSuperset(of: capability.wanted.intersection(.content)) { review(view.number) }
+        if holders.count > 1 || !rights.isSuperset(of: capability.wanted.intersection(.content)) {
+            scheduleReview(view.number)
+        }
     }
 
     private func capability(on inode: InodeNumber, of session: Session, mayWrite: Bool, mayAdd: Bool) -> Capability? {
@@ -223,45 +235,49 @@ precondition(!isActive, "\(session.name) reclaims a capability after the takeove
         return capability
     }
 
-    private func tell(_ capability: Capability, _ operation: CapabilityOperation, _ rights: Rights, _ view: InodeView) {
+    private func sendUpdate(
+        _ capability: Capability, _ operation: CapabilityOperation, _ rights: Rights, _ view: InodeView
+    ) {
         var view = view
-        view.grant = capability.tell(rights, for: view.inode)
+        view.grant = capability.nextGrant(rights, for: view.inode)
         capability.session.barrier = barrier
         links.send(view.message(operation, barrier: barrier), over: capability.session.link)
     }
 
     private func revoke(from capability: Capability, keeping kept: Rights, _ view: InodeView) {
-precondition(kept.isSubset(of: capability.meant), "a revocation adds rights on \(view.number)")
-        tell(capability, .revoke, kept, view)
+        precondition(kept.isSubset(of: capability.granted), "a revocation adds rights on \(view.number)")
+        sendUpdate(capability, .revoke, kept, view)
         table.trackRevocation(of: capability, now: now)
         if capability.session.isStale { scheduler.addTask { [self] in didRevokeFromStale(capability) } }
     }
 
-    func review(where isAffected: (Capability) -> Bool) { for inode in table.inodes(where: isAffected) { review(inode) } }
+    func scheduleReview(where isAffected: (Capability) -> Bool) {
+        for inode in table.inodes(where: isAffected) { scheduleReview(inode) }
+    }
 
-    /// Queues `reconsider`.
-    func review(_ inode: InodeNumber) {
+    /// Queues `updateGrants`.
+    func scheduleReview(_ inode: InodeNumber) {
         guard isActive, underReview.insert(inode).inserted else { return }
         perform { [self] _ in
-            try reconsider(inode)
+            try updateGrants(inode)
         } then: { [self] _ in
             underReview.remove(inode)
         }
     }
 
-    /// Revokes what the holders of an inode may not keep, grants what they want, and begins the work on its objects that
-    /// is due. `informed` gets the inode's fields in any case.
-    func reconsider(_ number: InodeNumber, informing informed: Session? = nil) throws {
-precondition(isActive, "inode \(number) is reviewed before all clients have reconnected")
+    /// Revokes the rights that clients may not keep on an inode, and grants those that they want. `informed` gets a
+    /// message even if its rights do not change.
+    func updateGrants(_ number: InodeNumber, informing informed: Session? = nil) throws {
+        precondition(isActive, "inode \(number) is reviewed before all clients have reconnected")
         var view = try view(of: number)
         let holders = table[number]
-        try forgetFormerWriters(&view, holders)
+        try removeFinishedWriters(&view, holders)
         var sharing = sharing(of: view, among: holders)
         for capability in holders {
             let withheld = capability.pages.withheld
             let kept = capability.rights(
                 within: allowed(capability, view, sharing).subtracting(withheld), for: view.inode)
-            guard kept == capability.meant else {
+            guard kept == capability.granted else {
                 revoke(from: capability, keeping: kept, view)
                 continue
             }
@@ -271,7 +287,7 @@ precondition(isActive, "inode \(number) is reviewed before all clients have reco
                 dropPages(of: capability, byRevoking: caching, view)
                 continue
             }
-            // Only a reply has the extended attributes.
+            // Do not grant `Xs` here, because only replies carry extended attributes.
             let rights = capability.rights(
                 adding: available.subtracting(withheld.union(.cacheAttributes)), for: view.inode)
             let limit = try writeLimit(for: capability, with: rights, &view)
@@ -283,136 +299,146 @@ precondition(isActive, "inode \(number) is reviewed before all clients have reco
                     || limit != capability.limit && rights.contains(.write)
             else { continue }
             capability.limit = limit
-            assert(limits.omittedRule != nil || !table.conflicts(with: rights.subtracting(kept), for: capability), "\(rights) conflicts with another client on \(number)")
-sharing.noteGranted(rights.subtracting(capability.has))
-            tell(capability, .grant, rights, view)
+            assert(
+                limits.omittedRule != nil || !table.conflicts(with: rights.subtracting(kept), for: capability),
+                "\(rights) conflicts with another client on \(number)")
+            sharing.recordGrant(rights.subtracting(capability.held))
+            sendUpdate(capability, .grant, rights, view)
         }
-        if sharing.needsTurns || !turns.isEmpty { advanceTurns(on: number, sharing) }
+        if sharing.needsTimeSlices || !timeSlices.isEmpty { advanceTimeSlices(on: number, sharing) }
         didReview(view)
     }
 
-    /// Grants the bits only to revoke them. Without the rights to read and write, the client cannot use its pages in between.
+    /// Invalidates a Linux client's page cache by granting `Fc` and revoking it at once. The client has neither `Fr`
+    /// nor `Fw` in between, so it cannot use the stale pages.
     private func dropPages(of capability: Capability, byRevoking caching: Rights, _ view: InodeView) {
-        let kept = capability.meant.subtracting(.content)
-        tell(capability, .grant, kept.union(caching), view)
+        let kept = capability.granted.subtracting(.content)
+        sendUpdate(capability, .grant, kept.union(caching), view)
         revoke(from: capability, keeping: kept, view)
         capability.pages = .dropping
     }
 
-    private func advanceTurns(on number: InodeNumber, _ sharing: Sharing) {
-        guard turns[number]?.isRunning != true else { return }
-        guard sharing.needsTurns else { return turns[number] = nil }
-        var turn = turns[number] ?? Turn(isForWriters: sharing.isWritersTurn)
-        turn.isRunning = table[number].allSatisfy { $0.has == $0.meant }
-        turns[number] = turn
-        guard turn.isRunning else { return }
-        after(milliseconds: turn.milliseconds) { [self] in
-            turns[number] = table[number].isEmpty ? nil : turn.next
-            review(number)
+    private func advanceTimeSlices(on number: InodeNumber, _ sharing: SharingPolicy) {
+        guard timeSlices[number]?.isRunning != true else { return }
+        guard sharing.needsTimeSlices else { return timeSlices[number] = nil }
+        var slice = timeSlices[number] ?? TimeSlice(isForWriters: sharing.isWritersSlice)
+        slice.isRunning = table[number].allSatisfy { $0.held == $0.granted }
+        timeSlices[number] = slice
+        guard slice.isRunning else { return }
+        after(milliseconds: slice.milliseconds) { [self] in
+            timeSlices[number] = table[number].isEmpty ? nil : slice.next
+            scheduleReview(number)
         }
     }
 
-    /// A client that has given up the right to write has reported the size. If this change is lost, a successor only
-    /// looks for data that is not there.
-    private func forgetFormerWriters(_ view: inout InodeView, _ holders: [Capability]) throws {
+    /// Removes the writers that have released `Fw`, and so have reported the size. Losing this change costs at most a
+    /// needless size recovery.
+    private func removeFinishedWriters(_ view: inout InodeView, _ holders: [Capability]) throws {
         let writers = view.inode.writers.filter { token in
-            guard let session = sessions[token: token] else { return sessions.isLost(token) }
-            return holders.contains { $0.session === session && $0.has.union($0.wanted).overlaps(.writing) }
+            guard let session = sessions[token: token] else { return sessions.isLostWriter(token) }
+            return holders.contains { $0.session === session && $0.held.union($0.wanted).overlaps(.writing) }
         }
         guard writers.count < view.inode.writers.count else { return }
-        let inode = view.inode, isExact = writers.isEmpty && !inode.needsCut
-        let reach = isExact ? min(inode.reach, FileLimits.wholeObjects(inode.size)) : inode.reach
-        try store.unawaited { try tree.setWriters(of: view.number, &view.inode, to: writers, reach: reach) }
+        let inode = view.inode, isExact = writers.isEmpty && !inode.needsTruncation
+        let maxSize = isExact ? min(inode.maxSize, FileLimits.wholeObjects(inode.size)) : inode.maxSize
+        try store.withLazyCommit { try tree.setWriters(of: view.number, &view.inode, to: writers, maxSize: maxSize) }
     }
 
     // MARK: Waiting operations
 
-    /// Throws `Blocked` unless the bits have been given up. An operation that needs the size or the content of a file
-    /// also waits for its cut, or for the search for its size.
-    func require(_ needs: Operation.Need..., for operation: Operation) throws {
+    /// Throws `Blocked` until clients have released these rights. An operation that needs `F` rights also waits for a
+    /// pending truncation or size recovery.
+    func require(_ requirements: Operation.Requirement..., for operation: Operation) throws {
         var isBlocked = false
-        for need in needs {
-            if need.fromAll.union(need.fromOthers).overlaps(.content), let inode = try tree.inode(need.inode),
-                sessions.isUnready(inode)
+        for requirement in requirements {
+            if requirement.fromAll.union(requirement.fromOthers).overlaps(.content),
+                let inode = try tree.inode(requirement.inode),
+                sessions.hasPendingDataWork(inode)
             {
                 isBlocked = true
             }
-            for capability in table[need.inode] {
+            for capability in table[requirement.inode] {
                 let asked =
-                    capability.session === operation.session ? need.fromAll : need.fromAll.union(need.fromOthers)
-                if capability.has.overlaps(asked) { isBlocked = true }
+                    capability.session === operation.session
+                    ? requirement.fromAll : requirement.fromAll.union(requirement.fromOthers)
+                if capability.held.overlaps(asked) { isBlocked = true }
             }
         }
-        if isBlocked { try block(operation, on: needs) }
+        if isBlocked { try block(operation, on: requirements) }
     }
 
-    /// The operation runs again when a client gives up bits of these inodes, or another operation stops waiting for them.
-    private func block(_ operation: Operation, on needs: [Operation.Need]) throws -> Never {
-precondition(!operation.isFinished, "a finished operation waits for capabilities")
-        for need in needs {
-            if !operation.needs.contains(where: { $0.inode == need.inode }) {
-                waiting[need.inode, default: []].append(operation)
+    /// Parks an operation. It runs again when a client releases rights on these inodes, or another operation stops
+    /// waiting for them.
+    private func block(_ operation: Operation, on requirements: [Operation.Requirement]) throws -> Never {
+        precondition(!operation.isFinished, "a finished operation waits for capabilities")
+        for requirement in requirements {
+            if !operation.requirements.contains(where: { $0.inode == requirement.inode }) {
+                waiting[requirement.inode, default: []].append(operation)
             }
-            if !operation.needs.contains(need) { operation.needs.append(need) }
-            review(need.inode)
+            if !operation.requirements.contains(requirement) { operation.requirements.append(requirement) }
+            scheduleReview(requirement.inode)
         }
         throw Operation.Blocked()
     }
 
-    /// Lets the bits that an operation has waited for be granted again.
-    func dropNeeds(of operation: Operation) {
-        for need in operation.needs {
-            waiting[need.inode]?.removeAll { $0 === operation }
-            if waiting[need.inode]?.isEmpty == true { waiting[need.inode] = nil }
-            settle(need.inode)
+    /// Stops withholding the rights that an operation has waited for.
+    func clearRequirements(of operation: Operation) {
+        for requirement in operation.requirements {
+            waiting[requirement.inode]?.removeAll { $0 === operation }
+            if waiting[requirement.inode]?.isEmpty == true { waiting[requirement.inode] = nil }
+            wakeWaiters(requirement.inode)
         }
-        operation.needs = []
+        operation.requirements = []
     }
 
-    /// Bits of an inode were given up: the operations that wait for it run again, and then clients get what is free.
-    func settle(_ inode: InodeNumber) {
+    /// Runs the operations that wait for an inode again, and then grants the rights that are still free.
+    func wakeWaiters(_ inode: InodeNumber) {
         for operation in waiting[inode] ?? [] { scheduler.enqueue(operation) }
-        review(inode)
+        scheduleReview(inode)
     }
 
-    /// Waits until the client can get `Fs` on a directory. libcephfs caches a listing even without that bit, and would
-    /// never learn of changes. Changes that wait for the bit go first.
+    /// Waits until the client can get `Fs` on a directory. libcephfs caches a listing even without `Fs`, and would then
+    /// miss later changes. Waiting changes to the directory run first.
     func prepareListing(of directory: InodeNumber, for operation: Operation, of session: Session) throws {
         guard mayGetCapability(session) || session.inodes.contains(directory) else { throw FileError(EMFILE) }
-        let need = Operation.Need(inode: directory, fromOthers: .changeSize)
-        if waiting[directory]?.contains(where: { $0.withholds(directory, from: session).contains(.cacheSize) }) == true
+        let requirement = Operation.Requirement(inode: directory, fromOthers: .changeSize)
+        if waiting[directory]?.contains(where: { $0.withheldRights(directory, from: session).contains(.cacheSize) })
+            == true
         {
-            try block(operation, on: [need])
+            try block(operation, on: [requirement])
         }
-        try require(need, for: operation)
+        try require(requirement, for: operation)
     }
 
     // MARK: Subvolumes
 
-    /// Revokes all rights to change files in a subvolume, until `thaw`. Returns the inodes on which clients hold such rights.
+    /// Revokes all rights to change files in a subvolume, until `thaw`. Returns the inodes on which clients hold such
+    /// rights.
     func freeze(_ id: UInt32) -> [InodeNumber] {
         frozenSubvolumes.append(id)
-        let inodes = table.inodes { $0.has.overlaps(.changing) && tree.subvolumeID(of: $0.inode) == id }
-        for inode in inodes { review(inode) }
+        let inodes = table.inodes { $0.held.overlaps(.changing) && tree.subvolumeID(of: $0.inode) == id }
+        for inode in inodes { scheduleReview(inode) }
         return inodes
     }
 
     func thaw(_ id: UInt32) {
-        guard let index = frozenSubvolumes.firstIndex(of: id) else { preconditionFailure("subvolume \(id) is not frozen") }
+        guard let index = frozenSubvolumes.firstIndex(of: id) else {
+            preconditionFailure("subvolume \(id) is not frozen")
+        }
         frozenSubvolumes.remove(at: index)
-        review { $0.wanted.overlaps(.changing) && tree.subvolumeID(of: $0.inode) == id }
+        scheduleReview { $0.wanted.overlaps(.changing) && tree.subvolumeID(of: $0.inode) == id }
     }
 
-    /// Tells the holders of a removed subvolume's inodes that these have no links.
+    /// Tells clients that the inodes of a removed subvolume are unlinked, so that they drop them.
     func announceRemoval(of id: UInt32) {
         for inode in table.inodes(where: { tree.subvolumeID(of: $0.inode) == id }) {
             perform { [self] _ in
-                for holder in table[inode] { try reconsider(inode, informing: holder.session) }
+                for holder in table[inode] { try updateGrants(inode, informing: holder.session) }
             }
         }
     }
 
-    /// Tells clients the usage of the subvolumes with quotas that they use.
+    /// Sends changed quotas and usage to the clients of each subvolume.
     func announceQuotas() {
         guard !tree.changedQuotas.isEmpty else { return }
         for id in tree.changedQuotas.sorted() {
@@ -438,7 +464,7 @@ precondition(!operation.isFinished, "a finished operation waits for capabilities
                 continue
             }
             confirm(capability, release.kept, asOf: release.sequence)
-            if waiting[release.inode] != nil { settle(release.inode) }
+            if waiting[release.inode] != nil { wakeWaiters(release.inode) }
         }
     }
 
@@ -447,13 +473,13 @@ precondition(!operation.isFinished, "a finished operation waits for capabilities
         guard Capability.isLater(capability.replySequence, than: release.sequence) else {
             return dropCapability(on: release.inode, of: session)
         }
-        // A reply has crossed the release, and has given the client the capability again.
+        // The release raced with a reply that issued the capability again.
         confirm(capability, [], asOf: release.sequence)
-        settle(release.inode)
+        wakeWaiters(release.inode)
     }
 
     func apply(_ update: CapabilityUpdate, of session: Session) throws {
-        // Snapshots begin without unflushed changes, so a snapshot flush has none to record.
+        // Clients flush all changes before a snapshot is taken, so a snapshot flush needs only an acknowledgement.
         guard update.operation != .snapshotFlush else {
             return links.send(update.acknowledgement(barrier: barrier), over: session.link)
         }
@@ -464,49 +490,52 @@ precondition(!operation.isFinished, "a finished operation waits for capabilities
                     try tree.transaction { try flush(update, of: session) }
                 }
             } catch let error as FileError where error.errno == ESTALE {
-                // The file went with its subvolume.
+                // The file was deleted with its subvolume.
             }
             links.send(update.acknowledgement(barrier: barrier), over: session.link)
         }
         guard let capability, capability.matches(update.grant.id) else { return }
         confirm(capability, update.grant.rights, asOf: update.grant.sequence)
-        // If a reply has crossed the update, the client may have opened the file again.
+        // If the update raced with a reply, the client may have opened the file again.
         let wanted = update.grant.wanted.intersection(.all)
         capability.wanted =
             update.grant.issueSequence == capability.replySequence ? wanted : capability.wanted.union(wanted)
-        // A client that does not write only echoes its limit.
+        // Only writers request a limit. Other clients echo the current one.
         if wanted.overlaps(.writing) {
             capability.requestedLimit = min(update.grant.limit, CephMetadataMap.fileSizeLimit)
         }
-        settle(update.inode)
+        wakeWaiters(update.inode)
     }
 
     private func flush(_ update: CapabilityUpdate, of session: Session) throws {
         guard try sessions.completion(.flush, of: session, tid: update.tid) == nil else { return }
         let isOutdated = table[update.inode, session]?.predatesResize(update.grant.sequence) == true
-        let (theirs, dirty) = (update.fields, update.dirty.subtracting(isOutdated ? .content : []))
+        let (reported, dirty) = (update.fields, update.dirty.subtracting(isOutdated ? .content : []))
         try tree.update(update.inode) { inode in
             (inode.changed, inode.changeCount) = (
-                max(inode.changed, theirs.changed), max(inode.changeCount, theirs.changeCount)
+                max(inode.changed, reported.changed), max(inode.changeCount, reported.changeCount)
             )
             if dirty.overlaps([.write, .changeSize]), inode.isRegular {
-                inode.size = max(inode.size, min(theirs.size, CephMetadataMap.fileSizeLimit))
-                // After a takeover, the flush can arrive later than the report that the client no longer writes.
+                inode.size = max(inode.size, min(reported.size, CephMetadataMap.fileSizeLimit))
+                // After a takeover, a flush can arrive when the client is no longer listed as a writer.
                 if dirty.contains(.write), !inode.writers.contains(session.record.token) {
-                    inode.reach = max(inode.reach, FileLimits.wholeObjects(inode.size))
+                    inode.maxSize = max(inode.maxSize, FileLimits.wholeObjects(inode.size))
                 }
             }
-            if dirty.contains(.changeSize), Capability.isLater(theirs.timeWarp, than: inode.timeWarp) {
-                (inode.modified, inode.accessed, inode.timeWarp) = (theirs.modified, theirs.accessed, theirs.timeWarp)
-            } else if dirty.overlaps([.write, .changeSize]), theirs.timeWarp == inode.timeWarp {
-                inode.modified = max(inode.modified, theirs.modified)
-                inode.accessed = max(inode.accessed, theirs.accessed)
+            if dirty.contains(.changeSize), Capability.isLater(reported.timeWarp, than: inode.timeWarp) {
+                (inode.modified, inode.accessed, inode.timeWarp) = (
+                    reported.modified, reported.accessed, reported.timeWarp
+                )
+            } else if dirty.overlaps([.write, .changeSize]), reported.timeWarp == inode.timeWarp {
+                inode.modified = max(inode.modified, reported.modified)
+                inode.accessed = max(inode.accessed, reported.accessed)
             }
             if dirty.contains(.changeOwner) {
-                (inode.uid, inode.gid, inode.born) = (theirs.uid, theirs.gid, theirs.born)
-                inode.mode = inode.type | theirs.mode & 0o7777
+                (inode.uid, inode.gid, inode.created) = (reported.uid, reported.gid, reported.created)
+                inode.mode = inode.type | reported.mode & 0o7777
             }
         }
-        try sessions.recordCompletion(.flush, of: session, tid: update.tid, oldest: update.oldestFlush, result: update.inode)
+        try sessions.recordCompletion(
+            .flush, of: session, tid: update.tid, oldest: update.oldestFlush, result: update.inode)
     }
 }

@@ -11,10 +11,10 @@ struct CapabilityTable {
 
     subscript(inode: InodeNumber, session: Session) -> Capability? { holders[inode]?.first { $0.session === session } }
 
-    /// Those whose clients still have bits that they were told to give up.
+    /// The capabilities with an unconfirmed revocation.
     var revoking: some Collection<Capability> { revocations.values }
 
-    /// The client with the lowest id that has such a capability.
+    /// The session with the lowest id that holds a matching capability.
     func holder(where isWanted: (Capability) -> Bool) -> Session? {
         var found: Session?
         for capability in holders.values.joined()
@@ -30,18 +30,20 @@ struct CapabilityTable {
 
     /// Whether another client holds a right on the same inode that conflicts with these.
     func conflicts(with rights: Rights, for capability: Capability) -> Bool {
-        self[capability.inode].contains { $0 !== capability && $0.has.conflicts.overlaps(rights) }
+        self[capability.inode].contains { $0 !== capability && $0.held.conflicts.overlaps(rights) }
     }
 
     mutating func add(_ capability: Capability) {
-precondition(!capability.session.inodes.contains(capability.inode), "a second capability on \(capability.inode)")
+        precondition(
+            !capability.session.inodes.contains(capability.inode), "a second capability on \(capability.inode)")
         holders[capability.inode, default: []].append(capability)
         capability.session.inodes.insert(capability.inode)
         count += 1
     }
 
     mutating func remove(_ capability: Capability) {
-precondition(self[capability.inode, capability.session] === capability, "an unknown capability on \(capability.inode)")
+        precondition(
+            self[capability.inode, capability.session] === capability, "an unknown capability on \(capability.inode)")
         holders[capability.inode]?.removeAll { $0 === capability }
         if holders[capability.inode]?.isEmpty == true { holders[capability.inode] = nil }
         capability.session.inodes.remove(capability.inode)
@@ -50,10 +52,12 @@ precondition(self[capability.inode, capability.session] === capability, "an unkn
         count -= 1
     }
 
-    /// Call it after the bits of a capability have shrunk.
+    /// Updates `revoking`. Call it after each revocation and each confirmation.
     mutating func trackRevocation(of capability: Capability, now: UInt64) {
-precondition(capability.has.isSuperset(of: capability.meant), "\(capability.meant) is granted, but not counted as held")
-        if capability.has == capability.meant {
+        precondition(
+            capability.held.isSuperset(of: capability.granted),
+            "\(capability.granted) is granted, but not counted as held")
+        if capability.held == capability.granted {
             if !revocations.isEmpty { revocations[ObjectIdentifier(capability)] = nil }
         } else if revocations.updateValue(capability, forKey: ObjectIdentifier(capability)) == nil {
             capability.revokedSince = now

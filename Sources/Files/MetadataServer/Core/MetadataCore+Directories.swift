@@ -3,9 +3,9 @@ import FileStore
 import Glibc
 import Wire
 
-/// The changes of directories that requests and commands have in common. Callers first wait for `Need.entries`.
+/// Directory updates for both requests and commands. Callers must first wait for `Requirement.entries`.
 extension MetadataCore {
-    /// Changes an inode on behalf of an operation, at this time.
+    /// Changes an inode for an operation, and sets its ctime to `time`.
     func change(
         _ number: InodeNumber, at time: UInt64, by operation: Operation, _ body: (inout Inode) throws -> Void = { _ in }
     ) throws {
@@ -16,7 +16,7 @@ extension MetadataCore {
         if !operation.changed.contains(number) { operation.changed.append(number) }
     }
 
-    /// Adds a name, and records it in the inode.
+    /// Adds a directory entry, and records the parent and name in the inode.
     func addEntry(
         _ name: Bytes, in directory: InodeNumber, for number: InodeNumber, at time: UInt64, by operation: Operation
     ) throws {
@@ -34,12 +34,12 @@ extension MetadataCore {
         try change(directory, at: time, by: operation) { inode in
             guard inode.isDirectory else { throw FileError(ENOTDIR) }
             guard inode.links > 0 else { throw FileError(ENOENT) }
-            inode.noteEntryChange(at: time)
+            inode.recordEntryChange(at: time)
             if entry.isDirectory { inode.subdirectories &+= 1 } else { inode.files &+= 1 }
         }
     }
 
-    /// Removes a name. Unless the inode is only being renamed, it loses a link.
+    /// Removes a directory entry. With `unlinks`, it also decrements the link count.
     func removeEntry(
         _ name: Bytes, in directory: InodeNumber, of number: InodeNumber, unlinks: Bool = true, at time: UInt64,
         by operation: Operation
@@ -53,13 +53,13 @@ extension MetadataCore {
         try clearEntry(name, in: directory, isDirectory: isDirectory, at: time, by: operation)
     }
 
-    /// Removes a name without a change of its inode.
+    /// Removes a directory entry, and leaves its inode unchanged.
     func clearEntry(
         _ name: Bytes, in directory: InodeNumber, isDirectory: Bool, at time: UInt64, by operation: Operation
     ) throws {
         try tree.set(name, in: directory, to: nil)
         try change(directory, at: time, by: operation) { inode in
-            inode.noteEntryChange(at: time)
+            inode.recordEntryChange(at: time)
             if isDirectory {
                 inode.subdirectories -= min(inode.subdirectories, 1)
             } else {
@@ -68,7 +68,8 @@ extension MetadataCore {
         }
     }
 
-    /// Creates an inode under a name that is free. Without a number, it belongs to the subvolume of the directory.
+    /// Creates an inode and its directory entry, which must not exist. By default, it allocates a number in the
+    /// directory's subvolume.
     func create(
         _ inode: Inode, as name: Bytes, in directory: InodeNumber, number given: InodeNumber? = nil,
         by operation: Operation
@@ -82,7 +83,7 @@ extension MetadataCore {
         (named.parent, named.name) = (directory, name)
         try tree.create(number, named)
         try setEntry(
-            name, in: directory, to: DirectoryEntry(number, isDirectory: inode.isDirectory), at: inode.born,
+            name, in: directory, to: DirectoryEntry(number, isDirectory: inode.isDirectory), at: inode.created,
             by: operation)
         return number
     }
@@ -107,7 +108,7 @@ extension MetadataCore {
 }
 
 extension Inode {
-    /// The warp lets this time win over one that the requester has set before, and has not flushed yet. Each
-    /// time that a client sets adds one to its own warp.
-    fileprivate mutating func noteEntryChange(at time: UInt64) { (modified, timeWarp) = (time, timeWarp &+ 16) }
+    /// Sets the directory's mtime. The client may have an older, unflushed mtime, and adds 1 to `timeWarp` for each
+    /// such change. Adding 16 makes this mtime win.
+    fileprivate mutating func recordEntryChange(at time: UInt64) { (modified, timeWarp) = (time, timeWarp &+ 16) }
 }

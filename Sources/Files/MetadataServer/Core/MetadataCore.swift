@@ -6,14 +6,14 @@ import Glibc
 import Reports
 import Wire
 
-/// A metadata server as a state machine without I/O. It begins as a standby, and has one rank of a file system from `serve` on.
+/// A metadata server as a state machine without I/O. It is a standby until `serve` gives it one rank of a file system.
 ///
 /// - All metadata is rows of a `FileTree`. An operation changes its rows in one transaction.
 /// - No message leaves before all earlier changes are durable.
 /// - An operation waits until no client has a conflicting capability, and until its rows are in memory. It holds no
 ///   locks meanwhile, and then runs again from its start.
 ///
-/// Events only queue work. The owner calls `endTurn` after them, which does it.
+/// Events only queue work. The owner must call `endTurn` afterwards to run it.
 ///
 /// This type connects the components. It also handles the life cycle of sessions, and dispatches messages and commands.
 package final class MetadataCore: ServerComponent {
@@ -29,14 +29,15 @@ package final class MetadataCore: ServerComponent {
     private(set) lazy var capabilities: CapabilityManager = CapabilityManager(
         context, links: links, sessions: sessions, didReview: { [unowned self] in fileData.beginWork(on: $0) },
         didRevokeFromStale: { [unowned self] in enforceRevocation(of: $0) })
-    private(set) lazy var fileData: FileDataWorker = FileDataWorker(context, sessions: sessions, capabilities: capabilities)
+    private(set) lazy var fileData: FileDataWorker = FileDataWorker(
+        context, sessions: sessions, capabilities: capabilities)
     private(set) lazy var subvolumeWorker: SubvolumeWorker = SubvolumeWorker(
         context, capabilities: capabilities, fileData: fileData,
         isBeingChecked: { [unowned self] in commands.check?.subvolume == $0 })
     private(set) lazy var snapshots: SnapshotManager = SnapshotManager(
         context, links: links, sessions: sessions, capabilities: capabilities, subvolumeWorker: subvolumeWorker)
     private(set) lazy var transfer: SubvolumeTransfer = SubvolumeTransfer(
-        context, subvolumeWorker: subvolumeWorker, reasonToStay: { [unowned self] in try obstacle(toMoving: $0) })
+        context, subvolumeWorker: subvolumeWorker, reasonToStay: { [unowned self] in try reasonToStay(for: $0) })
     private(set) lazy var balancer: RankBalancer = RankBalancer(context) { [unowned self] name, directory, operation in
         try capabilities.require(.entries(of: directory), for: operation)
         try clearEntry(name, in: directory, isDirectory: true, at: environment.wallNanoseconds, by: operation)
@@ -45,26 +46,26 @@ package final class MetadataCore: ServerComponent {
     var commands = CommandState()
 
     /// During a takeover: the clients that have not reconnected yet. They are evicted at the deadline.
-    var absent: Set<UInt64> = []
+    var awaitedClients: Set<UInt64> = []
     var reconnectDeadline: UInt64 = 0
     /// The descriptions of rows that could not be read.
     var damage: Set<String> = []
-    var answeredRequests: UInt64 = 0
+    var completedRequests: UInt64 = 0
     private var lastSecond: UInt64 = 0
 
     package init(environment: any ServerEnvironment, limits: ServerLimits = ServerLimits()) {
         context = ServerContext(environment: environment, limits: limits)
         sessions = SessionTable(context)
         scheduler.willComplete = { [unowned self] operation in
-            capabilities.dropNeeds(of: operation)
+            capabilities.clearRequirements(of: operation)
             snapshots.thaw(after: operation)
-            for inode in operation.changed { capabilities.review(inode) }
+            for inode in operation.changed { capabilities.scheduleReview(inode) }
         }
     }
 
     var sessionTimeout: UInt64 { UInt64(fileSystem?.sessionTimeout ?? 0) * 1000 }
 
-    /// Takes over a rank, or adopts the changed settings of its file system. The OSDs must refuse the former server.
+    /// Takes over a rank, or applies changed settings of its file system. The previous server must be blocklisted.
     package func serve(_ record: FileSystemRecord, as rank: Int) {
         context.fileSystem = record
         guard state == .standby else { return }
@@ -77,8 +78,8 @@ package final class MetadataCore: ServerComponent {
                 isOpen = true
                 tree.reportDamage = { [unowned self] in if damage.count < 100 { damage.insert($0) } }
                 if rank == 0, tree.subvolumes.isEmpty { try tree.transaction(createRoot) }
-                if rank > 0, !own.isFormatted { try sessions.forgetRecordedSessions() }
-                try awaitRecordedSessions()
+                if rank > 0, !own.isFormatted { try sessions.removeStoredSessions() }
+                try beginReconnectPhase()
                 if let address = own.silentAddress.flatMap({ CephAddress($0) }) {
                     takeOver(fromSilentServerAt: address)
                 }
@@ -113,10 +114,10 @@ package final class MetadataCore: ServerComponent {
         lastSecond = now
         watchSessions()
         if state == .active { tree.updateGroupLimits() }
-        if rank == 0, state == .active { balancer.watchPlacements() }
+        if rank == 0, state == .active { balancer.tick() }
     }
 
-    /// Drops all state. The closures in it refer to this object.
+    /// Drops all state, which breaks the reference cycles of pending closures.
     package func shutdown() {
         (state, isOpen, locks, commands) = (.stopping, false, LockTable(), CommandState())
         sessions.shutdown()

@@ -4,30 +4,30 @@ import FileWire
 import Glibc
 import Wire
 
-/// A client's request, an administrator's command, or a step of background work: one transaction, which is tried until
-/// nothing is in its way. Its body must change nothing but rows until it cannot throw any more.
+/// A client's request, an administrator's command, or a step of background work. It is one transaction, which restarts
+/// each time it has had to wait. Only rows are rolled back, so the body must make other changes last.
 final class Operation {
-    /// The bits that must be given up.
-    struct Need {
+    /// The rights on an inode that clients must release before the operation can run.
+    struct Requirement {
         var inode: InodeNumber
-        /// By all clients, and by all but the requester.
+        /// `fromAll` applies to every client. `fromOthers` exempts the requester.
         var fromAll: Rights = []
         var fromOthers: Rights = []
     }
 
-    /// The operation must wait. Something will queue it again.
+    /// The operation must wait. The code that throws this arranges for it to be queued again.
     struct Blocked: Error {}
 
     let session: Session?
     let body: (Operation) throws -> Void
     let done: (FileError?) -> Void
-    /// These bits are not granted while it waits.
-    var needs: [Need] = []
+    /// The server does not grant these rights while the operation waits.
+    var requirements: [Requirement] = []
     /// The inodes that the current attempt has changed.
     var changed: [InodeNumber] = []
-    /// When a client's request has arrived.
+    /// The arrival time of a client's request.
     var arrival: UInt64 = 0
-    /// How often it has waited for rows.
+    /// The number of restarts after cache misses.
     var loads = 0
     /// The result of its request for a snap id.
     var snap: Result<UInt64, FileError>?
@@ -35,7 +35,7 @@ final class Operation {
     var remoteSizes: Result<[UInt32: SubvolumeSummaries.Size], FileError>?
     /// The result of its `DirectoryScan`.
     var totals: Result<RecursiveTotals, FileError>?
-    /// The lock that it asks for, and whether another one was in its way.
+    /// The requested file lock, and whether the request has waited for a conflicting lock.
     var lock: (inode: InodeNumber, lock: FileLock)?
     var hasWaitedForLock = false
     var isQueued = false
@@ -48,15 +48,15 @@ final class Operation {
         (self.session, self.body, self.done) = (session, body, done)
     }
 
-    /// The bits of an inode that a client must not have.
-    func withholds(_ inode: InodeNumber, from holder: Session) -> Rights {
-        needs.reduce([]) {
+    /// The rights on an inode that `holder` must not have while this operation waits.
+    func withheldRights(_ inode: InodeNumber, from holder: Session) -> Rights {
+        requirements.reduce([]) {
             $1.inode != inode ? $0 : $0.union($1.fromAll).union(holder === session ? [] : $1.fromOthers)
         }
     }
 }
 
-extension Operation.Need: Equatable {
+extension Operation.Requirement: Equatable {
     /// For a change of a directory's entries.
     static func entries(of directory: InodeNumber) -> Self {
         Self(inode: directory, fromOthers: [.cacheSize, .changeSize])

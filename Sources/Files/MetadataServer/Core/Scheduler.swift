@@ -9,7 +9,7 @@ typealias Completion = (FileError?) -> Void
 
 /// Runs the server's tasks, timers and operations, one at a time and in order. Tasks pause while the log is backed up.
 final class Scheduler {
-    /// The rows of one step.
+    /// The number of rows that `scan` reads at a time.
     private static let pageRows = 256
 
     private let tree: FileTree
@@ -85,11 +85,11 @@ final class Scheduler {
         guard !operation.isFinished else { return }
         operation.isFinished = true
         willComplete(operation)
-precondition(operation.needs.isEmpty, "a finished operation still withholds rights")
+        precondition(operation.requirements.isEmpty, "a finished operation still withholds rights")
         operation.done(error)
     }
 
-    /// Passes the rows with these prefixes to `body`, a page at a time. Other events get their turn in between.
+    /// Passes the rows with these prefixes to `body`, a page at a time. Other events are handled between pages.
     func scan(
         _ prefixes: ArraySlice<Bytes>, from start: Bytes? = nil, at generation: UInt64? = nil,
         _ body: @escaping ([KeyValue], @escaping Completion) -> Void, then done: @escaping Completion

@@ -4,7 +4,8 @@ import FileWire
 import Reports
 import Wire
 
-/// What all components of one server share: the environment, the metadata, the scheduler and the file system's settings.
+/// What all components of one server share: the environment, the metadata, the scheduler and the file system's
+/// settings.
 final class ServerContext {
     unowned let environment: any ServerEnvironment
     let limits: ServerLimits
@@ -41,9 +42,11 @@ extension ServerComponent {
         scheduler.enqueue(Operation(body, then: done))
     }
 
-    func after(milliseconds: UInt64, _ action: @escaping () -> Void) { scheduler.addTimer(due: now + milliseconds, action) }
+    func after(milliseconds: UInt64, _ action: @escaping () -> Void) {
+        scheduler.addTimer(due: now + milliseconds, action)
+    }
 
-    /// Reads all that clients are told about an inode.
+    /// Loads an inode with everything that a message to a client needs.
     func view(of number: InodeNumber, at snapshot: Subvolume.Snapshot? = nil) throws -> InodeView {
         if let stub = stub(of: number) { return stub }
         var view = InodeView(
@@ -57,9 +60,9 @@ extension ServerComponent {
         return view
     }
 
-    /// Nil unless the inode is the root of a subvolume that another rank has.
+    /// A placeholder for the root of a subvolume on another rank. Nil for any other inode.
     func stub(of number: InodeNumber) -> InodeView? {
         guard number.index == 1, tree.subvolumeID(of: number) == nil else { return nil }
-        return tree.placements[number.range].map { InodeView(stubOf: $0, dataPool: dataPool) }
+        return tree.assignments[number.range].map { InodeView(stubOf: $0, dataPool: dataPool) }
     }
 }

@@ -4,8 +4,8 @@ import Protocol
 import Reports
 import Wire
 
-/// What a `MetadataCore` needs from the world. All calls and callbacks happen on one thread. Callbacks come later, never
-/// within the call, and each is followed by `MetadataCore.endTurn`.
+/// The I/O of a `MetadataCore`. All calls and callbacks happen on one thread. Callbacks are never synchronous, and each
+/// is followed by `MetadataCore.endTurn`.
 package protocol ServerEnvironment: StoreEnvironment {
     func send(_ message: CephMessage, to connection: SessionID)
     /// Closes a connection without calling `MetadataCore.closed`.
@@ -14,22 +14,22 @@ package protocol ServerEnvironment: StoreEnvironment {
 
     /// Executes steps on an object of the data pool. Calls back with an errno and the outputs.
     func perform(_ steps: [ObjectOperation], onData object: DataObject, then: @escaping (Int32, [Bytes]) -> Void)
-    /// Calls back with an errno and some names of the data pool's objects, with their namespaces. `next` is where to go
-    /// on, or nil at the end.
+    /// Lists one page of the data pool. The names include their namespaces. `next` is the position of the next page, or
+    /// nil at the end.
     func listData(
         from position: ListingPosition, prefix: String, at snap: SnapID,
         then: @escaping (Int32, [ObjectName], _ next: ListingPosition?) -> Void)
-    /// Has a rank execute a command. It may do so even if the result says that it has not answered, and even later.
+    /// Sends a command to a rank. The rank may still execute it after a timeout.
     func call(
-        rank: Int, _ words: String, _ arguments: [String: String],
+        rank: Int, _ command: String, _ arguments: [String: String],
         then: @escaping (MetadataBeacon.CommandResult) -> Void)
-    /// Calls back with true if the host of an address does not even refuse a connection.
+    /// Calls back with true if the host neither accepts nor refuses a connection.
     func probeHost(of address: CephAddress, then: @escaping (_ isSilent: Bool) -> Void)
     /// Calls back with a new snap id of the data pool, or with nil.
     func createSnap(then: @escaping (UInt64?) -> Void)
     /// Calls back with true if the snap id is removed.
     func removeSnap(_ id: UInt64, then: @escaping (Bool) -> Void)
-    /// Makes all OSDs refuse a client. Calls back with the epoch from which they do, however long that takes.
+    /// Blocklists a client, and retries until that succeeds. Calls back with the epoch that has the entry.
     func blocklist(_ address: CephAddress, then: @escaping (UInt32) -> Void)
     /// Whether the newest known map blocklists a client.
     func isBlocklisted(_ address: CephAddress) -> Bool
@@ -37,7 +37,7 @@ package protocol ServerEnvironment: StoreEnvironment {
 
     /// Asks for a call of `MetadataCore.endTurn` soon, after other events.
     func requestTurn()
-    /// The monitors should hear soon of a new state, or of the result of a command.
+    /// Asks for an early beacon, to report a new state or the result of a command.
     func requestBeacon()
     /// The time of day, in nanoseconds since 1970.
     var wallNanoseconds: UInt64 { get }
@@ -61,20 +61,21 @@ package struct DataObject {
 
 /// The limits that protect a server from its clients.
 package struct ServerLimits: Sendable {
-    package var store = StoreLimits()
-    /// Above so many capabilities a client is asked to release some, and its listings come without any.
+    package var store = RowStoreLimits()
+    /// A client with more capabilities is asked to release some, and gets no new ones from `readdir`.
     package var recallAbove = 500_000
-    /// A client with so many gets no more. Once the server has `totalCapabilities`, that applies from `fairShare` on.
+    /// Each client may hold `capabilities`. Once all clients together hold `totalCapabilities`, that limit drops to
+    /// `fairShare`.
     package var (capabilities, totalCapabilities, fairShare) = (1_000_000, 2_000_000, 10_000)
-    /// A client is evicted if more bytes of its messages wait, in both directions together.
+    /// A client is evicted if its queued incoming and outgoing messages exceed this size.
     package var queuedBytes = 256 << 20
-    /// A client is evicted if it has more requests that wait, or more results that it has not confirmed.
+    /// A client is evicted if its pending requests and unacknowledged results exceed this number.
     package var openRequests = 100_000
     package var sessions = 16384
-    /// The locks of one client.
+    /// The maximum number of file locks of one client.
     package var locks = 100_000
     /// The size of the objects that carry a subvolume to another rank.
-    package var movePartBytes = 1 << 20
+    package var migrationPartBytes = 1 << 20
     /// Only for the negative controls of the simulation.
     package var omittedRule: CoherenceRule?
 

@@ -5,7 +5,7 @@ import Glibc
 import Reports
 import Wire
 
-/// While a snapshot is taken, no client may have changes in the subvolume that the server and the OSDs lack.
+/// A snapshot in progress. Clients must flush their changes to the subvolume, and cannot buffer new ones.
 private final class Freeze {
     /// The snapshot fails if the clients have not flushed within this time.
     static let milliseconds: UInt64 = 10_000
@@ -13,7 +13,7 @@ private final class Freeze {
     let subvolume: UInt32
     let operation: Operation
     let deadline: UInt64
-    /// The inodes whose bits may still be out. Nil once all are back.
+    /// The inodes for which clients may still have unflushed changes. Nil once the wait is over.
     var awaited: [InodeNumber]?
 
     init(_ subvolume: UInt32, for operation: Operation, awaiting inodes: [InodeNumber], now: UInt64) {
@@ -21,7 +21,8 @@ private final class Freeze {
     }
 }
 
-/// Takes and removes the snapshots of subvolumes. A snapshot first freezes its subvolume, so that clients flush their changes.
+/// Takes and removes the snapshots of subvolumes. A snapshot first freezes its subvolume, so that clients flush their
+/// changes.
 final class SnapshotManager: ServerComponent {
     let context: ServerContext
     private let links: LinkTable
@@ -30,7 +31,10 @@ final class SnapshotManager: ServerComponent {
     private let subvolumeWorker: SubvolumeWorker
     private var freezes: [Freeze] = []
 
-    init(_ context: ServerContext, links: LinkTable, sessions: SessionTable, capabilities: CapabilityManager, subvolumeWorker: SubvolumeWorker) {
+    init(
+        _ context: ServerContext, links: LinkTable, sessions: SessionTable, capabilities: CapabilityManager,
+        subvolumeWorker: SubvolumeWorker
+    ) {
         self.context = context
         self.links = links
         self.sessions = sessions
@@ -67,7 +71,7 @@ final class SnapshotManager: ServerComponent {
             throw FileError(EAGAIN, "snapshot '\(name)' has pending clones")
         }
         var changed = subvolume
-        // Clients accept a realm only with a higher sequence.
+        // Clients ignore a snap realm update unless its sequence is higher.
         changed.sequence = try snapID(for: operation, in: subvolume)
         changed.snapshots.removeAll { $0.id == snapshot.id }
         changed.removedSnaps += [snapshot.id, changed.sequence]
@@ -80,14 +84,14 @@ final class SnapshotManager: ServerComponent {
         FileError(ENOENT, "snapshot '\(Text.short(name))' does not exist")
     }
 
-    /// Tells all clients the snapshots of a subvolume. Call it before they get bits again.
+    /// Sends a subvolume's snapshots to all clients. Call it before they can write again.
     func announceSnapshots(of id: UInt32) {
         guard let message = tree.subvolumes[id]?.realmMessage else { return }
         for session in sessions.sortedByID where !session.inodes.isEmpty { links.send(message, over: session.link) }
-        subvolumeWorker.maintain(id)
+        subvolumeWorker.scheduleJob(id)
     }
 
-    /// A snap id above the sequence of the subvolume. Throws `Blocked` until the monitors have given one.
+    /// Allocates a snap id above the subvolume's sequence. Throws `Blocked` until the monitors have replied.
     private func snapID(for operation: Operation, in subvolume: Subvolume) throws -> UInt64 {
         if let id = try operation.snap?.get(), id > subvolume.sequence { return id }
         environment.createSnap { [self] id in
@@ -97,12 +101,12 @@ final class SnapshotManager: ServerComponent {
         throw Operation.Blocked()
     }
 
-    /// Lets the snapshots go on whose clients have flushed, and fails those that have waited too long.
+    /// Resumes each snapshot whose clients have flushed, and fails those that have timed out.
     func continueFreezes() {
         for freeze in freezes where freeze.awaited != nil {
             var holder: Capability?
             while holder == nil, let last = freeze.awaited?.last {
-                holder = capabilities[last].first { $0.has.overlaps(.changing) }
+                holder = capabilities[last].first { $0.held.overlaps(.changing) }
                 if holder == nil { freeze.awaited?.removeLast() }
             }
             if let holder {

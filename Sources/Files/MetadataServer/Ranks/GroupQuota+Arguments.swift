@@ -21,7 +21,8 @@ extension GroupQuota {
             chunks[chunks.count - 1].append(quota)
             size += quota.encodedSize
         }
-        return Dictionary(uniqueKeysWithValues: chunks.enumerated().map { ("\(argumentPrefix)\($0)", String($1.json())) })
+        return Dictionary(
+            uniqueKeysWithValues: chunks.enumerated().map { ("\(argumentPrefix)\($0)", String($1.json())) })
     }
 
     /// Nil if the call carries no list of quotas.

@@ -6,21 +6,22 @@ import Wire
 
 /// Runs on rank 0. Decides which rank owns each subvolume, and coordinates migrations between ranks.
 ///
-/// No transaction spans two ranks. The `Placement` records the stage of a migration, and each stage is one idempotent call.
+/// No transaction spans two ranks. The `RankAssignment` records the stage of a migration, and each stage is one
+/// idempotent call.
 final class RankBalancer: ServerComponent {
     let context: ServerContext
     /// Removes the directory entry of a subvolume that its rank has removed.
     private let removeName: (Bytes, _ directory: InodeNumber, Operation) throws -> Void
     /// The subvolumes whose migration has a call in flight.
-    private var driven: Set<UInt32> = []
+    private var callsInFlight: Set<UInt32> = []
     /// The operations that wait for each migration.
     private var waiting: [UInt32: [Operation]] = [:]
     /// The number of forwarded commands in flight for each subvolume. It cannot migrate until they return.
-    private var commands: [UInt32: Int] = [:]
+    private var forwardedCommands: [UInt32: Int] = [:]
     /// The last error of each subvolume's migration, and its time.
-    private var obstacles: [UInt32: (error: FileError, time: UInt64)] = [:]
+    private var lastErrors: [UInt32: (error: FileError, time: UInt64)] = [:]
     /// When each rank was last polled.
-    private var surveys: [Int: UInt64] = [:]
+    private var lastPolls: [Int: UInt64] = [:]
     /// All ranks that durable rows refer to are below this number.
     private(set) var usedRanks = FileSystemRecord.rankLimit
 
@@ -31,11 +32,11 @@ final class RankBalancer: ServerComponent {
 
     func shutdown() { waiting = [:] }
 
-    func hasForwardedCommands(for id: UInt32) -> Bool { commands[id] != nil }
+    func hasForwardedCommands(for id: UInt32) -> Bool { forwardedCommands[id] != nil }
 
-    func pollAllRanksSoon() { surveys = [:] }
+    func pollAllRanksSoon() { lastPolls = [:] }
 
-    /// How many subvolumes leave unwanted ranks at a time, and the milliseconds until a refused one is tried again.
+    /// For draining ranks above `max_mds`: the number of concurrent migrations, and the retry delay in milliseconds.
     private static let (drainLimit, drainInterval): (Int, UInt64) = (4, 5000)
 
     /// The ranks that may get subvolumes.
@@ -44,172 +45,177 @@ final class RankBalancer: ServerComponent {
     }
 
     /// The usable rank with the fewest subvolumes. The root counts as one.
-    var emptiestRank: Int {
+    var leastLoadedRank: Int {
         var counts = [0: tree.subvolumes.count]
-        for each in tree.placements.values { counts[each.move?.to ?? each.rank, default: 0] += 1 }
+        for each in tree.assignments.values { counts[each.move?.to ?? each.rank, default: 0] += 1 }
         return usableRanks.min { counts[$0] ?? 0 < counts[$1] ?? 0 } ?? 0
     }
 
-    /// Begins to move a subvolume that is not moving, as a part of the current transaction.
-    func beginMove(of id: UInt32, to destination: Int) throws {
-        var placement = try tree.placements[id] ?? newPlacement(of: id)
-precondition(rank == 0 && placement.move == nil, "rank \(rank) starts a migration of \(placement)")
-        (placement.move, placement.lastMove) = (.init(from: placement.rank, to: destination), placement.lastMove + 1)
-        try tree.setPlacement(of: id, to: placement)
-        (usedRanks, obstacles[id]) = (max(usedRanks, destination + 1), nil)
-        scheduler.addBackgroundTask { [self] in continueMove(of: id) }
+    /// Starts a migration in the current transaction. The subvolume must not be migrating already.
+    func beginMigration(of id: UInt32, to destination: Int) throws {
+        var assignment = try tree.assignments[id] ?? newAssignment(of: id)
+        precondition(rank == 0 && assignment.move == nil, "rank \(rank) starts a migration of \(assignment)")
+        (assignment.move, assignment.lastMove) = (
+            .init(from: assignment.rank, to: destination), assignment.lastMove + 1
+        )
+        try tree.setAssignment(of: id, to: assignment)
+        (usedRanks, lastErrors[id]) = (max(usedRanks, destination + 1), nil)
+        scheduler.addBackgroundTask { [self] in continueMigration(of: id) }
     }
 
-    private func newPlacement(of id: UInt32) throws -> Placement {
+    private func newAssignment(of id: UInt32) throws -> RankAssignment {
         let root = InodeNumber(range: id, index: 1)
-        return Placement(
+        return RankAssignment(
             try tree.subvolume(of: root), parent: try tree.existingInode(root).parent,
             path: try tree.path(of: root) ?? [])
     }
 
     /// Sends a new subvolume to another rank, before any client can use it here.
-    func dispatch(new id: UInt32, to destination: Int) throws -> SubvolumeCommand.Outcome {
+    func assign(new id: UInt32, to destination: Int) throws -> SubvolumeCommand.Outcome {
         guard destination != 0, var subvolume = tree.subvolumes[id] else { return .done(nil) }
-        try beginMove(of: id, to: destination)
+        try beginMigration(of: id, to: destination)
         subvolume.lastMove += 1
-        try tree.setAside(subvolume)
-        return .moving(id, to: destination)
+        try tree.beginExport(subvolume)
+        return .migrating(id, to: destination)
     }
 
-    /// Throws `Blocked` while a subvolume is moving. The operation runs again after each stage.
-    func awaitMove(of id: UInt32, _ operation: Operation) throws {
-        guard tree.placements[id]?.move != nil else { return }
+    /// Throws `Blocked` while a subvolume is migrating. The operation runs again after each stage.
+    func awaitMigration(of id: UInt32, _ operation: Operation) throws {
+        guard tree.assignments[id]?.move != nil else { return }
         waiting[id, default: []].append(operation)
         throw Operation.Blocked()
     }
 
-    func pass(
-        _ words: String, _ arguments: [String: String], to placement: Placement,
+    func forward(
+        _ command: String, _ arguments: [String: String], to assignment: RankAssignment,
         then done: @escaping (MetadataBeacon.CommandResult) -> Void
     ) {
-        commands[placement.id, default: 0] += 1
-        call(rank: placement.rank, words, arguments) { [self] result in
-            commands[placement.id] = commands[placement.id].flatMap { $0 > 1 ? $0 - 1 : nil }
+        forwardedCommands[assignment.id, default: 0] += 1
+        call(rank: assignment.rank, command, arguments) { [self] result in
+            forwardedCommands[assignment.id] = forwardedCommands[assignment.id].flatMap { $0 > 1 ? $0 - 1 : nil }
             done(result)
         }
     }
 
-    func finishMove(of id: UInt32, to destination: Int, then answer: @escaping Answer) {
+    func reportMigration(of id: UInt32, to destination: Int, then respond: @escaping CommandCompletion) {
         perform { [self] operation in
-            try awaitMove(of: id, operation)
-            guard tree.placements[id]?.rank ?? 0 != destination, let error = obstacles[id]?.error else {
+            try awaitMigration(of: id, operation)
+            guard tree.assignments[id]?.rank ?? 0 != destination, let error = lastErrors[id]?.error else {
                 return
             }
             throw FileError(error.errno, "the subvolume cannot move: \(error)")
         } then: {
-            answer(nil, $0)
+            respond(nil, $0)
         }
     }
 
-    func continueMove(of id: UInt32) {
-        guard let placement = tree.placements[id], let move = placement.move, driven.insert(id).inserted
+    func continueMigration(of id: UInt32) {
+        guard let assignment = tree.assignments[id], let move = assignment.move, callsInFlight.insert(id).inserted
         else { return }
         let callee = move.stage == .import ? move.to : move.from
-        call(rank: callee, move.stage.rawValue, ["placement": String(placement.json())]) { [self] result in
-            obstacles[id] = result.error.map { ($0, now) }
-            guard let next = placement.advanced(by: result) else {
+        call(rank: callee, move.stage.rawValue, ["placement": String(assignment.json())]) { [self] result in
+            lastErrors[id] = result.error.map { ($0, now) }
+            guard let next = assignment.advanced(by: result) else {
                 return after(milliseconds: 1000) { [self] in
-                    driven.remove(id)
-                    continueMove(of: id)
+                    callsInFlight.remove(id)
+                    continueMigration(of: id)
                 }
             }
             perform { [self] operation in
-                try tree.setPlacement(of: id, to: next.move == nil && next.rank == 0 ? nil : next)
+                try tree.setAssignment(of: id, to: next.move == nil && next.rank == 0 ? nil : next)
                 if case .success(let exported) = result.decoded(ExportResult.self) {
-                    try follow(next, to: exported.summary, by: operation)
+                    try applySummary(next, to: exported.summary, by: operation)
                 }
             } then: { [self] _ in
-                driven.remove(id)
+                callsInFlight.remove(id)
                 for operation in waiting.removeValue(forKey: id) ?? [] { scheduler.enqueue(operation) }
-                continueMove(of: id)
+                continueMigration(of: id)
             }
         }
     }
 
     /// Call it once a second.
-    func watchPlacements() {
-        let used = 1 + (tree.placements.values.map(\.highestRank).max() ?? 0)
+    func tick() {
+        let used = 1 + (tree.assignments.values.map(\.highestRank).max() ?? 0)
         store.whenDurable { [self] in
-            usedRanks = max(used, 1 + (tree.placements.values.map(\.highestRank).max() ?? 0))
+            usedRanks = max(used, 1 + (tree.assignments.values.map(\.highestRank).max() ?? 0))
         }
         drainRanks()
         let limitedGroups = Set(((try? tree.groupQuotas()) ?? []).map(\.group))
-        // A command may have changed a subvolume although its answer was lost.
-        for (rank, placements) in Dictionary(grouping: tree.placements.values, by: \.rank).sorted(by: {
+        // Poll regularly, because a forwarded command may have succeeded although its reply was lost.
+        for (rank, assignments) in Dictionary(grouping: tree.assignments.values, by: \.rank).sorted(by: {
             $0.key < $1.key
         }) {
-            let isChanging = placements.contains { $0.state == .removing || limitedGroups.contains($0.group) }
+            let isChanging = assignments.contains { $0.state == .removing || limitedGroups.contains($0.group) }
             let interval: UInt64 = isChanging ? 3000 : 60_000
-            if surveys[rank].map({ now - $0 >= interval }) ?? true, !failedRanks.contains(rank) { survey(rank) }
+            if lastPolls[rank].map({ now - $0 >= interval }) ?? true, !failedRanks.contains(rank) { poll(rank) }
         }
     }
 
     /// The subvolumes at ranks above `max_mds`.
-    private var strays: [Placement] {
-        tree.placements.values.filter { $0.rank >= fileSystem?.wantedRanks ?? 1 }.sorted { $0.id < $1.id }
+    private var subvolumesToDrain: [RankAssignment] {
+        tree.assignments.values.filter { $0.rank >= fileSystem?.wantedRanks ?? 1 }.sorted { $0.id < $1.id }
     }
 
     private func drainRanks() {
         func isDue(_ id: UInt32) -> Bool {
-            tree.placements[id].map { $0.move == nil && $0.state != .removing && !failedRanks.contains($0.rank) }
+            tree.assignments[id].map { $0.move == nil && $0.state != .removing && !failedRanks.contains($0.rank) }
                 == true
-                && commands[id] == nil
-                && obstacles[id].map { now - $0.time >= Self.drainInterval } ?? true
+                && forwardedCommands[id] == nil
+                && lastErrors[id].map { now - $0.time >= Self.drainInterval } ?? true
         }
-        let due = strays.map(\.id).filter(isDue).sorted {
-            obstacles[$0]?.time ?? 0 < obstacles[$1]?.time ?? 0
+        let due = subvolumesToDrain.map(\.id).filter(isDue).sorted {
+            lastErrors[$0]?.time ?? 0 < lastErrors[$1]?.time ?? 0
         }
         for id in due.lazy.filter({ self.destination(of: $0) != nil }).prefix(
-            max(0, Self.drainLimit - driven.count))
+            max(0, Self.drainLimit - callsInFlight.count))
         {
-            perform { [self] _ in if isDue(id), let rank = destination(of: id) { try beginMove(of: id, to: rank) } }
+            perform { [self] _ in if isDue(id), let rank = destination(of: id) { try beginMigration(of: id, to: rank) }
+            }
         }
     }
 
-    /// Where a stray goes. A retained subvolume follows the one that was restored from it, so this is nil until that has moved.
+    /// The rank to drain a subvolume to. Subvolumes with the same name stay together, so a retained one gets nil until
+    /// the newest has migrated.
     private func destination(of id: UInt32) -> Int? {
-        guard let stray = tree.placements[id] else { return nil }
-        guard let newest = tree.placements(named: stray.name, in: stray.group).first, newest.move == nil else {
+        guard let assignment = tree.assignments[id] else { return nil }
+        guard let newest = tree.assignments(named: assignment.name, in: assignment.group).first, newest.move == nil
+        else {
             return nil
         }
-        guard tree.subvolumes(named: stray.name, in: stray.group).isEmpty else { return 0 }
-        return newest.id == id ? emptiestRank : usableRanks.first { $0 == newest.rank }
+        guard tree.subvolumes(named: assignment.name, in: assignment.group).isEmpty else { return 0 }
+        return newest.id == id ? leastLoadedRank : usableRanks.first { $0 == newest.rank }
     }
 
-    /// For `fs status`: the moves that are stuck, and the subvolumes that keep an unwanted rank alive.
-    var stalledMoves: [String] {
-        obstacles.sorted { $0.key < $1.key }.compactMap { id, obstacle in
-            guard let placement = tree.placements[id],
-                placement.move != nil || placement.rank >= fileSystem?.wantedRanks ?? 1
+    /// For `fs status`: the stuck migrations, and the subvolumes that cannot leave a rank above `max_mds`.
+    var stalledMigrations: [String] {
+        lastErrors.sorted { $0.key < $1.key }.compactMap { id, failure in
+            guard let assignment = tree.assignments[id],
+                assignment.move != nil || assignment.rank >= fileSystem?.wantedRanks ?? 1
             else { return nil }
             return
-                "subvolume '\(placement.name)' waits to leave rank \(placement.move?.from ?? placement.rank): \(obstacle.error)"
+                "subvolume '\(assignment.name)' waits to leave rank \(assignment.move?.from ?? assignment.rank): \(failure.error)"
         }
     }
 
-    /// Asks a rank what has become of its subvolumes, and updates their names and placements.
-    func survey(_ rank: Int, then done: @escaping () -> Void = {}) {
-        surveys[rank] = now
-        let settled = tree.placements.values.filter { $0.rank == rank && $0.move == nil }.sorted { $0.id < $1.id }
+    /// Fetches the state of a rank's subvolumes, and updates their assignments and directory entries.
+    func poll(_ rank: Int, then done: @escaping () -> Void = {}) {
+        lastPolls[rank] = now
+        let owned = tree.assignments.values.filter { $0.rank == rank && $0.move == nil }.sorted { $0.id < $1.id }
         let quotas = rank > 0 ? try? quotaArguments(for: rank) : nil
         call(rank: rank, RankCall.subvolumes.rawValue, quotas ?? [:]) { [self] result in
             guard let report = try? result.decoded(SubvolumeSummaries.self).get() else {
-                surveys[rank] = nil
+                lastPolls[rank] = nil
                 return done()
             }
             let summaries = report.all
             perform { [self] _ in try recordGroupUsage(report, of: rank) }
-            let changed = settled.filter { summaries[Int($0.id)] != tree.placements[$0.id]?.summary }
-            runConcurrently(changed, limit: 16) { [self] asked, followed in
+            let changed = owned.filter { summaries[Int($0.id)] != tree.assignments[$0.id]?.summary }
+            runConcurrently(changed, limit: 16) { [self] polled, applied in
                 perform { [self] in
-                    try follow(asked, to: summaries[Int(asked.id)], by: $0)
+                    try applySummary(polled, to: summaries[Int(polled.id)], by: $0)
                 } then: { _ in
-                    followed(0)
+                    applied(0)
                 }
             } then: { _ in
                 done()
@@ -219,7 +225,8 @@ precondition(rank == 0 && placement.move == nil, "rank \(rank) starts a migratio
 
     /// Asks the ranks of these subvolumes for their sizes.
     func fetchSizes(
-        of subvolumes: [Placement], then done: @escaping (Result<[UInt32: SubvolumeSummaries.Size], FileError>) -> Void
+        of subvolumes: [RankAssignment],
+        then done: @escaping (Result<[UInt32: SubvolumeSummaries.Size], FileError>) -> Void
     ) {
         let ranks = Set(subvolumes.map(\.rank)).sorted()
         let failure = FileError(EAGAIN, "another rank has not reported its usage: see `fs status`, and try again")
@@ -227,7 +234,9 @@ precondition(rank == 0 && placement.move == nil, "rank \(rank) starts a migratio
         var found: [UInt32: SubvolumeSummaries.Size] = [:]
         runConcurrently(ranks, limit: ranks.count) { [self] rank, replied in
             call(rank: rank, RankCall.subvolumes.rawValue) { result in
-                guard let sizes = try? result.decoded(SubvolumeSummaries.self).get().sizes else { return replied(EAGAIN) }
+                guard let sizes = try? result.decoded(SubvolumeSummaries.self).get().sizes else {
+                    return replied(EAGAIN)
+                }
                 for each in subvolumes where each.rank == rank { found[each.id] = sizes[Int(each.id)] }
                 replied(0)
             }
@@ -236,7 +245,7 @@ precondition(rank == 0 && placement.move == nil, "rank \(rank) starts a migratio
         }
     }
 
-    /// The receiver needs only the total usage of the other ranks, which it gets as that of rank 0.
+    /// The receiver needs only the total usage of all other ranks. That total is sent as rank 0's usage.
     private func quotaArguments(for rank: Int) throws -> [String: String] {
         var quotas = try tree.groupQuotas()
         for index in quotas.indices {
@@ -248,29 +257,31 @@ precondition(rank == 0 && placement.move == nil, "rank \(rank) starts a migratio
 
     private func recordGroupUsage(_ report: SubvolumeSummaries, of rank: Int) throws {
         for var quota in try tree.groupQuotas() {
-            let members = tree.placements.values.filter { $0.group == quota.group }
+            let members = tree.assignments.values.filter { $0.group == quota.group }
             quota.usage[rank] = members.reduce(0) { $0 &+ (report.sizes?[Int($1.id)]?.bytes ?? 0) }
             try tree.setQuota(ofGroup: quota.group, to: quota)
         }
     }
 
-    /// A summary of nil stands for a subvolume that is gone.
-    private func follow(_ asked: Placement, to summary: Placement.Summary?, by operation: Operation) throws {
-        guard var placement = tree.placements[asked.id], placement.lastMove == asked.lastMove,
-            placement.state.rawValue <= summary?.state.rawValue ?? .max
+    /// A nil summary means that the subvolume was deleted.
+    private func applySummary(_ polled: RankAssignment, to summary: RankAssignment.Summary?, by operation: Operation)
+        throws
+    {
+        guard var assignment = tree.assignments[polled.id], assignment.lastMove == polled.lastMove,
+            assignment.state.rawValue <= summary?.state.rawValue ?? .max
         else { return }
-        if placement.state == .named, summary?.state != .named, let name = placement.path.last {
-            try removeName(Bytes(name), InodeNumber(placement.parent), operation)
+        if assignment.state == .named, summary?.state != .named, let name = assignment.path.last {
+            try removeName(Bytes(name), InodeNumber(assignment.parent), operation)
         }
-        placement.summary = summary ?? placement.summary
-        try tree.setPlacement(of: placement.id, to: summary == nil ? nil : placement)
-        if summary == nil { obstacles[placement.id] = nil }
+        assignment.summary = summary ?? assignment.summary
+        try tree.setAssignment(of: assignment.id, to: summary == nil ? nil : assignment)
+        if summary == nil { lastErrors[assignment.id] = nil }
     }
 }
 
-extension Placement {
-    /// The placement after the call for its stage. Nil if the call must be repeated.
-    fileprivate func advanced(by result: MetadataBeacon.CommandResult) -> Placement? {
+extension RankAssignment {
+    /// The assignment after the current stage has returned this result. Nil if the stage must be retried.
+    fileprivate func advanced(by result: MetadataBeacon.CommandResult) -> RankAssignment? {
         var next = self
         switch (move?.stage, result.errno) {
         case (.export, 0):

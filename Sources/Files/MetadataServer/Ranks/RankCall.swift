@@ -4,16 +4,16 @@ import Glibc
 import Reports
 import Wire
 
-/// What ranks ask of each other, apart from administrators' commands. A call may arrive twice, or after later ones.
+/// The internal calls between ranks. They may be duplicated or reordered.
 enum RankCall: String {
-    /// The stages of a move. Their argument is the `Placement`.
+    /// The stages of a migration. Their argument is the `RankAssignment`.
     case export, `import`, release
-    /// The `Subvolume` that the arguments of a command name.
+    /// Returns the `Subvolume` that owns the snapshot in the arguments.
     case record
     /// Returns `SubvolumeSummaries`. Its arguments, if any, replace the rank's copies of the group quotas.
     case subvolumes
-    /// The only call to rank 0 from another `sender`: a client has changed a quota there.
-    case survey
+    /// Asks rank 0 to poll the rank `sender`, where a client has changed a quota.
+    case poll = "survey"
     /// A `ClientSummary` of each session.
     case clients
 }
@@ -25,23 +25,23 @@ struct SubvolumeSummaries: Report {
         var inodes: UInt64
     }
 
-    var all: [Int: Placement.Summary] = [:]
+    var all: [Int: RankAssignment.Summary] = [:]
     /// Nil if the server runs an older release.
     var sizes: [Int: Size]? = [:]
 
     init(of tree: FileTree) throws {
         for subvolume in tree.subvolumes.values {
             let (id, usage) = (Int(subvolume.id), try tree.usage(of: subvolume.id))
-            all[id] = Placement.Summary(tree.withEffectiveQuota(subvolume))
+            all[id] = RankAssignment.Summary(tree.withEffectiveQuota(subvolume))
             if !subvolume.isRemoved { sizes?[id] = Size(bytes: usage.bytes, inodes: usage.files) }
         }
     }
 }
 
-/// The answer to `RankCall.export`.
+/// The reply to `RankCall.export`.
 struct ExportResult: Report {
     var ranges: [UInt32]
-    var summary: Placement.Summary
+    var summary: RankAssignment.Summary
     var parts: Int
 }
 
@@ -61,15 +61,15 @@ extension MetadataBeacon.CommandResult {
 extension ServerComponent {
     /// Calls a rank once all changes so far are durable.
     func call(
-        rank: Int, _ words: String, _ arguments: [String: String] = [:],
+        rank: Int, _ command: String, _ arguments: [String: String] = [:],
         then done: @escaping (MetadataBeacon.CommandResult) -> Void
     ) {
-        store.whenDurable { [self] in environment.call(rank: rank, words, arguments, then: done) }
+        store.whenDurable { [self] in environment.call(rank: rank, command, arguments, then: done) }
     }
 
     /// The ranks that have no server.
     var failedRanks: [Int] { otherRanks.filter { fileSystem?.ranks[$0].server == nil } }
 
-    /// The ranks other than 0 that clients see.
+    /// On rank 0: all other ranks that are open to clients. Empty on other ranks.
     var otherRanks: Range<Int> { 1..<(rank == 0 ? fileSystem?.openRanks ?? 1 : 1) }
 }

@@ -7,7 +7,8 @@ import Wire
 
 /// Executes the stages of a migration on the source and destination ranks.
 ///
-/// Each stage is idempotent. Each call carries the migration's number, so a delayed call from an earlier one does nothing.
+/// Each stage is idempotent. Each call carries the migration's number, so a delayed call from an earlier one does
+/// nothing.
 final class SubvolumeTransfer: ServerComponent {
     let context: ServerContext
     private let subvolumeWorker: SubvolumeWorker
@@ -16,61 +17,66 @@ final class SubvolumeTransfer: ServerComponent {
     /// The subvolumes for which a stage is running.
     private var running: Set<UInt32> = []
 
-    init(_ context: ServerContext, subvolumeWorker: SubvolumeWorker, reasonToStay: @escaping (Subvolume) throws -> String?) {
+    init(
+        _ context: ServerContext, subvolumeWorker: SubvolumeWorker,
+        reasonToStay: @escaping (Subvolume) throws -> String?
+    ) {
         self.context = context
         self.subvolumeWorker = subvolumeWorker
         self.reasonToStay = reasonToStay
     }
 
-    func execute(_ stage: RankCall, _ placement: Placement, then answer: @escaping Answer) {
-        guard running.insert(placement.id).inserted else {
-            return answer(nil, FileError(EAGAIN, "an earlier call is running"))
+    func execute(_ stage: RankCall, _ assignment: RankAssignment, then respond: @escaping CommandCompletion) {
+        guard running.insert(assignment.id).inserted else {
+            return respond(nil, FileError(EAGAIN, "an earlier call is running"))
         }
-        let done: Answer = { [self] report, error in
-            precondition(running.contains(placement.id), "\(stage) of subvolume \(placement.id) ends twice")
-running.remove(placement.id)
-            answer(report, error)
+        let done: CommandCompletion = { [self] report, error in
+            precondition(running.contains(assignment.id), "\(stage) of subvolume \(assignment.id) ends twice")
+            running.remove(assignment.id)
+            respond(report, error)
         }
         switch stage {
-        case .export: export(placement, then: done)
-        case .import: importPart(0, of: placement) { done(nil, $0) }
-        default: release(placement) { done(nil, $0) }
+        case .export: export(assignment, then: done)
+        case .import: importPart(0, of: assignment) { done(nil, $0) }
+        default: release(assignment) { done(nil, $0) }
         }
     }
 
-    private static func object(_ part: Int, of placement: Placement) -> String {
-        "move.\(String(placement.id, radix: 16)).\(placement.lastMove).\(part)"
+    private static func object(_ part: Int, of assignment: RankAssignment) -> String {
+        "move.\(String(assignment.id, radix: 16)).\(assignment.lastMove).\(part)"
     }
 
     // MARK: Export
 
-    /// EBUSY and ENOENT are final: this rank will never begin that move.
-    private func export(_ placement: Placement, then done: @escaping Answer) {
-        var (leaving, refusal): (Subvolume?, String) = (nil, "the move was refused")
+    /// EBUSY and ENOENT are final: this rank also refuses any retry of the same migration.
+    private func export(_ assignment: RankAssignment, then done: @escaping CommandCompletion) {
+        var (exporting, refusal): (Subvolume?, String) = (nil, "the move was refused")
         perform { [self] _ in
-            leaving = try tree.leaving(placement.id).flatMap { $0.lastMove == placement.lastMove ? $0 : nil }
-            guard leaving == nil else { return }
-            guard var subvolume = tree.subvolumes[placement.id] else { throw FileError(ENOENT, "it was removed") }
-            guard subvolume.lastMove < placement.lastMove else { return }
-            subvolume.lastMove = placement.lastMove
+            exporting = try tree.exporting(assignment.id).flatMap { $0.lastMove == assignment.lastMove ? $0 : nil }
+            guard exporting == nil else { return }
+            guard var subvolume = tree.subvolumes[assignment.id] else { throw FileError(ENOENT, "it was removed") }
+            guard subvolume.lastMove < assignment.lastMove else { return }
+            subvolume.lastMove = assignment.lastMove
             if let reason = try reasonToStay(subvolume) {
                 refusal = reason
                 return try tree.put(subvolume)
             }
-            try tree.setAside(subvolume)
-            leaving = subvolume
+            try tree.beginExport(subvolume)
+            exporting = subvolume
         } then: { [self] error in
-            guard error == nil, let leaving else { return done(nil, error ?? FileError(EBUSY, refusal)) }
-            store.whenDurable { [self] in writeParts(of: leaving, placement, then: done) }
+            guard error == nil, let exporting else { return done(nil, error ?? FileError(EBUSY, refusal)) }
+            store.whenDurable { [self] in writeParts(of: exporting, assignment, then: done) }
         }
     }
 
-    /// The objects are the same each time. The last one has the record and the usage.
-    private func writeParts(of subvolume: Subvolume, _ placement: Placement, then done: @escaping Answer) {
+    /// Writes the rows to objects. A retry writes identical objects. The last one has the subvolume's record and usage.
+    private func writeParts(
+        of subvolume: Subvolume, _ assignment: RankAssignment, then done: @escaping CommandCompletion
+    ) {
         var (rows, size, parts) = ([(key: Bytes, value: Bytes?)](), 0, 0)
-        func cut() -> (name: String, content: Bytes) {
+        func takePart() -> (name: String, content: Bytes) {
             defer { (rows, size, parts) = ([], 0, parts + 1) }
-            return (Self.object(parts, of: placement), Batch.encode(rows, capacity: size))
+            return (Self.object(parts, of: assignment), Batch.encode(rows, capacity: size))
         }
         func write(_ objects: [(name: String, content: Bytes)], then next: @escaping Completion) {
             runConcurrently(objects, limit: 4) { [self] object, written in
@@ -86,14 +92,14 @@ running.remove(placement.id)
             let full = page.compactMap { row in
                 rows.append((row.key, row.value))
                 size += row.key.count + row.value.count + 9
-                return size >= limits.movePartBytes ? cut() : nil
+                return size >= limits.migrationPartBytes ? takePart() : nil
             }
             write(full, then: next)
         } then: { [self] error in
             guard error == nil else { return done(nil, error) }
             let usage = RowKey.usage(subvolume.id)
             rows += [(usage, try? store.value(of: usage)), (RowKey.subvolume(subvolume.id), subvolume.json())]
-            write([cut()]) { error in
+            write([takePart()]) { error in
                 let result = ExportResult(ranges: subvolume.ranges, summary: .init(subvolume), parts: parts)
                 done(error == nil ? CephReport(encoding: result) : nil, error)
             }
@@ -102,32 +108,32 @@ running.remove(placement.id)
 
     // MARK: Import
 
-    /// The rows mean nothing until the record follows them.
-    private func importPart(_ part: Int, of placement: Placement, then done: @escaping Completion) {
-        let known = tree.subvolumes[placement.id] ?? (try? tree.leaving(placement.id))
-        guard known?.lastMove ?? 0 < placement.lastMove else { return done(nil) }
-        let name = Self.object(part, of: placement), length = UInt32(limits.movePartBytes + (1 << 20))
+    /// Imports the objects from `part` on. The rows stay invisible until the subvolume's record is stored at the end.
+    private func importPart(_ part: Int, of assignment: RankAssignment, then done: @escaping Completion) {
+        let known = tree.subvolumes[assignment.id] ?? (try? tree.exporting(assignment.id))
+        guard known?.lastMove ?? 0 < assignment.lastMove else { return done(nil) }
+        let name = Self.object(part, of: assignment), length = UInt32(limits.migrationPartBytes + (1 << 20))
         environment.perform([.read(offset: 0, length: length)], onMetadata: name) { [self] errno, outputs in
             var rows: [Bytes: Bytes?] = [:]
             guard errno == 0, (try? Batch.read(outputs.first ?? .empty, into: &rows)) != nil else {
                 return done(FileError(EIO, "the object \(name) cannot be read"))
             }
-            let record = rows.removeValue(forKey: RowKey.subvolume(placement.id)) ?? nil
+            let record = rows.removeValue(forKey: RowKey.subvolume(assignment.id)) ?? nil
             insert(rows.sorted { $0.key < $1.key }[...]) { [self] error in
                 guard error == nil else { return done(error) }
-                guard let record else { return importPart(part + 1, of: placement, then: done) }
+                guard let record else { return importPart(part + 1, of: assignment, then: done) }
                 perform(
                     { [self] _ in
                         var subvolume = try Subvolume(json: record)
-                        subvolume.path = rank > 0 && !subvolume.isRemoved ? placement.path : nil
+                        subvolume.path = rank > 0 && !subvolume.isRemoved ? assignment.path : nil
                         try tree.put(subvolume)
-                        subvolumeWorker.maintain(subvolume.id)
+                        subvolumeWorker.scheduleJob(subvolume.id)
                     }, then: done)
             }
         }
     }
 
-    /// Takes a few rows at a time, so that a small cache holds their leaves.
+    /// Inserts a few rows at a time, so that their leaves fit in a small cache.
     private func insert(_ rows: ArraySlice<(key: Bytes, value: Bytes?)>, then done: @escaping Completion) {
         let count = limits.store.leafRows
         guard !rows.isEmpty else { return done(nil) }
@@ -140,21 +146,21 @@ running.remove(placement.id)
 
     // MARK: Release
 
-    private func release(_ placement: Placement, then done: @escaping Completion) {
-        guard let leaving = try? tree.leaving(placement.id), leaving.lastMove == placement.lastMove else {
+    private func release(_ assignment: RankAssignment, then done: @escaping Completion) {
+        guard let exporting = try? tree.exporting(assignment.id), exporting.lastMove == assignment.lastMove else {
             return done(nil)
         }
-        scheduler.scan(leaving.ranges.map(RowKey.rows(ofRange:))[...]) { [self] rows, next in
+        scheduler.scan(exporting.ranges.map(RowKey.rows(ofRange:))[...]) { [self] rows, next in
             perform({ [self] _ in for row in rows { try store.set(row.key, to: nil) } }, then: next)
         } then: { [self] error in
             guard error == nil else { return done(error) }
-            runConcurrently(0..<max(0, placement.move?.parts ?? 0), limit: 16) { [self] part, removed in
-                environment.perform([.remove], onMetadata: Self.object(part, of: placement)) { errno, _ in
+            runConcurrently(0..<max(0, assignment.move?.parts ?? 0), limit: 16) { [self] part, removed in
+                environment.perform([.remove], onMetadata: Self.object(part, of: assignment)) { errno, _ in
                     removed(errno == ENOENT ? 0 : errno)
                 }
             } then: { [self] errno in
                 guard errno == 0 else { return done(FileError(errno)) }
-                perform({ [self] _ in try tree.remove(subvolume: placement.id) }, then: done)
+                perform({ [self] _ in try tree.remove(subvolume: assignment.id) }, then: done)
             }
         }
     }

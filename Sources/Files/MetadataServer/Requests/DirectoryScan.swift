@@ -7,8 +7,8 @@ import Wire
 
 /// Computes the recursive totals of a directory in the background, and then runs the waiting request again.
 ///
-/// Directories store no totals, because each change would have to update all ancestors. Subvolumes do have counters. The
-/// scan uses these for subvolumes that are large or on another rank. They count subdirectories as files.
+/// Directories store no totals, because each change would have to update all ancestors. Subvolumes do have counters.
+/// The scan uses these for subvolumes that are large or on another rank. They count subdirectories as files.
 final class DirectoryScan {
     /// A subvolume with more inodes is not scanned.
     private static let inodeLimit: UInt64 = 10_000
@@ -18,7 +18,7 @@ final class DirectoryScan {
     private let generation: UInt64?
     private var totals = RecursiveTotals()
     private var pendingDirectories: [InodeNumber] = []
-    private var remoteSubvolumes: [Placement] = []
+    private var remoteSubvolumes: [RankAssignment] = []
     /// The directories and hard-linked files that have been counted.
     private var visited: Set<InodeNumber> = []
     private var entersSubvolumes = false
@@ -35,7 +35,7 @@ final class DirectoryScan {
         // Clients compare the totals with the quota, and the root's quota does not cover other subvolumes.
         if generation == nil, top == .root, let root = tree.subvolumes[0], root.quotaBytes == 0, root.quotaFiles == 0 {
             let local = tree.subvolumes.values.filter { !$0.isRemoved }.map(\.root)
-            let remote = tree.placements.values.filter { $0.state == .named }.map(\.root)
+            let remote = tree.assignments.values.filter { $0.state == .named }.map(\.root)
             for number in (local + remote).sorted() { try addDirectory(number) }
         }
         scanNextDirectory()
@@ -45,7 +45,7 @@ final class DirectoryScan {
         guard visited.insert(number).inserted else { return }
         totals.directories += 1
         guard generation == nil, number.index == 1 else { return pendingDirectories.append(number) }
-        if tree.subvolumeID(of: number) == nil, let remote = tree.placement(of: number) {
+        if tree.subvolumeID(of: number) == nil, let remote = tree.assignment(of: number) {
             return remoteSubvolumes.append(remote)
         }
         let usage = try tree.usage(of: number.range)

@@ -6,7 +6,7 @@ struct LockTable {
     private var locks: [InodeNumber: [FileLock]] = [:]
     private var counts: [UInt64: Int] = [:]
     var waiting: [InodeNumber: [(lock: FileLock, operation: Operation)]] = [:]
-    /// The last grants that their clients may still cancel, with what their owners had before.
+    /// The recently granted locks that clients may still cancel, each with the locks that it replaced.
     private var cancellable: [InodeNumber: [(lock: FileLock, replaced: [FileLock])]] = [:]
 
     func count(of client: UInt64) -> Int { counts[client] ?? 0 }
@@ -22,11 +22,11 @@ struct LockTable {
         }
     }
 
-    /// Replaces what the lock's owner has in its range. Adjacent locks of one kind become one.
+    /// Replaces the owner's locks in the range, and merges adjacent locks of the same kind.
     mutating func set(_ given: FileLock, on inode: InodeNumber) {
         var (lock, kept) = (given, [FileLock]())
-        let former = locks[inode] ?? []
-        for other in former {
+        let previous = locks[inode] ?? []
+        for other in previous {
             if !other.hasOwner(of: given) || other.end < given.start || given.end < other.start {
                 kept.append(other)
             } else if other.kind == given.kind {
@@ -38,8 +38,8 @@ struct LockTable {
             }
         }
         if lock.kind != .unlocked { kept.append(lock) }
-        counts[given.client, default: 0] += kept.count - former.count
-precondition(count(of: given.client) >= 0, "client \(given.client) has a negative number of locks")
+        counts[given.client, default: 0] += kept.count - previous.count
+        precondition(count(of: given.client) >= 0, "client \(given.client) has a negative number of locks")
         locks[inode] = kept.isEmpty ? nil : kept
     }
 
@@ -53,7 +53,8 @@ precondition(count(of: given.client) >= 0, "client \(given.client) has a negativ
         cancellable[inode] = (cancellable[inode] ?? []).suffix(limit) + [(lock, replaced)]
     }
 
-    /// An owner that asks for a range again has received its last grant there, and so all earlier ones.
+    /// A new request for a range proves that the owner has received its last grant there. That grant and the owner's
+    /// earlier ones can no longer be cancelled.
     mutating func confirmGrants(overlapping lock: FileLock, on inode: InodeNumber) {
         guard let grants = cancellable[inode], let last = grants.lastIndex(where: { lock.replaces($0.lock) }) else {
             return
@@ -62,8 +63,8 @@ precondition(count(of: given.client) >= 0, "client \(given.client) has a negativ
         cancellable[inode] = kept.isEmpty ? nil : kept
     }
 
-    /// Gives an owner what it had before its grant of this range, unless somebody else has taken that since. The later
-    /// grants to its other threads stay.
+    /// Cancels a granted lock, and restores the locks that it replaced. Does nothing if these now conflict with another
+    /// owner. Later grants to the same owner stay.
     mutating func undo(_ range: FileLock, on inode: InodeNumber) {
         guard let grants = cancellable[inode],
             let index = grants.lastIndex(where: { $0.lock.hasOwnerAndRange(of: range) }),
@@ -76,11 +77,11 @@ precondition(count(of: given.client) >= 0, "client \(given.client) has a negativ
         for grant in own.dropFirst() { setCancellable(grant.lock, on: inode) }
     }
 
-    private mutating func restore(_ former: [FileLock], in range: FileLock, on inode: InodeNumber) {
+    private mutating func restore(_ previous: [FileLock], in range: FileLock, on inode: InodeNumber) {
         var release = range
         release.kind = .unlocked
         set(release, on: inode)
-        for var lock in former {
+        for var lock in previous {
             (lock.start, lock.end) = (max(lock.start, range.start), min(lock.end, range.end))
             set(lock, on: inode)
         }

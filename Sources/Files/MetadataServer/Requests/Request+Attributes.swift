@@ -11,32 +11,32 @@ extension Request {
         let rawValue: UInt32
         static let (mode, uid, gid) = (Fields(rawValue: 1), Fields(rawValue: 2), Fields(rawValue: 4))
         static let (modified, accessed, size) = (Fields(rawValue: 8), Fields(rawValue: 0x10), Fields(rawValue: 0x20))
-        static let born = Fields(rawValue: 0x200)
+        static let created = Fields(rawValue: 0x200)
         static let (clearSetIDs, clearSetUID, clearSetGID) = (
             Fields(rawValue: 0x400), Fields(rawValue: 0x2000), Fields(rawValue: 0x4000)
         )
         static let encryption = Fields(rawValue: 0x1800)
-        static let ofOwner: Fields = [.mode, .uid, .gid, .born, .clearSetIDs, .clearSetUID, .clearSetGID]
+        static let ofOwner: Fields = [.mode, .uid, .gid, .created, .clearSetIDs, .clearSetUID, .clearSetGID]
     }
 
     func setattr() throws -> Outcome {
-        let (place, number, former) = try find(message.path)
-        try place.checkWritable()
+        let (resolved, number, previous) = try find(message.path)
+        try resolved.checkWritable()
         let (fields, size) = (
             Fields(rawValue: message.argument(UInt32.self, at: 44)), message.argument(UInt64.self, at: 28)
         )
         guard fields.isDisjoint(with: .encryption) else { throw FileError(EOPNOTSUPP) }
-        var need = Operation.Need(inode: number)
-        if !fields.isDisjoint(with: .ofOwner) { need.fromAll.formUnion([.cacheOwner, .changeOwner]) }
+        var requirement = Operation.Requirement(inode: number)
+        if !fields.isDisjoint(with: .ofOwner) { requirement.fromAll.formUnion([.cacheOwner, .changeOwner]) }
         if !fields.isDisjoint(with: [.modified, .accessed]) {
-            need.fromAll.formUnion([.cacheSize, .changeSize, .write])
+            requirement.fromAll.formUnion([.cacheSize, .changeSize, .write])
         }
         if fields.contains(.size) {
-            guard former.isRegular else { throw FileError(former.isDirectory ? EISDIR : EINVAL) }
+            guard previous.isRegular else { throw FileError(previous.isDirectory ? EISDIR : EINVAL) }
             guard size <= CephMetadataMap.fileSizeLimit else { throw FileError(EFBIG) }
-            need.fromAll.formUnion(.content)
+            requirement.fromAll.formUnion(.content)
         }
-        try core.capabilities.require(need, for: operation)
+        try core.capabilities.require(requirement, for: operation)
         try change(number) { inode in
             if fields.contains(.mode) {
                 inode.mode = inode.type | message.argument(UInt32.self) & 0o7777
@@ -56,45 +56,47 @@ extension Request {
             if fields.contains(.modified) { inode.modified = message.timeArgument(at: 12) }
             if fields.contains(.accessed) { inode.accessed = message.timeArgument(at: 20) }
             if !fields.isDisjoint(with: [.modified, .accessed]) { inode.timeWarp &+= 1 }
-            if fields.contains(.born) { inode.born = message.timeArgument(at: 48) }
+            if fields.contains(.created) { inode.created = message.timeArgument(at: 48) }
         }
-        if fields.contains(.size) { for holder in core.capabilities[number] { holder.noteResize() } }
-        return Outcome(target: place)
+        if fields.contains(.size) { for holder in core.capabilities[number] { holder.recordResize() } }
+        return Outcome(target: resolved)
     }
 
     func setxattr() throws -> Outcome {
-        let (place, number, former) = try find(message.path)
-        try place.checkWritable()
+        let (resolved, number, previous) = try find(message.path)
+        try resolved.checkWritable()
         let (name, flags) = (message.secondPath.text, message.argument(UInt32.self))
         let (mustBeNew, mustExist) = (flags & 1 != 0, flags & 2 != 0 || message.operation == .removexattr)
         let value = message.operation == .removexattr || flags >> 30 != 0 ? nil : message.data
         guard (1...FileLimits.name).contains(name.count) else { throw FileError(ERANGE) }
         if name.starts(with: Bytes("ceph.")) {
-            return try setVirtualAttribute(String(name), to: value.map { String($0) }, at: place, number)
+            return try setVirtualAttribute(String(name), to: value.map { String($0) }, at: resolved, number)
         }
-        var values = try former.attributes.values()
+        var values = try previous.attributes.values()
         if mustBeNew, values[name] != nil { throw FileError(EEXIST) }
         if mustExist, values[name] == nil { throw FileError(ENODATA) }
         if core.isFull, value != nil { throw FileError(ENOSPC) }
         values[name] = value
         let attributes = try ExtendedAttributes(values)
-        try core.capabilities.require(Operation.Need(inode: number, fromOthers: .cacheAttributes), for: operation)
+        try core.capabilities.require(
+            Operation.Requirement(inode: number, fromOthers: .cacheAttributes), for: operation)
         try change(number) { ($0.attributes, $0.attributesVersion) = (attributes, $0.attributesVersion &+ 1) }
-        return Outcome(target: place)
+        return Outcome(target: resolved)
     }
 
-    /// Of Ceph's own attributes, only the quotas of a subvolume can be set.
-    private func setVirtualAttribute(_ name: String, to text: String?, at place: Place, _ number: InodeNumber) throws
+    /// Sets a `ceph.*` attribute. Only the quotas of a subvolume are writable.
+    private func setVirtualAttribute(_ name: String, to text: String?, at resolved: ResolvedPath, _ number: InodeNumber)
+        throws
         -> Outcome
     {
         guard name == "ceph.quota.max_bytes" || name == "ceph.quota.max_files" else {
             throw FileError(text == nil ? ENODATA : EOPNOTSUPP)
         }
-        guard let quota = UInt64(typedSize: text ?? "0") else { throw FileError(EINVAL) }
-        guard place.access.contains(.quotas) else { throw FileError(EACCES) }
+        guard let quota = UInt64(sizeWithUnit: text ?? "0") else { throw FileError(EINVAL) }
+        guard resolved.access.contains(.quotas) else { throw FileError(EACCES) }
         let subvolume = try tree.subvolume(of: number)
         guard number == subvolume.root else {
-            if quota == 0 { return Outcome(target: place) }
+            if quota == 0 { return Outcome(target: resolved) }
             core.environment.log(
                 "\(session.name) has tried to set a quota on \(try core.describe(number)): only the root of a subvolume has one, see `nacre fs subvolume create`"
             )
@@ -105,14 +107,14 @@ extension Request {
         }
         try change(number)
         tree.changedQuotas.insert(subvolume.id)
-        if core.rank > 0 { core.call(rank: 0, RankCall.survey.rawValue, ["sender": "\(core.rank)"]) { _ in } }
-        return Outcome(target: place)
+        if core.rank > 0 { core.call(rank: 0, RankCall.poll.rawValue, ["sender": "\(core.rank)"]) { _ in } }
+        return Outcome(target: resolved)
     }
 }
 
 extension UInt64 {
-    /// A number, perhaps with a unit such as `G` or `GiB`. Clients keep quotas in signed numbers.
-    init?(typedSize text: String) {
+    /// Parses a number with an optional unit such as `G` or `GiB`. It must fit in an `Int64`, as clients require.
+    init?(sizeWithUnit text: String) {
         let digits = text.prefix { $0.isASCII && $0.isNumber }
         guard let count = UInt64(digits), let factor = ByteCount.factor(of: text.dropFirst(digits.count)),
             count <= UInt64(Int64.max) / factor

@@ -34,9 +34,9 @@ extension Request {
     func setLock() throws -> Outcome {
         let (lock, isCancellation) = (try requestedLock(), rule > 2)
         if !isCancellation { operation.lock = (message.path.base, lock) }
-        let (place, number, _) = try find(message.path)
-        // Nothing changes in a snapshot, and its locks must not block the present file.
-        guard place.snapshot == nil else { return Outcome() }
+        let (resolved, number, _) = try find(message.path)
+        // Snapshots are read-only, so their locks always succeed, and never block the live file.
+        guard resolved.snapshot == nil else { return Outcome() }
         if isCancellation { cancel(lock, on: number) } else { try grant(lock, on: number) }
         core.wakeLockRequests(number)
         return Outcome()
@@ -60,7 +60,7 @@ extension Request {
         }
     }
 
-    /// Linux ignores a grant that crosses its cancellation, and would never release that lock.
+    /// Cancels a lock request. If the lock was granted meanwhile, it is undone, because Linux would never release it.
     private func cancel(_ lock: FileLock, on number: InodeNumber) {
         let pending = session.requests.filter { _, other in
             other.lock.map { $0.inode == number && $0.lock.hasOwnerAndRange(of: lock) } ?? false

@@ -12,38 +12,41 @@ extension Request {
 
     private var openFlags: UInt32 { message.argument(UInt32.self) }
 
-    /// The bits that a file needs while it is open.
+    /// The rights that a file needs while it is open.
     var openRights: Rights {
         let mode = openFlags & 3
         return (mode == 1 ? [] : Rights.reading).union(mode == 0 ? [] : Rights.changing)
     }
 
     func open() throws -> Outcome {
-        let place = try resolve(message.path)
-        guard place.target != nil else { return absence(place) }
-        let (number, inode) = try existing(place)
+        let resolved = try resolve(message.path)
+        guard resolved.target != nil else { return negativeLookup(resolved) }
+        let (number, inode) = try existing(resolved)
         let truncates = openFlags & OpenFlag.truncate != 0, writes = truncates || openFlags & 3 != 0
         if openFlags & OpenFlag.directory != 0, !inode.isDirectory, inode.type != S_IFLNK { throw FileError(ENOTDIR) }
         if writes, inode.isDirectory { throw FileError(EISDIR) }
-        if writes, inode.isRegular { try place.checkWritable() }
-        guard core.capabilities.mayGetCapability(session) || session.inodes.contains(number) else { throw FileError(EMFILE) }
+        if writes, inode.isRegular { try resolved.checkWritable() }
+        guard core.capabilities.mayGetCapability(session) || session.inodes.contains(number) else {
+            throw FileError(EMFILE)
+        }
         if truncates, inode.isRegular {
-            try core.capabilities.require(Operation.Need(inode: number, fromAll: .content), for: operation)
+            try core.capabilities.require(Operation.Requirement(inode: number, fromAll: .content), for: operation)
             try change(number) { inode in
                 inode.resize(to: 0)
                 inode.modified = message.time
             }
-            for holder in core.capabilities[number] { holder.noteResize() }
+            for holder in core.capabilities[number] { holder.recordResize() }
         } else {
-            try refresh(place, mask: message.argument(UInt32.self, at: 24))
+            try refresh(resolved, mask: message.argument(UInt32.self, at: 24))
         }
         return Outcome(
-            entry: message.wantsEntry ? place.entry : nil, target: place, opens: inode.isRegular ? openRights : [])
+            entry: message.wantsEntry ? resolved.entry : nil, target: resolved, opens: inode.isRegular ? openRights : []
+        )
     }
 
     func create() throws -> Outcome {
-        let place = try resolve(message.path)
-        if place.target != nil, openFlags & OpenFlag.exclusive == 0 { return try open() }
+        let resolved = try resolve(message.path)
+        if resolved.target != nil, openFlags & OpenFlag.exclusive == 0 { return try open() }
         // The stripe unit, the stripe count, the object size and the pool; 0 or -1 for the default.
         let layout = [
             UInt32(FileLimits.objectSize), 1, UInt32(FileLimits.objectSize),
@@ -55,7 +58,7 @@ extension Request {
             }
         }
         guard core.capabilities.mayGetCapability(session) else { throw FileError(EMFILE) }
-        var outcome = try make(newInode(S_IFREG | message.argument(UInt32.self, at: 4) & 0o7777), at: place)
+        var outcome = try make(newInode(S_IFREG | message.argument(UInt32.self, at: 4) & 0o7777), at: resolved)
         (outcome.opens, outcome.extra) = (openRights, Self.created(outcome.target?.target ?? .none))
         return outcome
     }
@@ -70,7 +73,7 @@ extension Request {
             inode.linkTarget = message.secondPath.text
             inode.size = UInt64(inode.linkTarget.count)
             guard inode.linkTarget.count < FileLimits.linkTarget else { throw FileError(ENAMETOOLONG) }
-            // Linux rejects a reply whose target ends before its length.
+            // Linux rejects a reply whose link target contains a zero byte.
             guard !inode.linkTarget.array.contains(0) else { throw FileError(EINVAL) }
         default:
             let type = mode & S_IFMT == 0 ? S_IFREG : mode & S_IFMT
@@ -85,32 +88,32 @@ extension Request {
         Inode(mode: mode, uid: message.uid, gid: message.gid, time: message.time)
     }
 
-    private func make(_ new: Inode, at place: Place) throws -> Outcome {
-        guard place.target == nil else { throw FileError(EEXIST) }
-        let directory = try place.writableDirectory(), parent = try tree.existingInode(directory)
+    private func make(_ new: Inode, at resolved: ResolvedPath) throws -> Outcome {
+        guard resolved.target == nil else { throw FileError(EEXIST) }
+        let directory = try resolved.writableDirectory(), parent = try tree.existingInode(directory)
         let subvolume = try tree.subvolume(of: directory)
         if subvolume.quotaFiles > 0, try tree.usage(of: subvolume.id).files >= subvolume.quotaFiles {
             throw FileError(EDQUOT)
         }
         try core.capabilities.require(.entries(of: directory), for: operation)
         var inode = new
-        // The first attributes, such as inherited ACLs.
+        // The initial extended attributes, such as inherited ACLs.
         guard let values = try? ExtendedAttributes.values(in: message.data) else { throw FileError(EINVAL) }
         inode.attributes = try ExtendedAttributes(values)
         if parent.mode & S_ISGID != 0 {
             inode.gid = parent.gid
             if inode.isDirectory { inode.mode |= S_ISGID }
         }
-        var made = place
-        made.target = try core.create(inode, as: place.name, in: directory, by: operation)
+        var made = resolved
+        made.target = try core.create(inode, as: resolved.name, in: directory, by: operation)
         return Outcome(entry: made, target: made, offered: [.changeOwner, .changeSize])
     }
 
     func link() throws -> Outcome {
         let (source, number, inode) = try find(message.secondPath)
-        var place = try resolve(message.path)
-        guard place.target == nil else { throw FileError(EEXIST) }
-        let directory = try place.writableDirectory()
+        var resolved = try resolve(message.path)
+        guard resolved.target == nil else { throw FileError(EEXIST) }
+        let directory = try resolved.writableDirectory()
         try source.checkWritable()
         guard !inode.isDirectory else { throw FileError(EPERM) }
         guard isInSameSubvolume(number, directory) else { throw FileError(EXDEV) }
@@ -119,9 +122,9 @@ extension Request {
         guard !core.isFull else { throw FileError(ENOSPC) }
         try core.capabilities.require(.entries(of: directory), .links(of: number), for: operation)
         try change(number) { $0.links += 1 }
-        try core.addEntry(place.name, in: directory, for: number, at: message.time, by: operation)
-        place.target = number
-        return Outcome(entry: place, target: place)
+        try core.addEntry(resolved.name, in: directory, for: number, at: message.time, by: operation)
+        resolved.target = number
+        return Outcome(entry: resolved, target: resolved)
     }
 
     /// Only `fs subvolume rm` removes the root of a subvolume.
@@ -134,20 +137,20 @@ extension Request {
     }
 
     func unlink() throws -> Outcome {
-        let (place, number, inode) = try find(message.path), directory = try place.writableDirectory()
+        let (resolved, number, inode) = try find(message.path), directory = try resolved.writableDirectory()
         try checkRemovable(number, inode, from: directory, asDirectory: message.operation == .rmdir)
         try core.capabilities.require(.entries(of: directory), .links(of: number), for: operation)
-        try core.removeEntry(place.name, in: directory, of: number, at: message.time, by: operation)
-        return Outcome(entry: place)
+        try core.removeEntry(resolved.name, in: directory, of: number, at: message.time, by: operation)
+        return Outcome(entry: resolved)
     }
 
     func rename() throws -> Outcome {
         let (source, number, inode) = try find(message.secondPath)
-        var place = try resolve(message.path)
-        let (from, to) = (try source.writableDirectory(), try place.writableDirectory())
-        guard place.target != number else {
-            try keepNamesOfReplacedFile()
-            return Outcome(entry: place, target: place)
+        var resolved = try resolve(message.path)
+        let (from, to) = (try source.writableDirectory(), try resolved.writableDirectory())
+        guard resolved.target != number else {
+            try invalidateCachedNames()
+            return Outcome(entry: resolved, target: resolved)
         }
         guard isInSameSubvolume(number, from) else { throw FileError(EBUSY) }
         guard isInSameSubvolume(from, to) else { throw FileError(EXDEV) }
@@ -156,34 +159,38 @@ extension Request {
         {
             throw FileError(EINVAL)
         }
-        if inode.isDirectory { try checkNoPlacement(below: number) }
+        if inode.isDirectory { try checkNoRemoteSubvolume(below: number) }
         var hasOtherNames = false
-        if place.target != nil {
-            let replaced = try existing(place)
+        if resolved.target != nil {
+            let replaced = try existing(resolved)
             try checkRemovable(replaced.number, replaced.inode, from: to, asDirectory: inode.isDirectory)
             hasOtherNames = replaced.inode.links > 1
         }
         try core.capabilities.require(
-            .entries(of: from), .entries(of: to), .links(of: number), .links(of: place.target ?? number), for: operation
+            .entries(of: from), .entries(of: to), .links(of: number), .links(of: resolved.target ?? number),
+            for: operation
         )
-        if hasOtherNames { try keepNamesOfReplacedFile() }
-        if let replaced = place.target {
-            try core.removeEntry(place.name, in: to, of: replaced, at: message.time, by: operation)
+        if hasOtherNames { try invalidateCachedNames() }
+        if let replaced = resolved.target {
+            try core.removeEntry(resolved.name, in: to, of: replaced, at: message.time, by: operation)
         }
         try core.removeEntry(source.name, in: from, of: number, unlinks: false, at: message.time, by: operation)
-        try core.addEntry(place.name, in: to, for: number, at: message.time, by: operation)
-        place.target = number
-        return Outcome(entry: place, target: place)
+        try core.addEntry(resolved.name, in: to, for: number, at: message.time, by: operation)
+        resolved.target = number
+        return Outcome(entry: resolved, target: resolved)
     }
 
-    /// After a rename, libcephfs takes all names of the former target for removed, in any directory.
-    private func keepNamesOfReplacedFile() throws { if !session.isLinux { try core.capabilities.revokeCachedNames(of: session) } }
+    /// After a rename, libcephfs wrongly treats all hard links to the replaced file as removed.
+    private func invalidateCachedNames() throws {
+        if !session.isLinux { try core.capabilities.revokeCachedNames(of: session) }
+    }
 
-    /// Other ranks check keys against the paths that their subvolumes had when they got them.
-    private func checkNoPlacement(below directory: InodeNumber) throws {
-        guard !tree.placements.isEmpty, tree.subvolumeID(of: directory) == 0,
+    /// Refuses to rename an ancestor of a subvolume on another rank. That rank checks access against its own copy of
+    /// the path.
+    private func checkNoRemoteSubvolume(below directory: InodeNumber) throws {
+        guard !tree.assignments.isEmpty, tree.subvolumeID(of: directory) == 0,
             let path = try tree.path(of: directory)?.map(\.array),
-            let found = tree.placements.values.first(where: { $0.state == .named && $0.path.starts(with: path) })
+            let found = tree.assignments.values.first(where: { $0.state == .named && $0.path.starts(with: path) })
         else { return }
         core.environment.log(
             "\(session.name) has tried to rename \(try core.describe(directory)): first pin subvolume '\(found.name)' to rank 0"
@@ -201,43 +208,45 @@ extension Request {
             guard names[0].count <= FileLimits.name else { throw FileError(ENAMETOOLONG) }
             return Name(text)
         }
-        var (place, directory, _) = try find(.init(message.path.base))
+        var (resolved, directory, _) = try find(.init(message.path.base))
         var subvolume = try tree.subvolume(of: directory)
-        guard place.access.isSuperset(of: [.write, .snapshots]) else { throw FileError(EPERM) }
+        guard resolved.access.isSuperset(of: [.write, .snapshots]) else { throw FileError(EPERM) }
         guard directory == subvolume.root else {
             core.environment.log(
                 "\(session.name) has tried to change snapshots in \(try core.describe(directory)): only the root of a subvolume has them, see `nacre fs subvolume create`"
             )
             throw FileError(EPERM)
         }
-        // The number of values for the snapshot. Only commands can set any.
+        // Refuse custom snapshot metadata, which only commands can set.
         guard message.data.number(at: 6, bytes: 4) == 0 else { throw FileError(EOPNOTSUPP) }
         let given = try name(in: message.path)
         switch message.operation {
-        case .makeSnapshot: place.snapshot = try core.snapshots.takeSnapshot(given, of: subvolume, by: operation)
+        case .makeSnapshot: resolved.snapshot = try core.snapshots.takeSnapshot(given, of: subvolume, by: operation)
         case .removeSnapshot:
             try core.snapshots.removeSnapshot(given, of: subvolume, by: operation)
-            // libcephfs would take the directory in the reply for the one that was removed.
+            // Reply without an inode, because libcephfs would treat that inode as the removed directory.
             return Outcome(realm: subvolume.id)
         default:
-            let former = try name(in: message.secondPath)
+            let previous = try name(in: message.secondPath)
             guard message.secondPath.base == directory else { throw FileError(EXDEV) }
-            guard let index = subvolume.snapshots.firstIndex(where: { $0.name == former }) else {
+            guard let index = subvolume.snapshots.firstIndex(where: { $0.name == previous }) else {
                 throw FileError(ENOENT)
             }
             guard !subvolume.snapshots.contains(where: { $0.name == given }) else { throw FileError(EEXIST) }
             subvolume.snapshots[index].name = given
             try tree.put(subvolume)
-            place.snapshot = subvolume.snapshots[index]
+            resolved.snapshot = subvolume.snapshots[index]
         }
-        return Outcome(target: place, realm: subvolume.id)
+        return Outcome(target: resolved, realm: subvolume.id)
     }
 }
 
 extension Inode {
-    /// Changes the size. If objects may have data beyond it, they need a cut.
+    /// Changes the size, and schedules a truncation if objects may have data beyond it.
     mutating func resize(to new: UInt64) {
-        if new < size { (truncateSequence, truncateSize, needsCut) = (truncateSequence &+ 1, new, new < reach) }
+        if new < size {
+            (truncateSequence, truncateSize, needsTruncation) = (truncateSequence &+ 1, new, new < maxSize)
+        }
         size = new
     }
 }

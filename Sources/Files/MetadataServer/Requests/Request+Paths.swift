@@ -4,20 +4,20 @@ import FileWire
 import Glibc
 import Wire
 
-/// Where a path ends.
-struct Place {
-    /// The directory and the last name; nil if the path has no name.
+/// The result of a path lookup.
+struct ResolvedPath {
+    /// The parent directory and the last component. `directory` is nil for an empty path.
     var directory: InodeNumber?
     var name = Bytes.empty
     /// Nil if the directory has no such name.
     var target: InodeNumber?
     var snapshot: Subvolume.Snapshot?
-    /// What the client's key allows there, and in the directory.
+    /// What the client's key allows on the target and on its parent directory.
     var access: Access
     var directoryAccess: Access
 
-    /// This place, if the client may see its directory.
-    var entry: Place? { directory != nil && directoryAccess.contains(.read) ? self : nil }
+    /// `self` if the reply may include the dentry, which needs read access to the parent directory.
+    var entry: ResolvedPath? { directory != nil && directoryAccess.contains(.read) ? self : nil }
 
     /// Throws unless the client may change the target.
     func checkWritable() throws {
@@ -35,27 +35,27 @@ struct Place {
 }
 
 extension Request {
-    /// Follows a path. Rights are checked first, so that errors tell nothing about names outside the key's paths.
-    func resolve(_ path: FileRequest.Path) throws -> Place {
+    /// Resolves a path. It checks access first, so that errors reveal nothing outside the key's paths.
+    func resolve(_ path: FileRequest.Path) throws -> ResolvedPath {
         var (names, inode) = (path.names[...], try tree.existingInode(path.base))
-        // Its purge may have begun.
+        // The inode is unlinked and closed, so its purge may have started.
         if inode.links == 0, core.capabilities[path.base].isEmpty { throw FileError(ESTALE) }
-        var place = try rights(to: names, below: path.base, inode)
-        guard place.access.contains(.read) else { throw FileError(EACCES) }
+        var resolved = try rights(to: names, below: path.base, inode)
+        guard resolved.access.contains(.read) else { throw FileError(EACCES) }
         try checkState(of: path.base, entering: !names.isEmpty)
         while let name = names.popFirst() {
-            guard let current = place.target else { throw FileError(ENOENT) }
-            if current != path.base || place.snapshot != nil {
-                inode = try tree.existingInode(current, at: place.snapshot?.generation)
+            guard let current = resolved.target else { throw FileError(ENOENT) }
+            if current != path.base || resolved.snapshot != nil {
+                inode = try tree.existingInode(current, at: resolved.snapshot?.generation)
                 try checkState(of: current, entering: true)
             }
             guard inode.isDirectory else { throw FileError(ENOTDIR) }
             guard name.count <= FileLimits.name else { throw FileError(ENAMETOOLONG) }
             if !name.isEmpty {
-                (place.directory, place.name) = (current, name)
-                place.target = try tree.entry(name, in: current, at: place.snapshot?.generation)?.inode
-                if place.snapshot != nil, let found = place.target, !isInSameSubvolume(found, current) {
-                    place.target = nil
+                (resolved.directory, resolved.name) = (current, name)
+                resolved.target = try tree.entry(name, in: current, at: resolved.snapshot?.generation)?.inode
+                if resolved.snapshot != nil, let found = resolved.target, !isInSameSubvolume(found, current) {
+                    resolved.target = nil
                 }
             } else if let wanted = names.popFirst() {
                 guard
@@ -64,22 +64,23 @@ extension Request {
                     }),
                     try tree.inode(current, at: snapshot.generation) != nil
                 else { throw FileError(ENOENT) }
-                (place.directory, place.snapshot) = (nil, snapshot)
+                (resolved.directory, resolved.snapshot) = (nil, snapshot)
             }
         }
-        return place
+        return resolved
     }
 
     /// Like `resolve`, but the target must exist.
-    func find(_ path: FileRequest.Path) throws -> (place: Place, number: InodeNumber, inode: Inode) {
-        let place = try resolve(path), (number, inode) = try existing(place)
-        return (place, number, inode)
+    func find(_ path: FileRequest.Path) throws -> (resolved: ResolvedPath, number: InodeNumber, inode: Inode) {
+        let resolved = try resolve(path), (number, inode) = try existing(resolved)
+        return (resolved, number, inode)
     }
 
-    func existing(_ place: Place) throws -> (number: InodeNumber, inode: Inode) {
-        guard let number = place.target else { throw FileError(ENOENT) }
-        guard let inode = try tree.inode(number, at: place.snapshot?.generation) ?? core.stub(of: number)?.inode else {
-            tree.reportDamage("a name in directory \(place.directory ?? .none) has no inode")
+    func existing(_ resolved: ResolvedPath) throws -> (number: InodeNumber, inode: Inode) {
+        guard let number = resolved.target else { throw FileError(ENOENT) }
+        guard let inode = try tree.inode(number, at: resolved.snapshot?.generation) ?? core.stub(of: number)?.inode
+        else {
+            tree.reportDamage("a name in directory \(resolved.directory ?? .none) has no inode")
             throw FileError(EIO)
         }
         return (number, inode)
@@ -89,7 +90,8 @@ extension Request {
         tree.subvolumeID(of: one) == tree.subvolumeID(of: other)
     }
 
-    /// Only the root of an unfinished clone can be seen, and only the open files of a removed subvolume.
+    /// In an unfinished clone, clients can access only the root. In a removed subvolume, they can access only their
+    /// open files.
     func checkState(of number: InodeNumber, entering: Bool) throws {
         let subvolume = try tree.subvolume(of: number)
         switch subvolume.state {
@@ -101,24 +103,27 @@ extension Request {
         }
     }
 
-    private func rights(to names: ArraySlice<Bytes>, below base: InodeNumber, _ inode: Inode) throws -> Place {
-        if let uniform = session.uniformAccess { return Place(target: base, access: uniform, directoryAccess: uniform) }
+    private func rights(to names: ArraySlice<Bytes>, below base: InodeNumber, _ inode: Inode) throws -> ResolvedPath {
+        if let uniform = session.uniformAccess {
+            return ResolvedPath(target: base, access: uniform, directoryAccess: uniform)
+        }
         guard let grants = session.grants else { throw FileError(EACCES) }
         let known = try tree.path(of: base)
         var access = grants.access(to: try known ?? tree.path(of: try tree.subvolume(of: base).root) ?? [])
-        // A file stays open when it is renamed or unlinked, and a directory when it is removed.
+        // A client keeps its access to a file that was renamed or unlinked, and to a directory that was removed.
         if !inode.isDirectory || known == nil, let capability = core.capabilities[base, session] {
             access.formUnion(capability.mayWrite ? [.read, .write] : .read)
         }
         guard var path = known, inode.isDirectory else {
-            return Place(target: base, access: access, directoryAccess: access)
+            return ResolvedPath(target: base, access: access, directoryAccess: access)
         }
-        // An empty name and the one after it choose a snapshot.
+        // An empty component stands for `.snap`, and the next one names the snapshot. Skip both.
         var isSnapshotName = false
         for name in names {
             if !name.isEmpty, !isSnapshotName { path.append(name) }
             isSnapshotName = name.isEmpty && !isSnapshotName
         }
-        return Place(target: base, access: grants.access(to: path), directoryAccess: grants.access(to: path.dropLast()))
+        return ResolvedPath(
+            target: base, access: grants.access(to: path), directoryAccess: grants.access(to: path.dropLast()))
     }
 }

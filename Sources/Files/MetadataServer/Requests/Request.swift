@@ -4,7 +4,7 @@ import FileWire
 import Glibc
 import Wire
 
-/// A client's request, as one attempt to execute it sees it. Its extensions have the operations.
+/// One attempt to execute a client's request. The extensions implement the operations.
 struct Request {
     let core: MetadataCore
     let session: Session
@@ -16,10 +16,10 @@ struct Request {
     /// What the reply says.
     struct Outcome {
         var errno: Int32 = 0
-        /// The place whose directory and name are in the reply, and the one whose inode is.
-        var entry: Place?
-        var target: Place?
-        /// The bits that the open file needs, and those that a new inode gets unasked.
+        /// The dentry and the inode to include in the reply.
+        var entry: ResolvedPath?
+        var target: ResolvedPath?
+        /// The rights that the open file needs, and the extra rights for a newly created inode.
         var opens: Rights = []
         var offered: Rights = []
         var extra = Bytes.empty
@@ -34,51 +34,53 @@ struct Request {
         let earlier =
             message.code & 0x1000 != 0 || message.operation == .open
             ? try core.sessions.completion(.request, of: session, tid: message.tid) : nil
-        let outcome = try earlier.map(repeated) ?? perform()
+        let outcome = try earlier.map(replayedOutcome) ?? perform()
         var reply = FileReply(errno: outcome.errno)
-        if let place = outcome.entry, let directory = place.directory {
-            reply.entry = (try core.view(of: directory, at: place.snapshot), place.name)
+        if let resolved = outcome.entry, let directory = resolved.directory {
+            reply.entry = (try core.view(of: directory, at: resolved.snapshot), resolved.name)
         }
-        if let place = outcome.target, let number = place.target {
-            reply.target = try core.view(of: number, at: place.snapshot)
+        if let resolved = outcome.target, let number = resolved.target {
+            reply.target = try core.view(of: number, at: resolved.snapshot)
             reply.target?.totals = try operation.totals?.get()
         }
-        // Nothing below needs rows that may not be in memory.
+        // No cache miss can restart the operation after this point.
         if earlier == nil, !operation.changed.isEmpty || outcome.realm != nil {
             try core.sessions.recordCompletion(
                 .request, of: session, tid: message.tid, oldest: message.oldestTid,
                 result: reply.target?.number ?? .none)
         }
-        core.capabilities.dropNeeds(of: operation)
+        core.capabilities.clearRequirements(of: operation)
         if let realm = outcome.realm { core.snapshots.announceSnapshots(of: realm) }
-        try answer(reply, outcome)
+        try respond(reply, outcome)
     }
 
-    private func answer(_ bare: FileReply, _ outcome: Outcome) throws {
+    private func respond(_ bare: FileReply, _ outcome: Outcome) throws {
         var reply = bare
         for number in operation.changed { core.capabilities[number, session]?.lastChange = core.now }
-        // `Fx` lets a client keep the names of a directory that it changes. Snapshots would wait for a reader who had it.
+        // `Fx` lets a client keep its cached entries while it changes a directory. Readers do not get it, because
+        // snapshots would have to wait for them.
         let forDirectories: Rights = operation.changed.isEmpty ? [] : .changeSize
-        if var entry = reply.entry, let place = outcome.entry {
-            // Linux takes only the target's realm from a reply, and a new capability needs its realm.
+        if var entry = reply.entry, let resolved = outcome.entry {
+            // A new capability needs its snap realm, but Linux reads only the target's realm from a reply.
             let hasRealm = reply.target.map { $0.isStub || $0.subvolume.id == entry.directory.subvolume.id } ?? true
             try core.capabilities.issue(
-                &entry.directory, to: session, mayWrite: place.directoryAccess.contains(.write),
+                &entry.directory, to: session, mayWrite: resolved.directoryAccess.contains(.write),
                 offered: forDirectories,
                 mayAdd: hasRealm)
             reply.entry = entry
         }
-        if var target = reply.target, let place = outcome.target {
+        if var target = reply.target, let resolved = outcome.target {
             let offered = target.inode.isDirectory ? forDirectories : outcome.offered
             try core.capabilities.issue(
-                &target, to: session, mayWrite: place.access.contains(.write), opens: outcome.opens, offered: offered,
+                &target, to: session, mayWrite: resolved.access.contains(.write), opens: outcome.opens,
+                offered: offered,
                 forced: outcome.listing?.isInHashOrder == true ? .cacheSize : [])
             reply.target = target
         }
         reply.extra = try outcome.listing.map(encode) ?? outcome.extra
         for number in operation.changed where number != reply.target?.number && number != reply.entry?.directory.number
         {
-            try core.capabilities.reconsider(number, informing: session)
+            try core.capabilities.updateGrants(number, informing: session)
         }
         core.capabilities.announceQuotas()
         core.links.send(reply.message(to: message, from: core.rank), over: session.link)
@@ -107,14 +109,14 @@ struct Request {
         }
     }
 
-    /// A former server has executed the request. Without an inode in the reply, the client looks the name up.
-    private func repeated(_ result: InodeNumber) throws -> Outcome {
+    /// The reply to a request that a previous server has executed. If it has no inode, the client does a lookup.
+    private func replayedOutcome(_ result: InodeNumber) throws -> Outcome {
         guard message.operation == .create || message.operation == .open else { return Outcome() }
-        let place: Place
-        do { place = try resolve(message.path) } catch is FileError { return Outcome() }
-        guard place.target == result else { return Outcome() }
+        let resolved: ResolvedPath
+        do { resolved = try resolve(message.path) } catch is FileError { return Outcome() }
+        guard resolved.target == result else { return Outcome() }
         return Outcome(
-            entry: place.entry, target: place, opens: openRights,
+            entry: resolved.entry, target: resolved, opens: openRights,
             extra: message.operation == .create ? Self.created(result) : .empty)
     }
 
@@ -127,21 +129,23 @@ struct Request {
 
 extension MetadataCore {
     func begin(_ message: FileRequest, of session: Session) {
-precondition(state == .active, "a request begins in state \(state)")
+        precondition(state == .active, "a request begins in state \(state)")
         capabilities.apply(message.releases, of: session)
         guard session.requests[message.tid] == nil else { return }
         let progress = ListingProgress()
         let operation = Operation(for: session) { [self] operation in
             switch try route(message, of: session, operation) {
-            case .elsewhere(let owner): links.send(message.forward(to: owner), over: session.link)
-            case .here(let local):
+            case .remote(let owner): links.send(message.forward(to: owner), over: session.link)
+            case .local(let local):
                 try Request(core: self, session: session, message: local, operation: operation, progress: progress)
                     .execute()
             }
         } then: { [self] error in
             session.requests[message.tid] = nil
-            answeredRequests += 1
-            if let error { links.send(FileReply(errno: error.errno).message(to: message, from: rank), over: session.link) }
+            completedRequests += 1
+            if let error {
+                links.send(FileReply(errno: error.errno).message(to: message, from: rank), over: session.link)
+            }
         }
         (session.requests[message.tid], operation.arrival) = (operation, now)
         scheduler.run(operation)

@@ -12,26 +12,26 @@ final class Link {
     /// The `mds` capability of the client's newest ticket.
     var capability: String
     var connection: SessionID?
-    /// The numbers of the last messages.
+    /// The sequence numbers of the last outgoing and incoming messages.
     var (queued, received): (UInt64, UInt64) = (0, 0)
     /// The number of the last message that has reached the client.
     var acknowledged: UInt64 = 0
     var unacknowledged: Deque<CephMessage> = []
     /// The messages that open or keep a session, which are handled even during a takeover.
     var control: Deque<CephMessage> = []
-    /// Called once these are handled.
+    /// Called when `control` has been drained.
     var afterControl: (() -> Void)?
-    /// All others. They are handled in order.
+    /// All other incoming messages, in order.
     var inbox: Deque<CephMessage> = []
     /// The bytes of all these queues, and of the messages that wait for the log.
     var queuedBytes = 0
     var isDraining = false
     var isPaused = false
     var isClosed = false
-    var heard: UInt64
+    var lastHeard: UInt64
 
     init(_ client: CephClient, capability: String, now: UInt64) {
-        (self.client, self.capability, heard) = (client, capability, now)
+        (self.client, self.capability, lastHeard) = (client, capability, now)
     }
 }
 
@@ -72,15 +72,15 @@ final class LinkTable: ServerComponent {
     func shutdown() { (links, connections) = ([:], [:]) }
 
     /// Treats all clients as if they had just sent a message.
-    func resetSilence() { for link in links.values { link.heard = now } }
+    func resetSilence() { for link in links.values { link.lastHeard = now } }
 
-    /// Reading from a client pauses while so many of its messages wait.
+    /// The server stops reading from a client while its inbox has this many messages.
     private static let inboxLimit = 4096
 
     /// Resumes the client's link on a new connection, or replaces it with a new link.
     func open(_ connection: SessionID, by client: CephClient, capability: String) -> Link {
-        let former = links[client.number]
-        if let resumed = client.resumesAfter, let link = former {
+        let previous = links[client.number]
+        if let resumed = client.resumesAfter, let link = previous {
             detachSocket(of: link)
             (link.connection, link.capability, link.isPaused) = (connection, capability, false)
             connections[connection] = link
@@ -88,7 +88,7 @@ final class LinkTable: ServerComponent {
             for message in link.unacknowledged { environment.send(message, to: connection) }
             return link
         }
-        if let former { close(former) }
+        if let previous { close(previous) }
         let link = Link(client, capability: capability, now: now)
         (link.connection, links[client.number], connections[connection]) = (connection, link, link)
         return link
@@ -130,8 +130,10 @@ final class LinkTable: ServerComponent {
         link.queued += 1
         store.whenDurable { [self, sequence = link.queued] in
             guard !link.isClosed else { return }
-            precondition(sequence == (link.unacknowledged.last?.sequence ?? link.acknowledged) + 1, "message \(sequence) to \(link.client.name) is out of order")
-var numbered = message
+            precondition(
+                sequence == (link.unacknowledged.last?.sequence ?? link.acknowledged) + 1,
+                "message \(sequence) to \(link.client.name) is out of order")
+            var numbered = message
             (numbered.sequence, numbered.acknowledged) = (sequence, link.received)
             link.unacknowledged.append(numbered)
             if let connection = link.connection { environment.send(numbered, to: connection) }
@@ -141,19 +143,21 @@ var numbered = message
     func received(_ message: CephMessage, from connection: SessionID) {
         guard let link = connections[connection] else { return }
         acknowledged(message.acknowledged, by: connection)
-        link.heard = now
+        link.lastHeard = now
         guard message.sequence > link.received else { return }
         link.received = message.sequence
         switch CephMessage.Kind(rawValue: message.kind) {
         case .session where (try? SessionMessage(message))?.operation == .requestClose: link.inbox.append(message)
         case .session, .reconnect, .managerCommand: link.control.append(message)
         case .fileRequest, .capability, .release: link.inbox.append(message)
-        // Metrics, and leases on names, which this server never grants.
+        // Ignore metrics and dentry leases. This server grants no leases.
         default: return
         }
         link.queuedBytes += message.queuedBytes
-        guard link.queuedBytes <= limits.queuedBytes else { return delegate.abandon(link, "too many of its messages wait") }
-        // During a takeover, the reconnect message is still to come.
+        guard link.queuedBytes <= limits.queuedBytes else {
+            return delegate.abandon(link, "too many of its messages wait")
+        }
+        // Never pause during a takeover, because the reconnect message may not have been read yet.
         if isActive, link.inbox.count >= Self.inboxLimit { setPaused(true, link) }
         drainSoon(link)
     }
@@ -170,16 +174,18 @@ var numbered = message
         scheduler.addTask { [self] in drain(link) }
     }
 
-    /// Handles one message, so that clients take turns.
+    /// Handles one message at a time, so that clients are served round-robin.
     private func drain(_ link: Link) {
-precondition(link.isDraining && link.queuedBytes >= 0, "the link to \(link.client.name) is inconsistent")
+        precondition(link.isDraining && link.queuedBytes >= 0, "the link to \(link.client.name) is inconsistent")
         let isControl = !link.control.isEmpty
         if !isControl { link.afterControl.take()?() }
         guard let message = link.control.first ?? (isActive ? link.inbox.first : nil) else {
             link.isDraining = false
             return setPaused(false, link)
         }
-        guard link.queuedBytes <= limits.queuedBytes else { return delegate.abandon(link, "it does not read its messages") }
+        guard link.queuedBytes <= limits.queuedBytes else {
+            return delegate.abandon(link, "it does not read its messages")
+        }
         do {
             try delegate.handle(message, from: link)
         } catch let missing as RowsNotLoaded {

@@ -4,15 +4,15 @@ import FileStore
 import FileWire
 import Wire
 
-/// Deals with silent clients. A client stops trusting its cache one session timeout after its last renewal. So the server
-/// can then take the bits for caching without a confirmation, and the session is stale. The client reads these revocations
-/// before the reply to its next renewal. Only an eviction can take the bits for changes.
+/// Handles silent clients. A client stops trusting its cache one session timeout after its last renewal. The server can
+/// then revoke caching rights without a confirmation, which makes the session stale. The client receives these
+/// revocations before its session is renewed. Revoking write rights from a silent client needs an eviction.
 extension MetadataCore {
-    /// A client that is in nobody's way is evicted after so long a silence.
+    /// A silent client that blocks nobody is evicted after this time.
     private static let idleTimeout: UInt64 = 86_400_000
 
-    /// The same for one that is stale, or has something that others wait for. It also applies if its socket is closed:
-    /// then it has probably ended, and would hold up the next takeover.
+    /// The eviction timeout for a silent client that is stale, blocks others, or has no socket. A client without a
+    /// socket has probably died, and would delay the next takeover.
     var staleTimeout: UInt64 { max(sessionTimeout, 300_000) }
 
     /// Blocklists a client, and then ends its session.
@@ -32,14 +32,14 @@ extension MetadataCore {
     /// Evicts the clients that somebody else has blocklisted.
     package func evictBlocklisted() {
         guard limits.omittedRule != .endBlocklistedSessions else { return }
-        for session in sessions.sortedByID where CephAddress(session.record.address).map(environment.isBlocklisted) == true
-        {
+        for session in sessions.sortedByID
+        where CephAddress(session.record.address).map(environment.isBlocklisted) == true {
             if session.afterEviction == nil { evict(session, "it is blocklisted") }
         }
     }
 
-    /// For how long a client has sent nothing although it could.
-    func silence(of session: Session) -> UInt64 { session.link.map { $0.isPaused ? 0 : now - $0.heard } ?? 0 }
+    /// The time since the client's last message. It is 0 while the server does not read from the client.
+    func silence(of session: Session) -> UInt64 { session.link.map { $0.isPaused ? 0 : now - $0.lastHeard } ?? 0 }
 
     private func hasTimedOut(_ session: Session) -> Bool {
         silence(of: session) >= (limits.omittedRule == .awaitSessionTimeout ? sessionTimeout / 3 : sessionTimeout)
@@ -52,7 +52,7 @@ extension MetadataCore {
     /// Call it once a second.
     func watchSessions() {
         sessions.expireClosedTokens()
-        // The clients may be waiting for this server.
+        // While the server itself is stalled, silence is not the clients' fault.
         if !store.hasLease || store.stallMilliseconds > 1000 { links.resetSilence() }
         let late = capabilities.revoking.filter { hasTimedOut($0.session) }
         for capability in late.sorted(by: { ($0.session.id, $0.inode) < ($1.session.id, $1.inode) }) {
@@ -60,16 +60,17 @@ extension MetadataCore {
         }
         let lockHolders = Set(locks.awaitedClients)
         for session in sessions.sortedByID where session.afterEviction == nil {
-            let isInTheWay = session.isStale || session.link?.connection == nil || lockHolders.contains(session.id)
-            if absent.contains(session.id) {
+            let blocksOthers = session.isStale || session.link?.connection == nil || lockHolders.contains(session.id)
+            if awaitedClients.contains(session.id) {
                 if now >= reconnectDeadline { evict(session, "it has not reconnected") }
-            } else if silence(of: session) >= (isInTheWay ? staleTimeout : Self.idleTimeout) {
+            } else if silence(of: session) >= (blocksOthers ? staleTimeout : Self.idleTimeout) {
                 evictSilent(session)
             } else if session.isStale {
-                resumeIfInformed(session)
+                resumeIfCaughtUp(session)
             } else if session.inodes.count > capabilities.recallThreshold {
                 var recall = SessionMessage(.recall)
-                recall.capabilityLimit = UInt32(max(capabilities.recallThreshold / 5 * 4, session.inodes.count - 50_000))
+                recall.capabilityLimit = UInt32(
+                    max(capabilities.recallThreshold / 5 * 4, session.inodes.count - 50_000))
                 links.send(recall.message, over: session.link)
             }
         }
@@ -86,17 +87,18 @@ extension MetadataCore {
             return evictSilent(session)
         }
         if !session.isStale { setStale(true, session) }
-        session.lastEnforced = session.link?.queued ?? 0
-        capabilities.confirm(capability, capability.meant, asOf: capability.sequence)
-        capabilities.settle(capability.inode)
+        session.lastForcedRevocation = session.link?.queued ?? 0
+        capabilities.confirm(capability, capability.granted, asOf: capability.sequence)
+        capabilities.wakeWaiters(capability.inode)
     }
 
     /// A session is stale until its client has received all revocations.
-    private func resumeIfInformed(_ session: Session) {
-        guard let link = session.link, link.acknowledged >= session.lastEnforced, silence(of: session) < sessionTimeout
+    private func resumeIfCaughtUp(_ session: Session) {
+        guard let link = session.link, link.acknowledged >= session.lastForcedRevocation,
+            silence(of: session) < sessionTimeout
         else { return }
         setStale(false, session)
-        capabilities.review { $0.session === session && !$0.meant.isSuperset(of: $0.wanted) }
+        capabilities.scheduleReview { $0.session === session && !$0.granted.isSuperset(of: $0.wanted) }
     }
 
     private func setStale(_ isStale: Bool, _ session: Session) {

@@ -14,16 +14,20 @@ extension MetadataCore: LinkDelegate {
     /// A client has connected, or resumes its link. `capability` is the `mds` capability of its key.
     package func opened(_ connection: SessionID, by client: CephClient, capability: String) {
         let link = links.open(connection, by: client, capability: capability)
-        if let session = sessions.session(of: link) { adoptGrants(of: link, for: session) }
+        if let session = sessions.session(of: link) { applyPathGrants(of: link, for: session) }
     }
 
     package func closed(_ connection: SessionID) {
         if let link = links.socketClosed(connection), sessions.session(of: link) == nil { links.close(link) }
     }
 
-    package func acknowledged(_ sequence: UInt64, by connection: SessionID) { links.acknowledged(sequence, by: connection) }
+    package func acknowledged(_ sequence: UInt64, by connection: SessionID) {
+        links.acknowledged(sequence, by: connection)
+    }
 
-    package func received(_ message: CephMessage, from connection: SessionID) { links.received(message, from: connection) }
+    package func received(_ message: CephMessage, from connection: SessionID) {
+        links.received(message, from: connection)
+    }
 
     func handle(_ message: CephMessage, from link: Link) throws {
         switch CephMessage.Kind(rawValue: message.kind) {
@@ -46,7 +50,7 @@ extension MetadataCore: LinkDelegate {
         }
     }
 
-    /// Ends a link whose client breaks the protocol or a limit, and its session.
+    /// Closes the link of a client that has violated the protocol or a limit, and evicts it if it has a session.
     func abandon(_ link: Link, _ reason: String) {
         if let session = sessions.session(of: link) { return evict(session, reason) }
         environment.log("ended the connection of \(link.client.name): \(reason)")

@@ -6,7 +6,7 @@ import Reports
 import Wire
 
 extension MetadataCore {
-    func adoptGrants(of link: Link, for session: Session) {
+    func applyPathGrants(of link: Link, for session: Session) {
         session.grants = PathGrants(link.capability, in: fileSystem?.name ?? "")
         session.uniformAccess = session.grants.map(\.uniformAccess) ?? []
     }
@@ -25,10 +25,10 @@ extension MetadataCore {
 
     private func open(_ link: Link, _ metadata: [String: String]) throws {
         let client = link.client
-        if let former = sessions[client.number], former.afterEviction == nil {
+        if let previous = sessions[client.number], previous.afterEviction == nil {
             if sessions.session(of: link) != nil { return links.send(SessionMessage(.open).message, over: link) }
-            // The client has dropped all that it had in that session.
-            try end(former, isClean: false)
+            // The client has discarded the state of its old session.
+            try end(previous, isClean: false)
         }
         if let refusal = refusal(of: link, root: metadata["root"] ?? "/") {
             environment.log("refused \(client.entity) at \(client.address): \(refusal)")
@@ -44,13 +44,14 @@ extension MetadataCore {
             entity: client.entity, metadata: kept)
         let session = try sessions.create(client.number, record)
         session.link = link
-        adoptGrants(of: link, for: session)
+        applyPathGrants(of: link, for: session)
         links.send(SessionMessage(.open).message, over: link)
     }
 
     private func refusal(of link: Link, root: String) -> String? {
-        let isBlocklisted = environment.isBlocklisted(link.client.address) && limits.omittedRule != .refuseBlocklistedClients
-        // Linux looks for the second word, and then applies `recover_session`.
+        let isBlocklisted =
+            environment.isBlocklisted(link.client.address) && limits.omittedRule != .refuseBlocklistedClients
+        // Linux applies `recover_session` only if the text contains "blacklisted".
         guard sessions[link.client.number]?.afterEviction == nil, !isBlocklisted else {
             return "it is blocklisted (blacklisted)"
         }
@@ -62,26 +63,34 @@ extension MetadataCore {
         return grants.access(to: path).contains(.read) ? nil : "its key does not allow the path \(Text.short(root))"
     }
 
-    /// After an unclean end, the sizes of the files that the client was writing are found from their objects.
+    /// Ends a session. After an unclean end, the server recovers the sizes of the files that the client was writing.
     func end(_ session: Session, isClean: Bool) throws {
         guard sessions[session.id] === session else { return }
         try sessions.remove(session, isClean: isClean)
         for (_, operation) in session.requests.sorted(by: { $0.key < $1.key }) { scheduler.finish(operation, nil) }
         for inode in locks.removeAll(of: session.id) { wakeLockRequests(inode) }
         for inode in session.inodes.sorted() { capabilities.dropCapability(on: inode, of: session) }
-        precondition(session.inodes.isEmpty && session.requests.isEmpty, "\(session.name) keeps capabilities or requests after its session")
-for action in session.afterEviction ?? [] { action() }
-        arrived(session)
+        precondition(
+            session.inodes.isEmpty && session.requests.isEmpty,
+            "\(session.name) keeps capabilities or requests after its session")
+        for action in session.afterEviction ?? [] { action() }
+        stopWaiting(for: session)
     }
 
     // MARK: Takeover
 
-    /// A client trusts its capabilities for one timeout after the last renewal, which the former server may have sent
-    /// until its lease ended.
-    func awaitRecordedSessions() throws {
+    /// Waits for the stored sessions to reconnect. The previous server may have renewed them until its lease expired,
+    /// so the wait lasts one lease plus one session timeout.
+    func beginReconnectPhase() throws {
         try sessions.load()
-        (state, absent, reconnectDeadline) = (.reconnect, Set(sessions.all.map(\.id)), now + sessionTimeout + Lease.milliseconds)
-        if absent.isEmpty { activate() } else { environment.log("waits for \(absent.count) client(s) to reconnect") }
+        (state, awaitedClients, reconnectDeadline) = (
+            .reconnect, Set(sessions.all.map(\.id)), now + sessionTimeout + Lease.milliseconds
+        )
+        if awaitedClients.isEmpty {
+            activate()
+        } else {
+            environment.log("waits for \(awaitedClients.count) client(s) to reconnect")
+        }
         if limits.omittedRule == .awaitReconnects { reconnectDeadline = now + Lease.milliseconds }
         guard limits.omittedRule != .evictStaleAtTakeover else { return }
         for session in sessions.sortedByID where session.isStale { evict(session, "it was stale at the former server") }
@@ -90,12 +99,14 @@ for action in session.afterEviction ?? [] { action() }
     /// Clients learn of a takeover from their monitor, and need up to 40 s to notice that it has fallen silent.
     private static let lostMonitorTimeout: UInt64 = 60_000
 
-    /// The former server has fallen silent. If its whole host has, nobody needs to wait for the clients there, but others
-    /// may have lost their monitor.
+    /// Handles a takeover from a server whose host may be dead. Clients on a dead host are evicted at once. Other
+    /// clients get more time, because their monitor may have been there too.
     func takeOver(fromSilentServerAt address: CephAddress) {
         reconnectDeadline = max(reconnectDeadline, now + Self.lostMonitorTimeout)
         func missing() -> [Session] {
-            sessions.sortedByID.filter { absent.contains($0.id) && CephAddress($0.record.address)?.host == address.host }
+            sessions.sortedByID.filter {
+                awaitedClients.contains($0.id) && CephAddress($0.record.address)?.host == address.host
+            }
         }
         guard !missing().isEmpty else { return }
         environment.probeHost(of: address) { [self] isSilent in
@@ -108,51 +119,52 @@ for action in session.afterEviction ?? [] { action() }
         guard let session = sessions[link.client.number] else {
             return links.send(SessionMessage(.close).message, over: link)
         }
-        guard absent.contains(session.id), session.afterEviction == nil else {
+        guard awaitedClients.contains(session.id), session.afterEviction == nil else {
             links.close(link)
             return evict(session, "it has lost messages")
         }
         session.link = link
-        adoptGrants(of: link, for: session)
-        for holding in message.holdings where holding.grant.id != 0 {
+        applyPathGrants(of: link, for: session)
+        for claim in message.claims where claim.grant.id != 0 {
             guard session.inodes.count < limits.capabilities, locks.count(of: session.id) < limits.locks else {
                 throw WireError("it has too many capabilities or locks")
             }
-            try capabilities.restore(holding.grant, on: holding.inode, of: session)
-            for var lock in holding.locks {
+            try capabilities.restore(claim.grant, on: claim.inode, of: session)
+            for var lock in claim.locks {
                 lock.client = session.id
-                locks.set(lock, on: holding.inode)
+                locks.set(lock, on: claim.inode)
             }
         }
         guard !message.hasMore else { return }
-        // Once its session is open again, libcephfs no longer knows that it was closing it.
+        // libcephfs forgets a pending close when its session reopens, so make it repeat the request first.
         if !session.isLinux { links.send(.closeReminder, over: link) }
         links.send(SessionMessage(.open).message, over: link)
         for id in Set(session.inodes.compactMap(tree.subvolumeID)).sorted() {
             if let subvolume = tree.subvolumes[id] { links.send(subvolume.realmMessage, over: link) }
         }
-        // The client may have given up bits with a flush that the former server did not record. No other client must
-        // get those bits before that flush.
+        // The previous server may have lost a flush with which the client released rights. Apply resent flushes before
+        // other clients can get those rights.
         let isFlush = { (message: CephMessage) in message.kind == CephMessage.Kind.capability.rawValue }
         link.control += link.inbox.filter(isFlush)
         link.inbox.removeAll(where: isFlush)
-        link.afterControl = { [self] in arrived(session) }
+        link.afterControl = { [self] in stopWaiting(for: session) }
     }
 
-    private func arrived(_ session: Session) {
-        if absent.remove(session.id) != nil, absent.isEmpty { activate() }
+    private func stopWaiting(for session: Session) {
+        if awaitedClients.remove(session.id) != nil, awaitedClients.isEmpty { activate() }
     }
 
     private func activate() {
-precondition(state == .reconnect && absent.isEmpty, "activated in state \(state), without \(absent)")
+        precondition(
+            state == .reconnect && awaitedClients.isEmpty, "activated in state \(state), without \(awaitedClients)")
         state = .active
         tree.updateGroupLimits()
         environment.log("serves file system '\(fileSystem?.name ?? "")' with \(sessions.count) client(s)")
         environment.requestBeacon()
         links.activate()
         capabilities.activate()
-        for id in tree.subvolumes.keys.sorted() { subvolumeWorker.maintain(id) }
-        for id in tree.placements.keys.sorted() { balancer.continueMove(of: id) }
+        for id in tree.subvolumes.keys.sorted() { subvolumeWorker.scheduleJob(id) }
+        for id in tree.assignments.keys.sorted() { balancer.continueMigration(of: id) }
         resumeCommands()
     }
 }

@@ -16,15 +16,15 @@ package struct Access: OptionSet, Sendable {
 package struct PathGrants {
     private var grants: [(access: Access, path: [Bytes])] = []
 
-    /// Nil if the text has a word that is not understood. Ignoring a restriction would widen the grant.
+    /// Returns nil for an unknown token, because ignoring a restriction would widen the grant.
     package init?(_ text: String, in fileSystem: Name) {
-        for words in Self.split(text) {
-            guard words.count >= 2, words[0] == "allow", let access = Self.access(words[1]) else { return nil }
+        for tokens in Self.split(text) {
+            guard tokens.count >= 2, tokens[0] == "allow", let access = Self.access(tokens[1]) else { return nil }
             var (path, applies) = ([Bytes](), true)
-            for word in words.dropFirst(2) {
-                if let name = Name(word).dropping("fsname=") {
+            for token in tokens.dropFirst(2) {
+                if let name = Name(token).dropping("fsname=") {
                     applies = name == fileSystem || name == "*"
-                } else if let given = Name(word).dropping("path=") {
+                } else if let given = Name(token).dropping("path=") {
                     path = given.utf8.split(separator: UInt8(ascii: "/")).map { Bytes(Array($0)) }
                 } else {
                     return nil
@@ -34,31 +34,31 @@ package struct PathGrants {
         }
     }
 
-    private static func access(_ word: String) -> Access? {
+    private static func access(_ token: String) -> Access? {
         let known: [String: Access] = [
             "*": .all, "all": .all, "r": .read, "rw": [.read, .write], "rwp": [.read, .write, .quotas],
             "rws": [.read, .write, .snapshots], "rwps": .all, "rwsp": .all,
         ]
-        return known[word]
+        return known[token]
     }
 
-    /// The words of each grant, without quotes.
+    /// Splits the text into grants, and each grant into unquoted tokens.
     private static func split(_ text: String) -> [[String]] {
-        var (grants, word, quote): ([[String]], String, Unicode.Scalar?) = ([[]], "", nil)
+        var (grants, token, quote): ([[String]], String, Unicode.Scalar?) = ([[]], "", nil)
         for scalar in (text + " ").unicodeScalars {
             if let open = quote {
-                if scalar == open { quote = nil } else { word.unicodeScalars.append(scalar) }
+                if scalar == open { quote = nil } else { token.unicodeScalars.append(scalar) }
             } else if scalar == "\"" || scalar == "'" {
                 quote = scalar
             } else if [" ", "\t", ",", ";"].contains(scalar) {
-                if !word.isEmpty { grants[grants.count - 1].append(word) }
+                if !token.isEmpty { grants[grants.count - 1].append(token) }
                 if scalar == "," || scalar == ";" { grants.append([]) }
-                word = ""
+                token = ""
             } else {
-                word.unicodeScalars.append(scalar)
+                token.unicodeScalars.append(scalar)
             }
         }
-        // `allow` alone is Ceph's old form of `allow *`. An open quote must not hide a restriction.
+        // A bare `allow` is Ceph's legacy syntax for `allow *`. An unclosed quote makes the text invalid.
         return quote == nil ? grants.filter { !$0.isEmpty }.map { $0 == ["allow"] ? ["allow", "*"] : $0 } : [[]]
     }
 

@@ -2,12 +2,12 @@ import FileFormat
 import Reports
 import Wire
 
-/// A client that has mounted the file system. A successor finds its record, and waits for it to reconnect.
+/// A client that has mounted the file system. After a takeover, the new server waits for it to reconnect.
 final class Session {
     /// The client's global ID.
     let id: UInt64
     var record: SessionRecord
-    /// Nil until it has reconnected.
+    /// Nil after a takeover, until the client has reconnected.
     var link: Link?
     var grants: PathGrants?
     /// Nil if its access depends on the path.
@@ -15,15 +15,15 @@ final class Session {
     /// The inodes on which it has a capability, and those among them that may be directories.
     var inodes: Set<InodeNumber> = []
     var directories: Set<InodeNumber> = []
-    /// Its requests that wait, by tid.
+    /// The client's pending requests, by tid.
     var requests: [UInt64: Operation] = [:]
-    /// The number of its rows for executed requests and flushes.
+    /// The number of stored records of its completed requests and flushes.
     var completions = 0
-    /// The newest barrier that it was told.
+    /// The newest epoch barrier that was sent to the client.
     var barrier: UInt32 = 0
-    /// While it is stale: the last message that has taken bits from it.
-    var lastEnforced: UInt64 = 0
-    /// Called when its eviction is complete; nil unless that has begun.
+    /// For a stale session: the sequence number of the message up to which revocations were forced.
+    var lastForcedRevocation: UInt64 = 0
+    /// The handlers to call when the eviction completes. Nil unless the client is being evicted.
     var afterEviction: [() -> Void]?
 
     init(id: UInt64, _ record: SessionRecord) { (self.id, self.record) = (id, record) }

@@ -41,8 +41,8 @@ final class SessionTable: ServerComponent {
         }
     }
 
-    /// Clients have dropped their sessions with a rank that was removed.
-    func forgetRecordedSessions() throws {
+    /// Deletes the stored sessions when a removed rank is added again. Clients have discarded those sessions.
+    func removeStoredSessions() throws {
         try tree.transaction {
             for prefix in [RowKey.sessions] + RowKey.Completion.allCases.map(RowKey.completions) {
                 for row in try store.rows(from: prefix, prefix: prefix, limit: .max) { try store.set(row.key, to: nil) }
@@ -51,7 +51,7 @@ final class SessionTable: ServerComponent {
     }
 
     func create(_ id: UInt64, _ record: SessionRecord) throws -> Session {
-precondition(sessions[id] == nil, "client \(id) gets a second session")
+        precondition(sessions[id] == nil, "client \(id) gets a second session")
         let session = Session(id: id, record)
         try save(session)
         return add(session)
@@ -67,10 +67,10 @@ precondition(sessions[id] == nil, "client \(id) gets a second session")
     }
 
     func remove(_ session: Session, isClean: Bool) throws {
-precondition(sessions[session.id] === session, "the session of \(session.name) ends twice")
+        precondition(sessions[session.id] === session, "the session of \(session.name) ends twice")
         try tree.transaction {
             try store.set(RowKey.session(session.id), to: nil)
-            for kind in RowKey.Completion.allCases { _ = try forgetCompletions(kind, of: session, before: .max) }
+            for kind in RowKey.Completion.allCases { _ = try trimCompletions(kind, of: session, before: .max) }
         }
         (sessions[session.id], tokens[session.record.token], session.link) = (nil, nil, nil)
         if isClean { closedTokens[session.record.token] = now + 60_000 }
@@ -86,10 +86,12 @@ precondition(sessions[session.id] === session, "the session of \(session.name) e
     func expireClosedTokens() { closedTokens = closedTokens.filter { $0.value > now } }
 
     /// True if the session with this token may have ended without reporting the sizes of its files.
-    func isLost(_ writer: UInt64) -> Bool { tokens[writer] == nil && closedTokens[writer] == nil }
+    func isLostWriter(_ writer: UInt64) -> Bool { tokens[writer] == nil && closedTokens[writer] == nil }
 
-    /// True while no client may touch the content of a file.
-    func isUnready(_ inode: Inode) -> Bool { inode.needsCut || inode.writers.contains(where: isLost) }
+    /// True while a file awaits a truncation or a size recovery. No client may access its data then.
+    func hasPendingDataWork(_ inode: Inode) -> Bool {
+        inode.needsTruncation || inode.writers.contains(where: isLostWriter)
+    }
 
     // MARK: Completed requests
 
@@ -99,19 +101,19 @@ precondition(sessions[session.id] === session, "the session of \(session.name) e
         }
     }
 
-    /// Records that a request or a flush was executed, so that a successor does not repeat it. Only rows that are in
-    /// memory change, so call it after all that may throw.
+    /// Records a completed request or flush, so that it is not repeated after a takeover. The counter is not rolled
+    /// back, so call this after everything that may throw.
     func recordCompletion(
         _ kind: RowKey.Completion, of session: Session, tid: UInt64, oldest: UInt64, result: InodeNumber
     ) throws {
-        session.completions += 1 - (try forgetCompletions(kind, of: session, before: oldest))
+        session.completions += 1 - (try trimCompletions(kind, of: session, before: oldest))
         try store.set(
             RowKey.completion(kind, of: session.id, tid: tid),
             to: .encoding(capacity: 8) { $0.writeU64(result.rawValue) })
     }
 
     /// Returns how many rows it has removed.
-    private func forgetCompletions(_ kind: RowKey.Completion, of session: Session, before tid: UInt64) throws -> Int {
+    private func trimCompletions(_ kind: RowKey.Completion, of session: Session, before tid: UInt64) throws -> Int {
         let prefix = RowKey.completions(kind, of: session.id)
         var count = 0
         while let row = try store.rows(from: prefix, prefix: prefix, limit: 1).first,

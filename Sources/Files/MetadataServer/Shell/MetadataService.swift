@@ -6,8 +6,8 @@ import RADOS
 import Reports
 import Wire
 
-/// A running metadata server. It lasts as long as its client instance: once it has been replaced, its owner connects
-/// again and starts a new one.
+/// A running metadata server. A replaced server is blocklisted, so its owner must reconnect to the cluster and start a
+/// new one.
 package struct MetadataService: Sendable {
     private let shell: NIOLoopBound<MetadataShell>
     private let loop: any EventLoop

@@ -30,7 +30,7 @@ extension MetadataShell {
         }
     }
 
-    /// The monitors hold a beacon until they have news. So one is always in flight.
+    /// Beacons are long polls: the monitors reply when they have an update. One beacon is always in flight.
     @discardableResult
     func sendBeacon() -> EventLoopFuture<Void> {
         guard let identity else { preconditionFailure("a beacon before the server listens") }
@@ -47,20 +47,20 @@ extension MetadataShell {
             handle {
                 beacons.inFlight -= 1
                 switch result {
-                case .success(let answer):
+                case .success(let response):
                     core.confirm(beacon)
-                    if let (reply, map) = answer { follow(reply, map) }
+                    if let (reply, map) = response { apply(reply, map) }
                     if beacons.inFlight == 0, !beacons.isOpeningPools, !isStopped { sendBeacon() }
                 case .failure(let error as RADOSError) where [Errno.blocklisted, EACCES, EINVAL].contains(error.errno):
                     fail(error.description)
-                // The file system works on while no monitor answers.
+                // The server keeps serving while the monitors are unreachable.
                 case .failure: after(.milliseconds(200)) { [self] in if beacons.inFlight == 0 { sendBeacon() } }
                 }
             }
         }.map { _ in }
     }
 
-    private func follow(_ reply: MetadataBeacon.Reply, _ map: OSDMap) {
+    private func apply(_ reply: MetadataBeacon.Reply, _ map: OSDMap) {
         adopt(map)
         guard reply.epoch >= beacons.epoch else { return }
         (beacons.epoch, beacons.requiresAuth) = (reply.epoch, reply.requiresAuth)
@@ -86,7 +86,8 @@ extension MetadataShell {
         core.evictBlocklisted()
     }
 
-    /// With the map that names this server, its requests reach only OSDs that refuse the former one.
+    /// Waits for the map that assigns the rank, and opens the pools. Each OSD that serves this server then rejects the
+    /// previous one.
     private func openPools(of record: FileSystemRecord, as rank: Int) {
         guard !beacons.isOpeningPools else { return }
         beacons.isOpeningPools = true

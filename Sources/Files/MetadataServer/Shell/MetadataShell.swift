@@ -42,7 +42,7 @@ final class MetadataShell: @unchecked Sendable {
             logger: logger)
     }
 
-    /// The handshake names the rank, so clients wait in the backlog until the server has one.
+    /// The handshake includes the rank, so connections wait in the backlog until the server has a rank.
     func listen(host: String, port: UInt16) -> EventLoopFuture<UInt16> {
         listener.listen(host: host, port: port, accepts: false).map { [self] in listener.port ?? port }
     }
@@ -56,7 +56,7 @@ final class MetadataShell: @unchecked Sendable {
         return sendBeacon()
     }
 
-    /// Ends all connections. Succeeds when the monitors know, or have not answered for a second.
+    /// Closes all connections and notifies the monitors. Waits at most a second for their reply.
     func stop() -> EventLoopFuture<Void> {
         halt()
         core.shutdown()
@@ -78,7 +78,7 @@ final class MetadataShell: @unchecked Sendable {
         ended()
     }
 
-    /// Passes an event to the core. The turn ends after all events that the loop has now.
+    /// Passes an event to the core. `endTurn` runs once, after all events that are ready on the loop.
     func handle(_ event: () -> Void) {
         guard !isStopped else { return }
         event()
@@ -134,7 +134,7 @@ extension MetadataShell: ServerEnvironment {
     func close(_ connection: SessionID) { listener.close(connection) }
     func setReading(_ isReading: Bool, from connection: SessionID) { listener.setReading(isReading, from: connection) }
 
-    /// The log does not queue behind purges and copies.
+    /// Requests for the log and the table are urgent, so they do not queue behind purges and clones.
     func perform(_ steps: [ObjectOperation], onMetadata object: String, then done: @escaping (Int32, [Bytes]) -> Void) {
         submit(
             steps, on: ObjectName(object), to: pools?.metadata, scope: .head,
@@ -160,10 +160,11 @@ extension MetadataShell: ServerEnvironment {
     }
 
     func call(
-        rank: Int, _ words: String, _ arguments: [String: String],
+        rank: Int, _ command: String, _ arguments: [String: String],
         then done: @escaping (MetadataBeacon.CommandResult) -> Void
     ) {
-        let all = arguments.merging(["vol_name": core.fileSystem?.name.text ?? "", "rank": "\(rank)", "words": words]) {
+        let all = arguments.merging(["vol_name": core.fileSystem?.name.text ?? "", "rank": "\(rank)", "words": command])
+        {
             $1
         }
         call { [cluster] in
@@ -215,7 +216,7 @@ extension MetadataShell: ServerEnvironment {
 
     func blocklist(_ address: CephAddress, then done: @escaping (UInt32) -> Void) {
         call { [cluster] () -> OSDMap? in
-            // An address without a nonce stands for all clients of its host.
+            // Do not blocklist an address without a nonce, which would fence all clients on its host.
             guard CephInstance.names(address), CephInstance.number(of: address) != nil else {
                 return try await cluster.map()
             }
@@ -249,7 +250,7 @@ extension MetadataShell: ReplyReceiver {
     func received(_ reply: OperationReply, token: UInt64) {
         guard let done = callbacks.removeValue(forKey: token), case .done(let errno) = reply.outcome else { return }
         guard reply.isAnswer else {
-            // This may be within `submit`.
+            // Defer the failure, because this may run inside `submit`.
             return after(.zero) { [self] in fail(errno == ENOENT ? "its pools were removed" : RADOSError.text(errno)) }
         }
         handle { if errno == Errno.blocklisted { fail("it has been replaced") } else { done(errno, reply.outputs) } }
@@ -271,7 +272,7 @@ extension MetadataShell: CephListenerOwner {
 extension MetadataShell: CephGatekeeper {
     var admitsUnauthenticated: Bool { !beacons.requiresAuth }
 
-    /// These tickets have the form of those for OSDs, with the `mds` capability in the place of the `osd` capability.
+    /// MDS tickets use the format of OSD tickets. Their `osd` field holds the `mds` capability.
     func admission(for label: Bytes) -> Admission? {
         var admission = beacons.keys.flatMap { Ticket(opening: label, for: .osd, $0) }?.admission(to: .osd)
         admission?.peer.generation = Ticket.generation(of: label)

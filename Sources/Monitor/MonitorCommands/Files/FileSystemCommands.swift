@@ -9,7 +9,7 @@ import Wire
 package enum FileSystemCommands {
     static let all: [any ClusterCommand.Type] = [Create.self, Remove.self, Change.self, Authorize.self]
 
-    /// The most file systems of a cluster, and the longest name of one.
+    /// The maximum number of file systems, and the maximum length of a name.
     private static let (countLimit, nameLimit) = (64, 200)
 
     package static func missing(_ name: Name) -> CommandFailure {
@@ -135,7 +135,9 @@ package enum FileSystemCommands {
 
     package static let authorizeWords = ["fs", "authorize"]
     /// The commands that go to a metadata server first. Its reply becomes their input.
-    package static let preparedWords = [authorizeWords, SubvolumeKeyCommands.authorizeWords, SubvolumeKeyCommands.listWords]
+    package static let preparedWords = [
+        authorizeWords, SubvolumeKeyCommands.authorizeWords, SubvolumeKeyCommands.listWords,
+    ]
 
     struct Authorize: ClusterCommand {
         typealias Answer = [EntityReport]
@@ -157,19 +159,21 @@ package enum FileSystemCommands {
         func text(_ entities: [EntityReport]) -> String { entities.keyring }
     }
 
-    /// The input has the pool namespace of each path, from the metadata server. It is empty if the data is not isolated.
+    /// The input has the pool namespace of each path, from the metadata server. It is empty if the data is not
+    /// isolated.
     static func authorize(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let fileSystem = try arguments.fileSystem(in: draft.records).name, name = try arguments.entity()
-        let words = try arguments.required("caps").split(separator: "\n").map(String.init)
+        let tokens = try arguments.required("caps").split(separator: "\n").map(String.init)
         let namespaces = try arguments.record([String].self)
-        guard words.count == 2 * namespaces.count, name.text.hasPrefix("client.") else {
+        guard tokens.count == 2 * namespaces.count, name.text.hasPrefix("client.") else {
             throw CommandFailure(EINVAL, "give a client, and pairs of a path and its rights, as in client.web / rw")
         }
         var (paths, data) = ([String](), [String]())
         for (index, namespace) in namespaces.enumerated() {
-            let grant = try PathGrant(words[2 * index + 1], at: words[2 * index], namespace: namespace, in: fileSystem)
+            let grant = try PathGrant(
+                tokens[2 * index + 1], at: tokens[2 * index], namespace: namespace, in: fileSystem)
             paths.append(grant.names)
             if !data.contains(grant.data) { data.append(grant.data) }
         }
@@ -191,7 +195,7 @@ package enum FileSystemCommands {
         }
         entry.capabilities = [:]
         var result = CommandResult([EntityReport(entry)])
-        if namespaces.indices.contains(where: { namespaces[$0].isEmpty && words[2 * $0] != "/" }) {
+        if namespaces.indices.contains(where: { namespaces[$0].isEmpty && tokens[2 * $0] != "/" }) {
             result.message =
                 "data is not isolated: this key can reach the content of all files in '\(fileSystem)'; "
                 + "use a subvolume with --namespace-isolated to prevent that"
@@ -205,7 +209,7 @@ enum FileSystemArgument {
 }
 
 extension CommandArguments {
-    /// The arguments for a command that is a part of another one.
+    /// Builds the arguments for calling another command internally.
     fileprivate static func of(_ arguments: [String: String]) -> CommandArguments {
         CommandArguments(CommandRequest(number: 0, words: [], arguments: arguments))
     }
@@ -218,7 +222,7 @@ extension CommandArguments {
 }
 
 extension MonitorRecords {
-    /// Refuses to change what makes a pool part of a file system.
+    /// Refuses the action if the pool belongs to a file system.
     func guardOutsideFileSystems(_ pool: Pool, _ action: String) throws(CommandFailure) {
         guard let owner = FileSystemPool(pool.name, application: pool.application)?.fileSystem, fileSystem(owner) != nil
         else { return }

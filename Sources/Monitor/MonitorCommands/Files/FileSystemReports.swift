@@ -53,13 +53,13 @@ enum FileSystemReports {
     private static func info(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
     {
         let fileSystem = try arguments.fileSystem(in: view.records)
-        let figures = view.metadataServers.statistics(of: fileSystem)
+        let metrics = view.metadataServers.statistics(of: fileSystem)
         let pools: JSONFields = [
             "data": [space(of: fileSystem.dataPool, view)], "metadata": [space(of: fileSystem.metadataPool, view)],
         ]
         let fields: JSONFields = [
-            "mon_addrs": view.monitors.mons.map(\.addr), "pending_subvolume_deletions": figures?.removals,
-            "pools": pools, "used_size": figures?.bytes,
+            "mon_addrs": view.monitors.mons.map(\.addr), "pending_subvolume_deletions": metrics?.removals,
+            "pools": pools, "used_size": metrics?.bytes,
         ]
         return CommandResult(CephReport(fields))
     }
@@ -81,22 +81,22 @@ enum FileSystemReports {
         -> CommandResult
     {
         let all = view.records.fileSystems
-        let shown = arguments.optional("vol_name") == nil ? all : [try arguments.fileSystem(in: view.records)]
+        let selected = arguments.optional("vol_name") == nil ? all : [try arguments.fileSystem(in: view.records)]
         var (servers, clients, pools) = ([JSONFields](), [JSONFields](), [JSONFields]())
         var (rows, waits) = ([[String]](), [String]())
-        for each in shown {
+        for each in selected {
             for (number, rank) in each.ranks.enumerated() {
-                let figures = view.metadataServers.beacon(of: rank)?.statistics ?? MetadataBeacon.Statistics()
+                let metrics = view.metadataServers.beacon(of: rank)?.statistics ?? MetadataBeacon.Statistics()
                 let (name, state) = (rank.server?.name ?? "", view.state(ofRank: number, of: each) ?? "failed")
                 servers.append([
-                    "name": name, "rank": number, "state": state, "caps": figures.capabilities, "inos": figures.files,
-                    "requests": figures.requests, "waits": figures.waits,
+                    "name": name, "rank": number, "state": state, "caps": metrics.capabilities, "inos": metrics.files,
+                    "requests": metrics.requests, "waits": metrics.waits,
                 ])
                 rows.append([
-                    each.name.text, "\(number)", name, state, "\(figures.clients)", "\(figures.files)",
-                    Layout.bytes(figures.bytes), "\(figures.waitingRequests)",
+                    each.name.text, "\(number)", name, state, "\(metrics.clients)", "\(metrics.files)",
+                    Layout.bytes(metrics.bytes), "\(metrics.waitingRequests)",
                 ])
-                waits += figures.waits.map(Text.clean)
+                waits += metrics.waits.map(Text.clean)
             }
             clients.append(["fs": each.name, "clients": view.metadataServers.statistics(of: each)?.clients ?? 0])
             for (id, type) in [(each.metadataPool, "metadata"), (each.dataPool, "data")] {
@@ -112,7 +112,7 @@ enum FileSystemReports {
             ("WAITING", .right),
         ]
         let fields: JSONFields = [
-            "clients": clients, "mdsmap": servers, "pools": pools, "filesystems": shown.map { describe($0, view) },
+            "clients": clients, "mdsmap": servers, "pools": pools, "filesystems": selected.map { describe($0, view) },
             "mds_version": CephRelease.line("nacre"),
         ]
         let text = (Layout.table(titles, rows).split(separator: "\n").map(String.init) + waits).joined(separator: "\n")

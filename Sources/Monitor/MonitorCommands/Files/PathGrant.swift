@@ -3,7 +3,7 @@ import Wire
 
 /// The grants that give a key access to a path of a file system.
 struct PathGrant {
-    /// For the `mds` capability, and for the `osd` capability.
+    /// `names` goes into the `mds` capability, and `data` into the `osd` capability.
     let names: String
     let data: String
 

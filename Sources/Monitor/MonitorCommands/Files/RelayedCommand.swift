@@ -1,8 +1,8 @@
 import ArgumentParser
 import Wire
 
-/// A command about subvolumes, which the monitors may pass on to a metadata server. Each property becomes an argument of the same name, with
-/// underscores between its words.
+/// A subvolume command that the monitors may forward to a metadata server. Each property becomes an argument with the
+/// same name in snake case.
 protocol RelayedCommand: ClusterCommand where Answer == CephReport {}
 
 extension RelayedCommand {

@@ -36,9 +36,9 @@ package enum SubvolumeKeyCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         try draft.require(.subvolumeKeys)
-        let (name, place) = (try entity(arguments), try arguments.record([String].self))
+        let (name, location) = (try entity(arguments), try arguments.record([String].self))
         let (rights, tenant) = (arguments.optional("access_level") ?? "rw", arguments.optional("tenant_id"))
-        guard rights == "r" || rights == "rw", place.count == 2 else {
+        guard rights == "r" || rights == "rw", location.count == 2 else {
             throw CommandFailure(EINVAL, "'\(Text.short(rights))' is no access level: give r or rw")
         }
         let existing = draft.records.entity(name)
@@ -47,7 +47,8 @@ package enum SubvolumeKeyCommands {
         var entry =
             existing
             ?? Keyring.Entry(name: name, secret: view.newSecret(for: name), capabilities: ["mon": monitorCapability])
-        // The reply has the secret, and tenants choose the names. Manila looks for the words "not allowed".
+        // Tenants choose the name, and the reply contains the secret, so refuse unrelated keys. Manila looks for the
+        // text "not allowed".
         guard key.isOwned && hasOnlyGrants(of: key, entry) || arguments.flag("allow_existing_id") else {
             throw CommandFailure(
                 EPERM,
@@ -60,9 +61,9 @@ package enum SubvolumeKeyCommands {
             )
         }
         let subvolume = try subvolume(arguments, draft.records)
-        let grant = try PathGrant(rights, at: place[0], namespace: place[1], in: try arguments.name("vol_name"))
+        let grant = try PathGrant(rights, at: location[0], namespace: location[1], in: try arguments.name("vol_name"))
         let texts = ["mds": grant.names, "osd": grant.data]
-        withdraw(subvolume, from: &key, &entry)
+        removeGrant(subvolume, from: &key, &entry)
         key.grants.append(.init(subvolume: subvolume, rights: rights, texts: texts))
         entry.capabilities.merge(texts) { $0.isEmpty ? $1 : "\($0), \($1)" }
         try CommandArguments.check(entry.capabilities)
@@ -89,12 +90,12 @@ package enum SubvolumeKeyCommands {
         guard var key = draft.records.subvolumeKey(name), var entry = draft.records.entity(name),
             let grant = key.grants.first(where: { $0.subvolume == subvolume })
         else {
-            // Manila looks for the words "doesn't exist".
+            // Manila looks for the text "doesn't exist".
             throw CommandFailure(ENOENT, "a grant of \(name) for this subvolume doesn't exist")
         }
         let isRemoved = key.isOwned && key.grants.count == 1 && hasOnlyGrants(of: key, entry)
         let names = entry.capabilities["mds"]
-        withdraw(grant.subvolume, from: &key, &entry)
+        removeGrant(grant.subvolume, from: &key, &entry)
         draft.setSubvolumeKey(name, to: key.grants.isEmpty ? nil : key)
         if isRemoved { draft.remove(name) } else { draft.set(entry) }
         var result = CommandResult(CephReport(JSONText(json: ""), text: ""))
@@ -111,7 +112,8 @@ package enum SubvolumeKeyCommands {
         @OptionGroup var group: GroupOption
     }
 
-    /// Changes nothing. It takes the path of `authorize`, so that a metadata server first checks that the subvolume exists.
+    /// Changes nothing, but is routed like `authorize`, so that a metadata server first checks that the subvolume
+    /// exists.
     static func list(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
@@ -139,12 +141,12 @@ package enum SubvolumeKeyCommands {
 
     private static func hasOnlyGrants(of key: SubvolumeKey, _ entry: Keyring.Entry) -> Bool {
         var (rest, entry) = (key, entry)
-        for grant in key.grants { withdraw(grant.subvolume, from: &rest, &entry) }
+        for grant in key.grants { removeGrant(grant.subvolume, from: &rest, &entry) }
         return entry.capabilities == ["mon": monitorCapability]
     }
 
-    /// Several grants may have added the same text, so only one copy of it goes.
-    private static func withdraw(_ subvolume: Name, from key: inout SubvolumeKey, _ entry: inout Keyring.Entry) {
+    /// Removes a grant from the key. Other grants may have added the same text, so it removes only one copy.
+    private static func removeGrant(_ subvolume: Name, from key: inout SubvolumeKey, _ entry: inout Keyring.Entry) {
         guard let index = key.grants.firstIndex(where: { $0.subvolume == subvolume }) else { return }
         for (service, text) in key.grants.remove(at: index).texts {
             let rest = ", \(entry.capabilities[service] ?? ""), ".replacing(

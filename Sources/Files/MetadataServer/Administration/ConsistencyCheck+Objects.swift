@@ -4,51 +4,51 @@ import Glibc
 import Protocol
 import Wire
 
-/// `fs check --data-objects`. A file's row is durable before its first object, and outlives its last one. So an object has no
-/// file if it still exists after the row was found missing.
-extension Check {
-    /// A position of nil ends it.
+/// `fs check --data-objects`. An inode is stored before its first data object, and removed after its last one. So an
+/// object is orphaned if it still exists after its inode was found missing.
+extension ConsistencyCheck {
+    /// Checks the data pool from `position` on. Nil marks the end of the listing.
     func checkObjects(from position: ListingPosition?, then done: @escaping () -> Void) {
         guard let position else { return done() }
         core.environment.listData(from: position, prefix: "", at: .head) { [self] errno, names, next in
             guard errno == 0 else {
-                note("the data pool cannot be listed: \(String(cString: strerror(errno)))")
+                recordProblem("the data pool cannot be listed: \(String(cString: strerror(errno)))")
                 return done()
             }
             let objects = names.map(DataObject.init).sorted { $0.name < $1.name }
-            runConcurrently(objects, limit: 32, judge) { [self] _ in checkObjects(from: next, then: done) }
+            runConcurrently(objects, limit: 32, checkObject) { [self] _ in checkObjects(from: next, then: done) }
         }
     }
 
-    private func judge(_ object: DataObject, then done: @escaping (Int32) -> Void) {
+    private func checkObject(_ object: DataObject, then done: @escaping (Int32) -> Void) {
         var isOrphan = false
         core.perform { [self] _ in
-            isOrphan = try lacksFile(object)
+            isOrphan = try isOrphaned(object)
         } then: { [self] error in
             guard error == nil, isOrphan else { return done(0) }
             core.environment.perform([.stat], onData: object) { [self] errno, _ in
-                let place = object.namespace.isEmpty ? "" : " in namespace \(object.namespace)"
-                if errno != ENOENT { note("the object '\(object.name)'\(place) has no file") }
+                let suffix = object.namespace.isEmpty ? "" : " in namespace \(object.namespace)"
+                if errno != ENOENT { recordProblem("the object '\(object.name)'\(suffix) has no file") }
                 done(0)
             }
         }
     }
 
-    /// Each rank judges the objects of its subvolumes, and rank 0 also those that cannot belong to any.
-    private func lacksFile(_ object: DataObject) throws -> Bool {
+    /// Each rank checks the objects of its own subvolumes. Rank 0 also reports objects that belong to no subvolume.
+    private func isOrphaned(_ object: DataObject) throws -> Bool {
         let tree = core.tree
         guard let number = InodeNumber(ofObject: object.name[...]), number.range < InodeNumber.rangeCount else {
             return core.rank == 0
         }
         guard let subvolume = try? tree.subvolume(of: number) else {
-            return core.rank == 0 && number.issuer == 0 && tree.placement(of: number) == nil
+            return core.rank == 0 && number.allocatingRank == 0 && tree.assignment(of: number) == nil
         }
         return try subvolume.namespace != object.namespace || core.store.value(of: RowKey.inode(number)) == nil
     }
 }
 
 extension DataObject {
-    /// The present object with a name from a listing.
+    /// Parses a name from a pool listing.
     fileprivate init(_ listed: ObjectName) {
         let parts = listed.bytes.split(
             separator: ObjectName.namespaceSeparator, maxSplits: 1, omittingEmptySubsequences: false

@@ -6,16 +6,16 @@ import Reports
 import Storage
 import Wire
 
-/// `fs check`: compares the entries, link counts, directory counts, parents and usage of each subvolume in a temporary
-/// snapshot. It repairs a row only if that has not changed since.
-final class Check {
-    /// What the entries of one subvolume say about its inodes.
+/// `fs check`: verifies the directory entries, link counts, entry counts, parents and usage of each subvolume. It reads
+/// a temporary snapshot, and repairs a row only if the row has not changed since.
+final class ConsistencyCheck {
+    /// The counts collected from the directory entries of one subvolume.
     private struct Tally {
-        /// The number of names of each inode, in pages, because inode numbers are mostly dense.
+        /// The link count of each inode. It is stored in pages, because inode numbers are mostly dense.
         private var pages: [UInt64: [UInt32]] = [:]
         var contents: [InodeNumber: (files: UInt64, subdirectories: UInt64)] = [:]
-        /// The true places of directories that record another one.
-        var places: [InodeNumber: (parent: InodeNumber, name: Bytes)] = [:]
+        /// The correct parent and name of each directory whose inode has wrong ones.
+        var correctParents: [InodeNumber: (parent: InodeNumber, name: Bytes)] = [:]
         var usage = Usage()
         var orphans: [InodeNumber] = []
 
@@ -57,9 +57,9 @@ final class Check {
     private var generation: UInt64 = 0
     private var tally = Tally()
     /// The repairs for the current page.
-    private var due: [Repair] = []
+    private var pendingRepairs: [Repair] = []
     private(set) var findings = Findings()
-    /// The problems that are left in the rows of this rank.
+    /// The number of unrepaired problems in this rank's rows.
     private(set) var damagedRows = 0
     private(set) var isFinished = false
     /// The commands that wait for the result.
@@ -95,26 +95,26 @@ final class Check {
     private func checkRanks(_ ranks: Range<Int>, then done: @escaping () -> Void) {
         guard let rank = ranks.first else { return done() }
         guard !core.failedRanks.contains(rank) else {
-            note("rank \(rank) was not checked: it has no server")
+            recordProblem("rank \(rank) was not checked: it has no server")
             return checkRanks(ranks.dropFirst(), then: done)
         }
         core.call(rank: rank, "fs check", options.arguments) { [self] result in
             guard result.errno != EINPROGRESS else { return checkRanks(ranks, then: done) }
             switch result.decoded(Findings.self) {
-            case .failure(let error): note("rank \(rank) was not checked: \(error)")
-            case .success(let theirs):
-                findings.inodes += theirs.inodes
+            case .failure(let error): recordProblem("rank \(rank) was not checked: \(error)")
+            case .success(let reported):
+                findings.inodes += reported.inodes
                 (findings.found, findings.repaired) = (
-                    findings.found + theirs.found, findings.repaired + theirs.repaired
+                    findings.found + reported.found, findings.repaired + reported.repaired
                 )
-                findings.problems += theirs.problems.prefix(max(0, Self.lineLimit - findings.problems.count))
+                findings.problems += reported.problems.prefix(max(0, Self.lineLimit - findings.problems.count))
             }
             checkRanks(ranks.dropFirst(), then: done)
         }
     }
 
     private func run(_ ids: ArraySlice<UInt32>, then done: @escaping () -> Void) {
-        if let finished = subvolume { core.subvolumeWorker.maintain(finished) }
+        if let finished = subvolume { core.subvolumeWorker.scheduleJob(finished) }
         (subvolume, tally) = (ids.first, Tally())
         guard let id = ids.first else { return done() }
         var (checked, recorded): (Subvolume?, Usage) = (nil, Usage())
@@ -129,7 +129,7 @@ final class Check {
             generation = checked.generation
             check(checked, recorded) { [self] error in
                 if let error, tree.subvolumes[id]?.state == .complete {
-                    note("the check of subvolume \(id) has stopped: \(error)")
+                    recordProblem("the check of subvolume \(id) has stopped: \(error)")
                 }
                 run(ids.dropFirst(), then: done)
             }
@@ -147,9 +147,9 @@ final class Check {
                 guard tree.subvolumes[subvolume.id]?.state == .complete else { throw FileError(ESTALE) }
                 while let row = rest.first {
                     if RowKey.kind(of: row.key) == .entry {
-                        try judgeEntry(row, in: subvolume)
+                        try checkEntry(row, in: subvolume)
                     } else {
-                        judgeInode(row, in: subvolume)
+                        checkInode(row, in: subvolume)
                     }
                     rest.removeFirst()
                 }
@@ -158,19 +158,19 @@ final class Check {
             }
         } then: { [self] error in
             guard error == nil else { return done(error) }
-            judgeTotals(of: subvolume, recorded)
+            checkTotals(of: subvolume, recorded)
             repairAll { done(nil) }
         }
     }
 
-    func note(_ line: String, _ repair: Repair? = nil) {
+    func recordProblem(_ line: String, _ repair: Repair? = nil) {
         findings.found += 1
         if findings.problems.count < Self.lineLimit { findings.problems.append(line) }
-        if options.repairs, let repair { due.append(repair) }
+        if options.repairs, let repair { pendingRepairs.append(repair) }
     }
 
     private func repairAll(then done: @escaping () -> Void) {
-        guard let repair = due.popLast() else { return done() }
+        guard let repair = pendingRepairs.popLast() else { return done() }
         var isRepaired = false
         core.perform {
             isRepaired = try repair($0)
@@ -186,18 +186,18 @@ final class Check {
 
     /// Nil for an inode whose row is missing or cannot be decoded.
     private func inode(_ number: InodeNumber) throws -> Inode? {
-        // An object that cannot be read ends the check, since its rows may be intact.
+        // A read error aborts the check. The rows may be intact, and must not be repaired.
         _ = try core.store.value(of: RowKey.inode(number))
         do { return try tree.inode(number, at: generation) } catch is FileError { return nil }
     }
 
-    private func judgeEntry(_ row: KeyValue, in subvolume: Subvolume) throws {
+    private func checkEntry(_ row: KeyValue, in subvolume: Subvolume) throws {
         let (directory, name) = (RowKey.owner(of: row.key), RowKey.name(ofEntry: row.key))
         let entry = try? tree.entry(of: directory, in: row.value)
         let isForeignRoot = entry.map { $0.inode.index == 1 && !subvolume.ranges.contains($0.inode.range) } ?? false
         let target = try entry.flatMap { isForeignRoot ? nil : try inode($0.inode) }
         guard let entry, target != nil || isForeignRoot, try inode(directory)?.isDirectory == true else {
-            return note("the name '\(String(name))' in directory \(directory) has no inode, or no directory") {
+            return recordProblem("the name '\(String(name))' in directory \(directory) has no inode, or no directory") {
                 [self] operation in
                 guard try isUnchanged(row.key) else { return false }
                 try core.capabilities.require(.entries(of: directory), for: operation)
@@ -212,48 +212,48 @@ final class Check {
         guard let target else { return }
         tally[names: entry.inode] += 1
         if isDirectory, target.parent != directory || target.name != name {
-            tally.places[entry.inode] = (directory, name.compacted())
+            tally.correctParents[entry.inode] = (directory, name.compacted())
         }
     }
 
-    private func judgeInode(_ row: KeyValue, in subvolume: Subvolume) {
+    private func checkInode(_ row: KeyValue, in subvolume: Subvolume) {
         let number = RowKey.owner(of: row.key)
         findings.inodes += 1
         guard let inode = try? tree.inode(number, in: row.value) else {
-            return note("inode \(number) cannot be read") { [self] _ in
+            return recordProblem("inode \(number) cannot be read") { [self] _ in
                 guard number != subvolume.root, try isUnchanged(row.key) else { return false }
                 try tree.set(number, to: nil)
                 return true
             }
         }
         (tally.usage.files, tally.usage.bytes) = (
-            tally.usage.files + inode.share.files, tally.usage.bytes &+ inode.share.bytes
+            tally.usage.files + inode.usageContribution.files, tally.usage.bytes &+ inode.usageContribution.bytes
         )
         let names = number == subvolume.root ? 1 : tally[names: number]
-        let (contents, place) = (tally.contents[number] ?? (0, 0), tally.places[number])
+        let (contents, correctParent) = (tally.contents[number] ?? (0, 0), tally.correctParents[number])
         // A file without links is open, or waits for its purge.
         if names == 0, inode.links > 0 { tally.orphans.append(number) }
         var faults: [String] = []
         if names > 0, names != inode.links { faults.append("has \(names) name(s) but counts \(inode.links)") }
         if contents != (inode.files, inode.subdirectories) { faults.append("counts its entries wrongly") }
-        if place != nil { faults.append("records a wrong parent") }
+        if correctParent != nil { faults.append("records a wrong parent") }
         guard !faults.isEmpty else { return }
-        note("inode \(number) " + faults.joined(separator: ", and ")) { [self] operation in
+        recordProblem("inode \(number) " + faults.joined(separator: ", and ")) { [self] operation in
             guard try isUnchanged(row.key), !core.fileData.busyInodes.contains(number) else { return false }
             try core.capabilities.require(.entries(of: number), .links(of: number), for: operation)
             try core.change(number, at: inode.changed, by: operation) { inode in
                 (inode.links, inode.files, inode.subdirectories) = (
                     names > 0 ? names : inode.links, contents.files, contents.subdirectories
                 )
-                if let place { (inode.parent, inode.name) = place }
+                if let correctParent { (inode.parent, inode.name) = correctParent }
             }
             return true
         }
     }
 
-    private func judgeTotals(of subvolume: Subvolume, _ recorded: Usage) {
+    private func checkTotals(of subvolume: Subvolume, _ recorded: Usage) {
         for number in tally.orphans {
-            note("inode \(number) has no name") { [self] operation in
+            recordProblem("inode \(number) has no name") { [self] operation in
                 guard try isUnchanged(RowKey.inode(number)) else { return false }
                 let time = core.environment.wallNanoseconds
                 let directory = try core.directory(
@@ -269,7 +269,7 @@ final class Check {
         }
         let counted = tally.usage
         guard (counted.files, counted.bytes) != (recorded.files, recorded.bytes) else { return }
-        note(
+        recordProblem(
             "subvolume \(subvolume.id) counts \(recorded.files) files and \(recorded.bytes) bytes, but has \(counted.files) and \(counted.bytes)"
         ) { [self] _ in
             try tree.changeUsage(of: try tree.subvolume(of: subvolume.root)) { usage in

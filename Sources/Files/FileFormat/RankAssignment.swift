@@ -1,20 +1,20 @@
 import Reports
 import Wire
 
-/// What rank 0 knows of a subvolume that belongs to another rank, or is moving.
-package struct Placement: Report, Equatable, Sendable {
-    /// A subvolume only goes forward through these.
+/// Rank 0's record of a subvolume that another rank owns, or that is migrating.
+package struct RankAssignment: Report, Equatable, Sendable {
+    /// The life cycle of a subvolume. It never returns to an earlier state.
     package enum State: Int, Codable, Sendable {
-        /// Its root has a name in the tree.
+        /// The subvolume's root has a directory entry.
         case named
         case retained
         case removing
     }
 
-    /// What changes at the owner.
+    /// The properties that the owning rank can change. Rank 0 polls for them.
     package struct Summary: Report, Equatable, Sendable {
         package var state: State
-        /// Linux takes the quotas even from a stub.
+        /// Rank 0 needs the quotas for the stub inode, because Linux applies the quotas in a stub.
         package var quotaBytes: UInt64
         package var quotaFiles: UInt64
 
@@ -24,14 +24,15 @@ package struct Placement: Report, Equatable, Sendable {
         }
     }
 
-    package struct Move: Codable, Equatable, Sendable {
-        /// The former rank writes the rows to objects, the new one reads them, and the former one drops both.
+    package struct Migration: Codable, Equatable, Sendable {
+        /// The source exports the rows to objects, and the destination imports them. Then the source deletes its rows
+        /// and the objects.
         package enum Stage: String, Codable, Sendable { case export, `import`, release }
 
         package var stage = Stage.export
         package var from: Int
         package var to: Int
-        /// The number of the objects.
+        /// The number of exported objects.
         package var parts = 0
 
         package init(from: Int, to: Int) { (self.from, self.to) = (from, to) }
@@ -41,18 +42,18 @@ package struct Placement: Report, Equatable, Sendable {
     package var group: Name
     package var name: Name
     package var namespace: Name
-    /// As of its last move.
+    /// The subvolume's inode ranges at its last migration.
     package var ranges: [UInt32]
     package var summary: Summary
-    /// The directory with the name of its root, and the names down to the root.
+    /// The parent directory and the path components of the subvolume's root.
     package var parent: UInt64
     package var path: [[UInt8]]
     package var rank = 0
-    package var move: Move?
-    /// The number of the current or the last move.
+    package var move: Migration?
+    /// The sequence number of the current or last migration.
     package var lastMove: UInt64
 
-    /// For a subvolume of rank 0.
+    /// Creates the record for a subvolume that is about to leave rank 0.
     package init(_ subvolume: Subvolume, parent: InodeNumber, path: [Bytes]) {
         (id, group, name, namespace) = (subvolume.id, subvolume.group, subvolume.name, subvolume.namespace)
         (ranges, summary, lastMove) = (subvolume.ranges, Summary(subvolume), subvolume.lastMove)
@@ -62,6 +63,6 @@ package struct Placement: Report, Equatable, Sendable {
     package var state: State { summary.state }
     package var root: InodeNumber { InodeNumber(range: id, index: 1) }
 
-    /// The highest rank that has or gets rows of it.
+    /// The owning rank. During a migration, the higher of the source and the destination.
     package var highestRank: Int { move.map { max($0.from, $0.to) } ?? rank }
 }

@@ -11,7 +11,7 @@ extension ByteWriter {
         writeU8(UInt8(rest))
     }
 
-    /// The difference, with its sign in the lowest bit.
+    /// Writes `value - base` as a zigzag varint.
     mutating func writeOffset(_ value: UInt64, from base: UInt64) {
         let offset = Int64(bitPattern: value &- base)
         writeVarint(UInt64(bitPattern: (offset << 1) ^ (offset >> 63)))
@@ -30,16 +30,16 @@ extension ByteReader {
             let byte = try readU8()
             (value, shift) = (value | UInt64(byte & 0x7f) << shift, shift + 7)
             if byte < 0x80 {
-                guard let fitting = Value(exactly: value) else { break }
-                return fitting
+                guard let exact = Value(exactly: value) else { break }
+                return exact
             }
         }
         throw WireError("a number is too large")
     }
 
     mutating func readOffset(from base: UInt64) throws(WireError) -> UInt64 {
-        let folded: UInt64 = try readVarint()
-        return base &+ ((folded >> 1) ^ (0 &- (folded & 1)))
+        let zigzag: UInt64 = try readVarint()
+        return base &+ ((zigzag >> 1) ^ (0 &- (zigzag & 1)))
     }
 
     mutating func readCounted(atMost limit: Int) throws(WireError) -> Bytes {

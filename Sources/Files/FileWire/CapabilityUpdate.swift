@@ -12,18 +12,18 @@ package enum CapabilityOperation: UInt32 {
     case snapshotFlushed = 10
 }
 
-/// A client's report on a capability: the bits that it still uses, and the fields that it has changed.
+/// A client's report on a capability: the rights that it still uses, and the fields that it has changed.
 package struct CapabilityUpdate {
     package var tid: UInt64
     package var operation: CapabilityOperation?
     package var inode: InodeNumber
     package var grant = Grant()
-    /// The bits whose fields the client has changed.
+    /// Says which groups of fields the client has changed.
     package var dirty: Rights
     package var follows: UInt64
     /// The client has the acknowledgements of all flushes before this one.
     package var oldestFlush: UInt64
-    /// The client's values. Only those that `dirty` names count.
+    /// The client's values. Only the fields that `dirty` covers are valid.
     package var fields = Inode(mode: 0, uid: 0, gid: 0, time: 0)
 
     package init(_ message: CephMessage) throws(WireError) {
@@ -41,7 +41,7 @@ package struct CapabilityUpdate {
         (fields.uid, fields.gid, fields.mode) = (try r.readU32(), try r.readU32(), try r.readU32())
         _ = try r.readRaw(4 + 4 + 8)
         (fields.size, grant.limit) = (try r.readU64(), try r.readU64())
-        // Linux does not fill in the truncation.
+        // Skip the truncation size and sequence, which Linux does not set.
         _ = try r.readRaw(8 + 4)
         (fields.modified, fields.accessed, fields.changed) = (
             try r.readCephTime(), try r.readCephTime(), try r.readCephTime()
@@ -54,23 +54,23 @@ package struct CapabilityUpdate {
         oldestFlush = try r.readU64()
         // The caller and the namespace.
         _ = (try r.readU64(), try r.readBytes(atMost: .max))
-        (fields.born, fields.changeCount) = (try r.readCephTime(), try r.readU64())
+        (fields.created, fields.changeCount) = (try r.readCephTime(), try r.readU64())
     }
 
-    /// Tells the client that its changes are durable. It reads none of the inode's fields.
+    /// Tells the client that its changes are durable. The client ignores the inode's fields in this message.
     package func acknowledgement(barrier: UInt32) -> CephMessage {
         var view = InodeView(
             inode, fields, in: Subvolume(id: inode.range, group: "", name: "", created: 0), dataPool: PoolID(0))
         view.grant = grant
         return view.message(
-            operation == .snapshotFlush ? .snapshotFlushed : .flushed, barrier: barrier, answering: self)
+            operation == .snapshotFlush ? .snapshotFlushed : .flushed, barrier: barrier, replyingTo: self)
     }
 }
 
 extension InodeView {
     /// A capability message with the inode's current fields. The client sends no object request until it has the epoch
     /// `barrier`.
-    package func message(_ operation: CapabilityOperation, barrier: UInt32, answering update: CapabilityUpdate? = nil)
+    package func message(_ operation: CapabilityOperation, barrier: UInt32, replyingTo update: CapabilityUpdate? = nil)
         -> CephMessage
     {
         let front = Bytes.encoding(capacity: 320) { w in
@@ -108,7 +108,7 @@ extension InodeView {
             w.writeU32(barrier)
             w.writeZeros(8 + 4 + 4)
             w.writeName(namespace)
-            w.writeCephTime(inode.born)
+            w.writeCephTime(inode.created)
             w.writeU64(inode.changeCount)
             w.writeU32(0)
             w.writeU64(inode.files)
