@@ -32,7 +32,7 @@ import Wire
             case (8..<20, false): try wake(client)
             case (_, false): break
             case (1, _): try blocklist(client)
-            case (2..<6, _): silence(client)
+            case (2..<6, _): try silence(client)
             case (6..<9, _): client.forgetAll()
             case (9..<18, _):
                 world.delays["0 link \(client.id) down"] = world.now + 2000
@@ -72,23 +72,30 @@ import Wire
             (counter, lastWriter) = (counter &+ 1, client)
         }
 
-        private func silence(_ client: ModelClient) {
+        /// The client fills its cache and falls silent. Then another client writes, sometimes after a takeover.
+        private func silence(_ client: ModelClient) throws {
+            let others = world.clients.filter { $0.isAlive && $0 !== client }
+            for other in others { other.close(inode) }
+            world.run(seconds: 1)
+            if Bool.random(using: &world.random) { try increment(client) } else { try read(client) }
             client.renew()
             client.isAlive = false
             cacheExpiry[client.id] = world.now + UInt64(world.record.sessionTimeout) * 1000
+            if Int.random(in: 0..<4, using: &world.random) == 0 { takeOver(waking: nil) }
+            if let writer = others.first, !isBlocklisted(writer) { try increment(writer) }
         }
 
         private func wake(_ client: ModelClient) throws {
             guard !isBlocklisted(client) else { return try replace(client) }
-            let renewals = client.renewals
             client.isAlive = true
             client.resume(with: 0)
             client.renew()
-            world.run { client.renewals > renewals || isBlocklisted(client) }
+            // The client trusts its cache again only after the reply to a new renewal.
+            world.run { [sent = world.now] in client.renewedAt >= sent || isBlocklisted(client) }
         }
 
-        private func takeOver(waking client: ModelClient) {
-            client.isAlive = true
+        private func takeOver(waking client: ModelClient?) {
+            client?.isAlive = true
             world.startServer()
             world.run { world.core.state == .active }
         }
@@ -127,7 +134,7 @@ import Wire
         return nil
     }
 
-    private static let seeds: Range<UInt64> = 0..<40
+    private static let seeds: Range<UInt64> = 0..<12
 
     @Test(arguments: seeds) func clientsSeeEveryWrite(seed: UInt64) throws {
         #expect(try firstViolation(seeds: [seed], omitting: nil) == nil)

@@ -47,6 +47,8 @@ final class ModelClient {
     /// While true, it renews its session but answers no revocation.
     var isStuck = false
     private(set) var renewals = 0
+    /// The send time of the newest renewal that the server has confirmed.
+    private(set) var renewedAt: UInt64 = 0
     private(set) var recalls = 0
     /// The byte quotas that the server has announced, by the roots of the subvolumes.
     private(set) var quotas: [InodeNumber: UInt64] = [:]
@@ -192,16 +194,17 @@ final class ModelClient {
         if sessions.contains(rank) { send(message, to: rank) } else if links[rank] == nil { openSession(with: rank) }
     }
 
-    private static func session(_ operation: UInt32) -> CephMessage {
+    private static func session(_ operation: UInt32, sequence: UInt64 = 0) -> CephMessage {
         CephMessage(
             .session,
             front: .encoding { w in
                 w.writeU32(operation)
-                w.writeZeros(24)
+                w.writeU64(sequence)
+                w.writeZeros(16)
             })
     }
 
-    func renew() { for rank in links.keys.sorted() { send(Self.session(4), to: rank) } }
+    func renew() { for rank in links.keys.sorted() { send(Self.session(4, sequence: world.now), to: rank) } }
 
     func received(_ message: CephMessage, from rank: Int) {
         guard isAlive, let link = links[rank] else { return }
@@ -214,7 +217,9 @@ final class ModelClient {
                 (isOpen, isRefused) = (isOpen || operation == .open, isRefused || operation == .reject)
                 if operation == .open, sessions.insert(rank).inserted { sendRequests(to: rank) }
                 if operation == .close, !sessions.contains(rank) { openSession(with: rank) }
-                if operation == .renewed { renewals += 1 }
+                if operation == .renewed {
+                    (renewals, renewedAt) = (renewals + 1, try SessionMessage(message).sequence)
+                }
                 if operation == .recall { recalls += 1 }
             case .fileReply: try handleReply(message, from: rank)
             case .quota:
