@@ -15,7 +15,7 @@ final class ModelClient {
         var truncateSequence: UInt32 = 0
         /// The content, while the client may cache or buffer it.
         var cached: [UInt8]?
-        /// What Linux has read through a mapping although it could not cache. Only a revocation of that right drops it.
+        /// The pages that Linux has mapped without `Fc`. Only a revocation of `Fc` drops them.
         var mapped: [UInt8]?
         var isBuffered = false
         var isDirty = false
@@ -40,14 +40,20 @@ final class ModelClient {
     unowned let world: World
     let id: UInt64
     let capability: String
-    /// Such a client takes a file for empty while its cached size is 0, and maps each file that it reads.
+    /// A Linux client treats a file as empty while its cached size is 0, and maps each file that it reads.
     let isLinux: Bool
     var files: [InodeNumber: File] = [:]
     var (isOpen, isRefused, isAlive) = (false, false, true)
     /// While true, it renews its session but answers no revocation.
     var isStuck = false
     private(set) var renewals = 0
+    /// The send time of the newest renewal that the server has confirmed.
+    private(set) var renewedAt: UInt64 = 0
     private(set) var recalls = 0
+    /// The byte quotas that the server has announced, by the roots of the subvolumes.
+    private(set) var quotas: [InodeNumber: UInt64] = [:]
+    /// `rbytes`, `rfiles` and `rsubdirs` of the last inode in a reply.
+    private(set) var lastTotals: [UInt64] = []
     /// Changes each message before it is sent.
     var tamper: ((inout CephMessage) -> Void)?
     private let root: String
@@ -106,7 +112,7 @@ final class ModelClient {
         }
     }
 
-    /// The socket breaks, with all that is in it.
+    /// Breaks the socket, which loses the messages in flight, and resumes the link.
     func resume(with rank: Int) {
         guard let link = links[rank] else { return }
         let core: MetadataCore = world.servers[rank].core
@@ -165,7 +171,7 @@ final class ModelClient {
         )
     }
 
-    /// Like real clients, it repeats a flush with the bits that it has now, and with the sequences of a new session.
+    /// Like real clients, it resends a flush with its current rights and with reset sequence numbers.
     private func refreshed(_ flush: CephMessage) -> CephMessage {
         guard let grant = (try? CapabilityUpdate(flush)).flatMap({ files[$0.inode] })?.grant else { return flush }
         var (message, front) = (flush, flush.front.array)
@@ -188,16 +194,17 @@ final class ModelClient {
         if sessions.contains(rank) { send(message, to: rank) } else if links[rank] == nil { openSession(with: rank) }
     }
 
-    private static func session(_ operation: UInt32) -> CephMessage {
+    private static func session(_ operation: UInt32, sequence: UInt64 = 0) -> CephMessage {
         CephMessage(
             .session,
             front: .encoding { w in
                 w.writeU32(operation)
-                w.writeZeros(24)
+                w.writeU64(sequence)
+                w.writeZeros(16)
             })
     }
 
-    func renew() { for rank in links.keys.sorted() { send(Self.session(4), to: rank) } }
+    func renew() { for rank in links.keys.sorted() { send(Self.session(4, sequence: world.now), to: rank) } }
 
     func received(_ message: CephMessage, from rank: Int) {
         guard isAlive, let link = links[rank] else { return }
@@ -210,9 +217,14 @@ final class ModelClient {
                 (isOpen, isRefused) = (isOpen || operation == .open, isRefused || operation == .reject)
                 if operation == .open, sessions.insert(rank).inserted { sendRequests(to: rank) }
                 if operation == .close, !sessions.contains(rank) { openSession(with: rank) }
-                if operation == .renewed { renewals += 1 }
+                if operation == .renewed {
+                    (renewals, renewedAt) = (renewals + 1, try SessionMessage(message).sequence)
+                }
                 if operation == .recall { recalls += 1 }
             case .fileReply: try handleReply(message, from: rank)
+            case .quota:
+                let root = InodeNumber(message.front.number(at: 0, bytes: 8).byteSwapped)
+                quotas[root] = message.front.number(at: 46, bytes: 8).byteSwapped
             case .fileForward: try handleForward(message)
             case .capability: try handleCapability(message, from: rank)
             default: break
@@ -225,7 +237,7 @@ final class ModelClient {
 
     // MARK: Requests
 
-    /// Paths begin at the root, unless `base` is given. `arguments` has numbers by their byte offsets.
+    /// Paths start at `base`. `arguments` maps byte offsets in the request's arguments to their values.
     func request(
         _ operation: FileRequest.Operation, _ path: String, _ second: String = "", base: InodeNumber = .root,
         arguments: [Int: UInt32] = [:], then done: @escaping (Reply) -> Void
@@ -325,6 +337,8 @@ final class ModelClient {
             grant.limit = try r.readU64()
             _ = try r.readU64()
             let truncateSequence = try r.readU32()
+            _ = try r.readRaw(16 + 16)
+            lastTotals = [try r.readU64(), try r.readU64(), try r.readU64()]
             guard snap == SnapID.head.rawValue, grant.id != 0 else { return (number, size) }
             let file = files[number] ?? File()
             #expect(files[number] == nil || file.rank == rank, "two ranks have given a capability")
@@ -361,7 +375,7 @@ final class ModelClient {
         if update.operation == .revoke { report(update.inode) }
     }
 
-    /// Writes what is buffered, and tells the server the size, the bits and the wishes.
+    /// Writes buffered data, and sends the size and the held and wanted rights to the server.
     func report(_ number: InodeNumber) {
         guard let file = files[number] else { return }
         if file.isBuffered { world.data[number.objectName(0), default: .init()].data = file.cached ?? [] }
@@ -400,7 +414,7 @@ final class ModelClient {
                 }), to: rank)
     }
 
-    /// Drops an inode from the cache, unless the server may lack changes of it.
+    /// Drops an inode from the cache, unless changes are unflushed.
     func forget(_ number: InodeNumber) {
         guard let file = files[number], !file.isDirty, flushes.isEmpty else { return }
         files[number] = nil
@@ -421,7 +435,7 @@ final class ModelClient {
 
     // MARK: Content
 
-    /// Opens a file, and waits for a bit.
+    /// Opens a file, and waits for a right.
     private func open(
         _ path: String, flags: UInt32, until right: Rights, then done: @escaping (InodeNumber, File) -> Void
     ) {
@@ -447,7 +461,7 @@ final class ModelClient {
             let changed = content(of: number, file).setting(byte, at: offset)
             file.isBuffered = file.grant.rights.contains(.buffer)
             if !file.isBuffered { world.data[number.objectName(0), default: .init()].data = changed }
-            // libcephfs writes past its cache unless it buffers.
+            // Without `Fb`, libcephfs writes to the OSDs and leaves its cache stale.
             if file.isBuffered || isLinux && file.cached != nil { file.cached = changed }
             (file.size, file.isDirty) = (max(file.size, UInt64(offset + 1)), true)
             done(number)

@@ -5,64 +5,70 @@ import Glibc
 import Reports
 import Wire
 
-/// One attempt to execute a command about subvolumes. The answers have the fields that ceph-csi reads.
+/// One attempt to execute a subvolume command. The replies have the fields that ceph-csi reads.
 struct SubvolumeCommand {
     let core: MetadataCore
     let arguments: [String: String]
     let operation: Operation
-    /// The record of a clone's source, if another rank has that.
+    /// The record of a clone's source, if another rank owns it.
     let source: Subvolume?
 
     enum Outcome {
         case done(CephReport?)
         /// Another rank has the subvolume.
-        case elsewhere(Placement)
-        /// The command ends with the move of a subvolume.
-        case moving(UInt32, to: Int)
+        case remote(RankAssignment)
+        /// The command completes when this subvolume has migrated.
+        case migrating(UInt32, to: Int)
     }
 
     static let (volumes, defaultGroup): (Name, Name) = ("volumes", "_nogroup")
-    static let cloneWords = "fs subvolume snapshot clone"
-    /// The commands that can change a `Placement.Summary`.
-    static let summaryChanges = ["create", "resize", "rm", "snapshot rm"].map { "fs subvolume " + $0 }
+    static let cloneCommand = "fs subvolume snapshot clone"
+    /// The commands that can change a `RankAssignment.Summary`.
+    static let commandsThatChangeSummaries = ["create", "resize", "rm", "snapshot rm"].map { "fs subvolume " + $0 }
 
     var tree: FileTree { core.tree }
 
-    func execute(_ words: String) throws -> Outcome {
+    func execute(_ command: String) throws -> Outcome {
         if let pool = arguments["pool_layout"], !pool.isEmpty, pool != dataPool.text {
             throw FileError(EINVAL, "'\(Text.short(pool))' is not the data pool of the file system: give \(dataPool)")
         }
         let key = arguments["clone_name"] == nil ? "sub_name" : "clone_name"
-        let placement = arguments[key] == nil ? nil : findPlacement(try name(key), in: try groupName)
-        if let placement {
-            guard !core.failedRanks.contains(placement.rank) else {
+        let assignment = arguments[key] == nil ? nil : findAssignment(try name(key), in: try groupName)
+        if let assignment {
+            guard !core.failedRanks.contains(assignment.rank) else {
                 throw FileError(
                     EAGAIN,
-                    "subvolume '\(placement.name)' belongs to rank \(placement.rank), which has no server: start one")
+                    "subvolume '\(assignment.name)' belongs to rank \(assignment.rank), which has no server: start one")
             }
-            try core.awaitMove(of: placement.id, operation)
+            try core.balancer.awaitMigration(of: assignment.id, operation)
         }
-        if words == "fs subvolume pin" { return try pin(placement) }
-        if let placement, source == nil { return .elsewhere(placement) }
-        switch words {
+        if command == "fs subvolume pin" { return try pin(assignment) }
+        if command == "fs subvolume create", let assignment, assignment.state == .retained {
+            return try recreate(at: assignment.rank, namespace: assignment.namespace)
+        }
+        if let assignment, source == nil { return .remote(assignment) }
+        switch command {
         case "fs subvolume create": return try create()
-        case Self.cloneWords: return try clone(to: placement?.rank ?? 0)
-        default: return .done(try report(words))
+        case Self.cloneCommand: return try clone(to: assignment?.rank ?? 0)
+        default: return .done(try executeLocally(command))
         }
     }
 
-    private func report(_ words: String) throws -> CephReport? {
-        switch words.trimmingPrefix("fs ") {
+    private func executeLocally(_ command: String) throws -> CephReport? {
+        switch command.trimmingPrefix("fs ") {
         case RankCall.record.rawValue[...]: return CephReport(encoding: try ownerOfSnapshot())
         case "authorize": return CephReport(try namespaces())
         case "subvolume authorize":
-            return CephReport([Name(try core.describe(try complete().root)), try complete().namespace])
+            return CephReport([
+                Name(try core.describe(try completeSubvolume().root)), try completeSubvolume().namespace,
+            ])
+        case "subvolume authorized_list": _ = try completeSubvolume()
         case "subvolumegroup info": return try groupInfo()
         case "subvolumegroup pin": try pinGroup()
-        case "subvolumegroup resize": try resizeGroup()
+        case "subvolumegroup resize": return try resizeGroup()
         case "subvolumegroup create":
-            try refuseGroupQuota("size")
-            _ = try createGroup(try name("group_name"), like: try directory())
+            if let size = try size("size") { try setQuota(ofGroup: try name("group_name"), to: size) }
+            try applyOwnerAndMode(to: try createGroup(try name("group_name"), like: try directory()))
         case "subvolumegroup ls": return Self.names(try groups())
         case "subvolumegroup exist":
             return Self.value(try groups().isEmpty ? "no subvolumegroup exists" : "subvolumegroup exists")
@@ -70,18 +76,18 @@ struct SubvolumeCommand {
         case "subvolumegroup rm": try removeGroup()
         case "subvolume ls": return Self.names(try list())
         case "subvolume exist": return Self.value(try list().isEmpty ? "no subvolume exists" : "subvolume exists")
-        case "subvolume getpath": return Self.value(try core.describe(try complete().root))
+        case "subvolume getpath": return Self.value(try core.describe(try completeSubvolume().root))
         case "subvolume info": return try info()
         case "subvolume resize": return try resize()
         case "subvolume rm": try remove()
         case "subvolume snapshot create": try createSnapshot()
-        case "subvolume snapshot ls": return Self.names(core.snapshotNames(of: try subvolume()))
+        case "subvolume snapshot ls": return Self.names(tree.snapshotNames(of: try subvolume()))
         case "subvolume snapshot info": return try snapshotInfo()
         case "subvolume snapshot rm": try removeSnapshot()
         case "clone status": return try cloneStatus()
         case "clone cancel": try cancelClone()
-        case let rest where rest.contains("metadata "): return try values(rest)
-        default: throw FileError(EINVAL, "the metadata server knows no command '\(words)'")
+        case let rest where rest.contains("metadata "): return try executeMetadata(rest)
+        default: throw FileError(EINVAL, "the metadata server knows no command '\(command)'")
         }
         return nil
     }
@@ -92,7 +98,7 @@ struct SubvolumeCommand {
 
     static func names(_ names: [Name]) -> CephReport { CephReport(names.map { ["name": $0] as JSONFields }) }
 
-    /// An argument that becomes a name in a directory.
+    /// Reads an argument that must be a valid file name.
     func name(_ key: String, default standard: Name? = nil) throws -> Name {
         let text = arguments[key] ?? ""
         if text.isEmpty, let standard { return standard }
@@ -110,14 +116,14 @@ struct SubvolumeCommand {
 
     func size(_ key: String) throws -> UInt64? {
         guard let text = arguments[key] else { return nil }
-        guard let size = ["inf", "infinite"].contains(text) ? 0 : UInt64(typedSize: text) else {
+        guard let size = ["inf", "infinite"].contains(text) ? 0 : UInt64(sizeWithUnit: text) else {
             throw FileError(EINVAL, "'\(Text.short(text))' is no size: give bytes, a size such as 500G, or inf")
         }
         return size
     }
 
-    /// A new directory with the owner and the mode of the arguments.
-    func directory() throws -> Inode {
+    /// A new directory with the owner and the mode of the arguments. `owner` supplies the default uid and gid.
+    func directory(owner: Inode? = nil) throws -> Inode {
         func number(_ key: String, radix: Int = 10, upTo limit: UInt32 = .max) throws -> UInt32? {
             guard let text = arguments[key], !text.isEmpty else { return nil }
             guard let value = UInt32(text, radix: radix), value <= limit else {
@@ -128,20 +134,33 @@ struct SubvolumeCommand {
         }
         let mode = try number("mode", radix: 8, upTo: 0o7777) ?? 0o755
         return Inode(
-            mode: S_IFDIR | mode, uid: try number("uid") ?? 0, gid: try number("gid") ?? 0,
+            mode: S_IFDIR | mode, uid: try number("uid") ?? owner?.uid ?? 0, gid: try number("gid") ?? owner?.gid ?? 0,
             time: core.environment.wallNanoseconds)
+    }
+
+    /// Applies the owner and the mode that the arguments give to an existing directory.
+    func applyOwnerAndMode(to number: InodeNumber) throws {
+        let old = try tree.existingInode(number)
+        var new = try directory(owner: old)
+        if arguments["mode"] ?? "" == "" { new.mode = old.mode }
+        guard (new.mode, new.uid, new.gid) != (old.mode, old.uid, old.gid) else { return }
+        try core.capabilities.require(
+            Operation.Requirement(inode: number, fromAll: [.cacheOwner, .changeOwner]), for: operation)
+        try core.change(number, at: new.created, by: operation) {
+            ($0.mode, $0.uid, $0.gid) = (new.mode, new.uid, new.gid)
+        }
     }
 
     func find(_ name: Name, in group: Name) -> Subvolume? { tree.subvolumes(named: name, in: group).first }
 
-    func findPlacement(_ name: Name, in group: Name) -> Placement? {
-        tree.placements(named: name, in: group).first { $0.id >= find(name, in: group)?.id ?? 0 }
+    func findAssignment(_ name: Name, in group: Name) -> RankAssignment? {
+        tree.assignments(named: name, in: group).first { $0.id >= find(name, in: group)?.id ?? 0 }
     }
 
     /// The subvolumes of a group, at all ranks.
     func members(of group: Name) -> Set<Name> {
         Set(tree.subvolumes.values.filter { $0.group == group && $0.state != .removing }.map(\.name))
-            .union(tree.placements.values.filter { $0.group == group && $0.state != .removing }.map(\.name))
+            .union(tree.assignments.values.filter { $0.group == group && $0.state != .removing }.map(\.name))
     }
 
     func subvolume(_ key: String = "sub_name") throws -> Subvolume {
@@ -152,7 +171,7 @@ struct SubvolumeCommand {
         return found
     }
 
-    func complete() throws -> Subvolume {
+    func completeSubvolume() throws -> Subvolume {
         let found = try subvolume()
         switch found.state {
         case .complete: return found
@@ -171,64 +190,82 @@ struct SubvolumeCommand {
         return (current, true)
     }
 
-    /// For each path of `fs authorize`, the namespace that has all data below it; empty if there is none.
+    /// The pool namespace for each path of `fs authorize`. It is empty unless the path is in an isolated subvolume.
     private func namespaces() throws -> [Name] {
-        let words = (arguments["caps"] ?? "").split(separator: "\n")
-        return try stride(from: 0, to: words.count, by: 2).map {
-            let number = try walk(words[$0].split(separator: "/")).number
-            return try tree.placement(of: number)?.namespace ?? tree.subvolume(of: number).namespace
+        let tokens = (arguments["caps"] ?? "").split(separator: "\n")
+        return try stride(from: 0, to: tokens.count, by: 2).map {
+            let number = try walk(tokens[$0].split(separator: "/")).number
+            return try tree.assignment(of: number)?.namespace ?? tree.subvolume(of: number).namespace
         }
     }
 
     // MARK: Subvolumes
 
-    /// An existing subvolume is not an error, and gets the new size.
+    /// An existing subvolume is not an error, and gets the given size, owner and mode.
     private func create() throws -> Outcome {
         let (name, group, size) = (try name("sub_name"), try groupName, try size("size"))
         let isIsolated = arguments["namespace_isolated"] != nil
-        guard let existing = find(name, in: group) else {
-            let rank = core.emptiestRank
-            var new = try add(name, to: group, at: arguments["path"], root: try directory(), isIsolated: isIsolated)
-            new.quotaBytes = size ?? 0
-            try tree.put(new)
-            return try core.dispatch(new: new.id, to: rank)
-        }
+        guard let existing = find(name, in: group) else { return try createNew(at: core.balancer.leastLoadedRank) }
+        if existing.state == .retained { return try recreate(at: 0, namespace: existing.namespace) }
         guard existing.state == .complete else {
-            throw FileError(
-                EEXIST, "subvolume '\(name)' exists as an unfinished clone, or for its snapshots: remove it first")
+            throw FileError(EEXIST, "subvolume '\(name)' exists as an unfinished clone: remove it first")
         }
         guard !isIsolated || !existing.namespace.isEmpty,
             try arguments["path"].map({
                 try tree.path(of: existing.root) == $0.split(separator: "/").map { Bytes(String($0)) }
             }) ?? true
         else { throw FileError(EEXIST, "subvolume '\(name)' exists with another path, or without isolation") }
+        try applyOwnerAndMode(to: existing.root)
         if let size { try setQuota(of: existing, to: size) }
         return .done(nil)
     }
 
-    private func pin(_ placement: Placement?) throws -> Outcome {
-        let id = try placement?.id ?? subvolume().id, setting = arguments["pin_setting"] ?? ""
+    private func createNew(at rank: Int, namespace: Name = "") throws -> Outcome {
+        let isIsolated = arguments["namespace_isolated"] != nil
+        let owner = try groupName == Self.defaultGroup ? nil : tree.existingInode(group(groupName).number)
+        var new = try add(
+            try name("sub_name"), to: try groupName, at: arguments["path"], root: try directory(owner: owner),
+            isIsolated: isIsolated)
+        if isIsolated, !namespace.isEmpty { new.namespace = namespace }
+        new.quotaBytes = try size("size") ?? 0
+        try tree.put(new)
+        return try core.balancer.assign(new: new.id, to: rank)
+    }
+
+    /// Creates an empty subvolume with the name of a retained one. Both must be on one rank, which lists their
+    /// snapshots.
+    private func recreate(at rank: Int, namespace: Name) throws -> Outcome {
+        guard core.environment.level.supports(.restoredSubvolumes) else {
+            throw FileError(
+                EEXIST, "subvolume '\(try name("sub_name"))' has retained snapshots: remove them, or finish the upgrade"
+            )
+        }
+        return try createNew(at: rank, namespace: namespace)
+    }
+
+    private func pin(_ assignment: RankAssignment?) throws -> Outcome {
+        let id = try assignment?.id ?? subvolume().id, setting = arguments["pin_setting"] ?? ""
         guard arguments["pin_type"] == "export" else {
             throw FileError(ENOTSUP, "'\(Text.short(arguments["pin_type"] ?? ""))' is no kind of pin here: give export")
         }
-        guard let rank = Int(setting), core.usableRanks.contains(rank) else {
-            let ranks = core.usableRanks.map(String.init).joined(separator: ", ")
+        guard let rank = Int(setting), core.balancer.usableRanks.contains(rank) else {
+            let ranks = core.balancer.usableRanks.map(String.init).joined(separator: ", ")
             throw FileError(
                 EINVAL, "'\(Text.short(setting))' is no active rank: give one of \(ranks), or raise max_mds")
         }
-        guard rank != placement?.rank ?? 0 else { return .done(nil) }
+        guard rank != assignment?.rank ?? 0 else { return .done(nil) }
         let (name, group) = (try name("sub_name"), try groupName)
-        guard tree.subvolumes(named: name, in: group).count + tree.placements(named: name, in: group).count == 1 else {
+        guard tree.subvolumes(named: name, in: group).count + tree.assignments(named: name, in: group).count == 1 else {
             throw FileError(EBUSY, "subvolume '\(name)' has snapshots from before it was restored: remove them first")
         }
-        guard core.placing.commands[id] == nil else {
+        guard !core.balancer.hasForwardedCommands(for: id) else {
             throw FileError(EBUSY, "another command for the subvolume is running: try again")
         }
-        try core.beginMove(of: id, to: rank)
-        return .moving(id, to: rank)
+        try core.balancer.beginMigration(of: id, to: rank)
+        return .migrating(id, to: rank)
     }
 
-    /// Creates an empty subvolume, and its name in the tree.
+    /// Creates an empty subvolume and its directory entry.
     func add(_ name: Name, to group: Name, at path: String?, root: Inode, isIsolated: Bool) throws -> Subvolume {
         guard core.rank == 0 else { throw FileError(EAGAIN, "subvolume '\(name)' was just removed: try again") }
         var (parent, entry) = (InodeNumber.none, Bytes(name.text))
@@ -250,8 +287,8 @@ struct SubvolumeCommand {
         guard try tree.entry(entry, in: parent) == nil else {
             throw FileError(EEXIST, "'\(String(entry))' exists in \(try core.describe(parent)): choose another name")
         }
-        try core.require(.entries(of: parent), for: operation)
-        var subvolume = Subvolume(id: try tree.newRange(), group: group, name: name, created: root.born)
+        try core.capabilities.require(.entries(of: parent), for: operation)
+        var subvolume = Subvolume(id: try tree.newRange(), group: group, name: name, created: root.created)
         if isIsolated { subvolume.namespace = Name("fsvolumens_\(subvolume.id)") }
         try tree.put(subvolume)
         _ = try core.create(root, as: entry, in: parent, number: subvolume.root, by: operation)
@@ -270,9 +307,8 @@ struct SubvolumeCommand {
         tree.changedQuotas.insert(subvolume.id)
     }
 
-    private func usage(of subvolume: Subvolume, quota: UInt64) throws -> [(String, any JSONPart)] {
-        let used = try tree.usage(of: subvolume.id).bytes
-        guard quota > 0 else {
+    static func usageFields(_ used: UInt64?, quota: UInt64) -> [(String, any JSONPart)] {
+        guard quota > 0, let used else {
             return [("bytes_used", used), ("bytes_quota", "infinite"), ("bytes_pcent", "undefined")]
         }
         return [
@@ -282,17 +318,22 @@ struct SubvolumeCommand {
     }
 
     private func resize() throws -> CephReport {
-        let (subvolume, size) = (try complete(), try size("new_size") ?? 0),
+        let (subvolume, size) = (try completeSubvolume(), try size("new_size") ?? 0),
             used = try tree.usage(of: subvolume.id).bytes
         guard arguments["no_shrink"] == nil || size == 0 || size >= used else {
-            throw FileError(EINVAL, "subvolume '\(subvolume.name)' uses \(used) bytes: give at least that size")
+            // Manila looks for the text "would be lesser than".
+            throw FileError(
+                EINVAL,
+                "the quota would be lesser than the \(used) bytes that subvolume '\(subvolume.name)' uses: give at least that size"
+            )
         }
         try setQuota(of: subvolume, to: size)
-        // Ceph gives a number here even without a quota.
-        let fields = try usage(of: subvolume, quota: size).map {
-            JSONFields([$0.0 == "bytes_quota" ? ($0.0, size) : $0])
-        }
-        return CephReport(fields)
+        return Self.resizeReport(used, quota: size)
+    }
+
+    /// As in Ceph, the quota is a number here even if there is none.
+    static func resizeReport(_ used: UInt64, quota: UInt64) -> CephReport {
+        CephReport(usageFields(used, quota: quota).map { JSONFields([$0.0 == "bytes_quota" ? ($0.0, quota) : $0]) })
     }
 
     var dataPool: Name { FileSystemPool(of: core.fileSystem?.name ?? "", .data).name }
@@ -313,19 +354,20 @@ struct SubvolumeCommand {
             "features": ["snapshot-clone", "snapshot-autoprotect", "snapshot-retention"],
         ]
         guard try subvolume().state != .retained else { return CephReport(common.with(["state": "snapshot-retained"])) }
-        let subvolume = try complete(), root = try tree.existingInode(subvolume.root)
+        let subvolume = try completeSubvolume(), root = try tree.existingInode(subvolume.root)
         let fields: JSONFields = [
             "state": "complete", "path": try core.describe(subvolume.root), "uid": root.uid, "gid": root.gid,
             "mode": root.mode, "rank": core.rank,
             "data_pool": dataPool, "pool_namespace": subvolume.namespace, "created_at": Self.time(subvolume.created),
             "atime": Self.time(root.accessed), "mtime": Self.time(root.modified), "ctime": Self.time(root.changed),
         ]
-        return CephReport(common.with(fields).with(JSONFields(try usage(of: subvolume, quota: subvolume.quotaBytes))))
+        let usage = Self.usageFields(try tree.usage(of: subvolume.id).bytes, quota: subvolume.quotaBytes)
+        return CephReport(common.with(fields).with(JSONFields(usage)))
     }
 
     private func remove() throws {
         var subvolume = try subvolume()
-        guard core.snapshotNames(of: subvolume).isEmpty || arguments["retain_snapshots"] != nil else {
+        guard tree.snapshotNames(of: subvolume).isEmpty || arguments["retain_snapshots"] != nil else {
             throw FileError(
                 ENOTEMPTY, "subvolume '\(subvolume.name)' has snapshots: add --retain-snapshots, or remove them")
         }
@@ -335,7 +377,7 @@ struct SubvolumeCommand {
             subvolume.formerPath = try core.describe(subvolume.root)
         }
         if core.rank == 0 {
-            try core.require(.entries(of: root.parent), for: operation)
+            try core.capabilities.require(.entries(of: root.parent), for: operation)
             try core.removeEntry(
                 root.name, in: root.parent, of: subvolume.root, unlinks: false, at: core.environment.wallNanoseconds,
                 by: operation)
@@ -345,13 +387,13 @@ struct SubvolumeCommand {
         (subvolume.state, subvolume.path) = (subvolume.snapshots.isEmpty ? .removing : .retained, nil)
         try tree.put(subvolume)
         // A restore from an older snapshot needs the present settings too.
-        for former in tree.subvolumes(named: subvolume.name, in: subvolume.group) {
-            try tree.update(subvolume: former.id) {
+        for previous in tree.subvolumes(named: subvolume.name, in: subvolume.group) {
+            try tree.update(subvolume: previous.id) {
                 ($0.formerPath, $0.values) = (subvolume.formerPath, subvolume.values)
                 ($0.quotaBytes, $0.quotaFiles) = (subvolume.quotaBytes, subvolume.quotaFiles)
             }
         }
-        core.announceRemoval(of: subvolume.id)
-        core.maintain(subvolume.id)
+        core.capabilities.announceRemoval(of: subvolume.id)
+        core.subvolumeWorker.scheduleJob(subvolume.id)
     }
 }

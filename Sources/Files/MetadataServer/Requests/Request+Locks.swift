@@ -5,7 +5,7 @@ import Wire
 
 extension MetadataCore {
     func wakeLockRequests(_ inode: InodeNumber) {
-        for request in locks.waiting.removeValue(forKey: inode) ?? [] { enqueue(request.operation) }
+        for request in locks.waiting.removeValue(forKey: inode) ?? [] { scheduler.enqueue(request.operation) }
     }
 }
 
@@ -34,9 +34,9 @@ extension Request {
     func setLock() throws -> Outcome {
         let (lock, isCancellation) = (try requestedLock(), rule > 2)
         if !isCancellation { operation.lock = (message.path.base, lock) }
-        let (place, number, _) = try find(message.path)
-        // Nothing changes in a snapshot, and its locks must not block the present file.
-        guard place.snapshot == nil else { return Outcome() }
+        let (resolved, number, _) = try find(message.path)
+        // Snapshots are read-only, so their locks always succeed, and never block the live file.
+        guard resolved.snapshot == nil else { return Outcome() }
         if isCancellation { cancel(lock, on: number) } else { try grant(lock, on: number) }
         core.wakeLockRequests(number)
         return Outcome()
@@ -60,12 +60,12 @@ extension Request {
         }
     }
 
-    /// Linux ignores a grant that crosses its cancellation, and would never release that lock.
+    /// Cancels a lock request. If the lock was granted meanwhile, it is undone, because Linux would never release it.
     private func cancel(_ lock: FileLock, on number: InodeNumber) {
         let pending = session.requests.filter { _, other in
             other.lock.map { $0.inode == number && $0.lock.hasOwnerAndRange(of: lock) } ?? false
         }
         if pending.isEmpty { core.locks.undo(lock, on: number) }
-        for (_, other) in pending.sorted(by: { $0.key < $1.key }) { core.finish(other, FileError(EINTR)) }
+        for (_, other) in pending.sorted(by: { $0.key < $1.key }) { core.scheduler.finish(other, FileError(EINTR)) }
     }
 }
