@@ -19,10 +19,10 @@ struct LocalCopy {
     /// Objects whose first part has been stored, but not yet the last, with the space that the rest of each may take.
     private(set) var arriving: [ObjectID: Int] = [:]
 
-    private var group: PGID { info.group }
+    private var pg: PGID { info.group }
 
     /// The copy of a member that has nothing yet.
-    init(of group: PGID, cutAt epoch: Epoch) { info = PGInfo(group: group, cutAt: epoch) }
+    init(of pg: PGID, cutAt epoch: Epoch) { info = PGInfo(group: pg, cutAt: epoch) }
 
     /// The copy as it is stored; nil when there is none.
     ///
@@ -42,8 +42,8 @@ struct LocalCopy {
         }
         for pair in keys(PGKeys.missingStart, PGKeys.missingEnd) {
             var reader = ByteReader(pair.value)
-            let lacking = try MissingObject(from: &reader)
-            missing[lacking.object] = lacking
+            let missingItem = try MissingObject(from: &reader)
+            missing[missingItem.object] = missingItem
         }
     }
 
@@ -51,7 +51,7 @@ struct LocalCopy {
     /// stored with other changes, so it may be older than the log.
     mutating func settle() {
         precondition(
-            log.head >= info.lastUpdate, "PG \(group): log ends at \(log.head), info says \(info.lastUpdate)")
+            log.head >= info.lastUpdate, "PG \(pg): log ends at \(log.head), info says \(info.lastUpdate)")
         info.lastUpdate = log.head
         committedThrough = log.head
     }
@@ -60,14 +60,14 @@ struct LocalCopy {
     func checkInvariants() {
         precondition(
             log.head == info.lastUpdate && log.tail == info.logTail,
-            "PG \(group): log \(log.tail)..\(log.head), info \(info.logTail)..\(info.lastUpdate)")
+            "PG \(pg): log \(log.tail)..\(log.head), info \(info.logTail)..\(info.lastUpdate)")
         precondition(
-            missing.count == Int(info.missingCount), "PG \(group): \(missing.count) objects missing, \(info)")
-        precondition(committedThrough <= info.lastUpdate, "group \(group) committed \(committedThrough) of \(info)")
+            missing.count == Int(info.missingCount), "PG \(pg): \(missing.count) objects missing, \(info)")
+        precondition(committedThrough <= info.lastUpdate, "group \(pg) committed \(committedThrough) of \(info)")
     }
 
     /// The operation that stores the current info.
-    var infoUpdate: Transaction.Operation { .setGroupKeys(group, entries: [PGKeys.entry(info)]) }
+    var infoUpdate: Transaction.Operation { .setGroupKeys(pg, entries: [PGKeys.entry(info)]) }
 
     /// Everything up to a version is durable.
     mutating func committed(through version: Version) { committedThrough = version }
@@ -83,9 +83,9 @@ struct LocalCopy {
         for entry in entries {
             append(entry)
             if let before = transaction.logEntry {
-                transaction.operations.append(.setGroupKeys(group, entries: [before.entry]))
+                transaction.operations.append(.setGroupKeys(pg, entries: [before.entry]))
             }
-            transaction.logEntry = (group, PGKeys.entry(entry))
+            transaction.logEntry = (pg, PGKeys.entry(entry))
         }
     }
 
@@ -101,17 +101,17 @@ struct LocalCopy {
         let (added, dropped) = log.trim(to: version, requestsKept: requestsKept)
         info.logTail = log.tail
         var steps: [Transaction.Operation] = [
-            .removeGroupKeys(group, from: PGKeys.logStart, to: PGKeys.logAfter(version))
+            .removeGroupKeys(pg, from: PGKeys.logStart, to: PGKeys.logAfter(version))
         ]
-        steps += dropped.map { PGKeys.removal(of: PGKeys.requests($0), in: group) }
-        if let added { steps.append(.setGroupKeys(group, entries: [PGKeys.entry(added)])) }
+        steps += dropped.map { PGKeys.removal(of: PGKeys.requests($0), in: pg) }
+        if let added { steps.append(.setGroupKeys(pg, entries: [PGKeys.entry(added)])) }
         return steps
     }
 
     /// Adds dups: requests that are older than the log's tail.
     mutating func remember(_ batch: PGLog.Batch) -> Transaction.Operation {
         log.remember(batch)
-        return .setGroupKeys(group, entries: [PGKeys.entry(batch)])
+        return .setGroupKeys(pg, entries: [PGKeys.entry(batch)])
     }
 
     /// Adopts the authoritative history; the caller has to store the info, too.
@@ -121,8 +121,8 @@ struct LocalCopy {
         if activation.info.lastBackfill == .nothing {
             // The copy will be compared object by object, so its old log is meaningless.
             log = PGLog(tail: activation.info.logTail)
-            steps.append(.removeGroupKeys(group, from: PGKeys.logStart, to: PGKeys.logEnd))
-            steps.append(.removeGroupKeys(group, from: PGKeys.requestsStart, to: PGKeys.requestsEnd))
+            steps.append(.removeGroupKeys(pg, from: PGKeys.logStart, to: PGKeys.logEnd))
+            steps.append(.removeGroupKeys(pg, from: PGKeys.requestsStart, to: PGKeys.requestsEnd))
             if !activation.requests.isEmpty {
                 let batch = PGLog.Batch(upTo: log.tail, requests: activation.requests)
                 log.remember(batch)
@@ -130,21 +130,21 @@ struct LocalCopy {
             }
         } else {
             precondition(
-                activation.rewindTo >= log.tail, "PG \(group): rewind to \(activation.rewindTo) behind \(log.tail)")
+                activation.rewindTo >= log.tail, "PG \(pg): rewind to \(activation.rewindTo) behind \(log.tail)")
             log.rewind(to: activation.rewindTo)
             steps.append(
-                .removeGroupKeys(group, from: PGKeys.logAfter(activation.rewindTo), to: PGKeys.logEnd))
+                .removeGroupKeys(pg, from: PGKeys.logAfter(activation.rewindTo), to: PGKeys.logEnd))
         }
         for entry in activation.entries where entry.version > log.head { log.append(entry) }
-        steps.append(.removeGroupKeys(group, from: PGKeys.missingStart, to: PGKeys.missingEnd))
+        steps.append(.removeGroupKeys(pg, from: PGKeys.missingStart, to: PGKeys.missingEnd))
         info = activation.info
         info.logTail = log.tail
-        precondition(log.head == info.lastUpdate, "group \(group): activated \(info), log ends at \(log.head)")
+        precondition(log.head == info.lastUpdate, "group \(pg): activated \(info), log ends at \(log.head)")
         setMissing(Dictionary(activation.missing.map { ($0.object, $0) }, uniquingKeysWith: { $1 }))
         arriving.removeAll()
         committedThrough = min(committedThrough, info.lastUpdate)
         keys += activation.entries.map { PGKeys.entry($0) } + activation.missing.map { PGKeys.entry($0) }
-        steps.append(.setGroupKeys(group, entries: keys))
+        steps.append(.setGroupKeys(pg, entries: keys))
         return steps
     }
 
@@ -155,24 +155,24 @@ struct LocalCopy {
         info.missingCount = UInt32(missing.count)
     }
 
-    private mutating func note(_ lacking: MissingObject) {
-        missing[lacking.object] = lacking
+    private mutating func record(_ missingItem: MissingObject) {
+        missing[missingItem.object] = missingItem
         info.missingCount = UInt32(missing.count)
     }
 
     /// Adds the object to the missing set, or changes the version that is needed.
-    mutating func markMissing(_ lacking: MissingObject) -> Transaction.Operation {
-        note(lacking)
-        return .setGroupKeys(group, entries: [PGKeys.entry(lacking), PGKeys.entry(info)])
+    mutating func markMissing(_ missingItem: MissingObject) -> Transaction.Operation {
+        record(missingItem)
+        return .setGroupKeys(pg, entries: [PGKeys.entry(missingItem), PGKeys.entry(info)])
     }
 
     /// Marks the object missing, because its log entry came without data. The caller has to store the info, too, if the
     /// count has changed.
     mutating func markMissing(resultOf entry: LogEntry) -> Transaction.Operation {
         let have = missing[entry.object]?.have ?? entry.prior
-        let lacking = MissingObject(object: entry.object, need: entry.version, have: have)
-        note(lacking)
-        return .setGroupKeys(group, entries: [PGKeys.entry(lacking)])
+        let missingItem = MissingObject(object: entry.object, need: entry.version, have: have)
+        record(missingItem)
+        return .setGroupKeys(pg, entries: [PGKeys.entry(missingItem)])
     }
 
     /// Removes the object from the missing set: the copy has the right version, or no longer needs the object.
@@ -180,7 +180,7 @@ struct LocalCopy {
         arriving[object] = nil
         guard missing.removeValue(forKey: object) != nil else { return [] }
         info.missingCount = UInt32(missing.count)
-        return [PGKeys.removal(of: PGKeys.missing(object), in: group), infoUpdate]
+        return [PGKeys.removal(of: PGKeys.missing(object), in: pg), infoUpdate]
     }
 
     /// The first part of an object is stored. The stored data is not yet any version of the object, so from now on the
@@ -188,9 +188,9 @@ struct LocalCopy {
     /// they are compared anyway.
     mutating func beginArrival(of object: ObjectID, need: Version, taking space: Int) -> [Transaction.Operation] {
         arriving[object] = space
-        let lacking = missing[object]
-        guard lacking?.have != .zero, lacking != nil || info.lastBackfill.covers(object) else { return [] }
-        return [markMissing(MissingObject(object: object, need: lacking?.need ?? need, have: .zero))]
+        let missingItem = missing[object]
+        guard missingItem?.have != .zero, missingItem != nil || info.lastBackfill.covers(object) else { return [] }
+        return [markMissing(MissingObject(object: object, need: missingItem?.need ?? need, have: .zero))]
     }
 
     /// A part of the object has taken some of its space.
@@ -200,25 +200,27 @@ struct LocalCopy {
 
     /// The outdated copy of a missing object is removed.
     mutating func discardOutdated(_ object: ObjectID) -> [Transaction.Operation] {
-        guard let lacking = missing[object] else { return [] }
-        return [markMissing(MissingObject(object: object, need: lacking.need, have: .zero))]
+        guard let missingItem = missing[object] else { return [] }
+        return [markMissing(MissingObject(object: object, need: missingItem.need, have: .zero))]
     }
 
     /// The rest of the object will not arrive: later parts must not continue what is stored of it.
     mutating func abortArrival(of object: ObjectID) { arriving[object] = nil }
 
-    /// The copy is valid up to a position, except for the objects in `lacking`. Both are stored together: with the
-    /// position alone, a lacking object would look as if it never existed.
-    mutating func fill(to position: BackfillPosition, lacking: [MissingObject]) -> Transaction.Operation {
+    /// The copy is valid up to a position, except for the objects in `missingItems`. Both are stored together: with the
+    /// position alone, a missing object would look as if it never existed.
+    mutating func advanceBackfill(to position: BackfillPosition, except missingItems: [MissingObject])
+        -> Transaction.Operation
+    {
         info.lastBackfill = position
-        for object in lacking { note(object) }
-        return .setGroupKeys(group, entries: lacking.map { PGKeys.entry($0) } + [PGKeys.entry(info)])
+        for object in missingItems { record(object) }
+        return .setGroupKeys(pg, entries: missingItems.map { PGKeys.entry($0) } + [PGKeys.entry(info)])
     }
 
     // MARK: What all members know
 
     /// Records `last_epoch_started`: all members have stored the interval's activation. Nil if already recorded.
-    mutating func noteStarted(_ interval: Epoch) -> Transaction.Operation? {
+    mutating func markStarted(_ interval: Epoch) -> Transaction.Operation? {
         guard interval > info.historyLastEpochStarted else { return nil }
         info.historyLastEpochStarted = interval
         return infoUpdate
@@ -226,7 +228,7 @@ struct LocalCopy {
 
     /// Records `last_epoch_clean`: every copy was complete in the interval, and on the right OSD. Nil if already
     /// recorded.
-    mutating func noteClean(_ interval: Epoch) -> Transaction.Operation? {
+    mutating func markClean(_ interval: Epoch) -> Transaction.Operation? {
         guard interval > info.historyLastEpochClean else { return nil }
         info.historyLastEpochClean = interval
         return infoUpdate
@@ -237,28 +239,28 @@ struct LocalCopy {
     /// Makes this an empty copy that is being backfilled, before its objects are removed. So it is never mistaken for a
     /// valid copy.
     mutating func beginRemoval() -> [Transaction.Operation] {
-        var next = LocalCopy(of: group, cutAt: info.cutAt)
+        var next = LocalCopy(of: pg, cutAt: info.cutAt)
         next.info.lastBackfill = .nothing
         next.info.historyLastEpochStarted = info.historyLastEpochStarted
         next.info.historyLastEpochClean = info.historyLastEpochClean
         self = next
         return [
-            .removeGroupKeys(group, from: PGKeys.logStart, to: PGKeys.snapsStart),
-            .removeGroupKeys(group, from: PGKeys.trimmedStart, to: PGKeys.trimmedEnd),
+            .removeGroupKeys(pg, from: PGKeys.logStart, to: PGKeys.snapsStart),
+            .removeGroupKeys(pg, from: PGKeys.trimmedStart, to: PGKeys.trimmedEnd),
             infoUpdate,
         ]
     }
 
     /// The part of this copy that belongs to a PG that splits off.
-    func part(of group: PGID, at epoch: Epoch, where isOwn: (ObjectID) -> Bool) -> LocalCopy {
+    func part(of pg: PGID, at epoch: Epoch, where isOwn: (ObjectID) -> Bool) -> LocalCopy {
         var part = self
-        part.info.group = group
-        part.cut(at: epoch, where: isOwn)
+        part.info.group = pg
+        part.shrink(at: epoch, where: isOwn)
         return part
     }
 
     /// After a PG split at `epoch`, drops everything that moved to other PGs.
-    mutating func cut(at epoch: Epoch, where isOwn: (ObjectID) -> Bool) {
+    mutating func shrink(at epoch: Epoch, where isOwn: (ObjectID) -> Bool) {
         log = log.part(where: isOwn)
         info.cutAt = epoch
         arriving.removeAll()
@@ -271,7 +273,7 @@ struct LocalCopy {
     /// - Parameter parts: all copies that make up the merged PG; nil when it has to be compared object by object.
     mutating func join(_ parts: [LocalCopy]?, at version: Version) {
         log = PGLog(tail: version)
-        if info.isEmpty { info = PGInfo(group: group, cutAt: version.epoch) }
+        if info.isEmpty { info = PGInfo(group: pg, cutAt: version.epoch) }
         info.cutAt = version.epoch
         (info.lastUpdate, info.logTail) = (version, version)
         info.lastBackfill = parts == nil ? .nothing : .complete

@@ -42,7 +42,7 @@ struct Member {
     }
 
     /// Records whether the member is full. False if this was already known.
-    mutating func note(isFull: Bool) -> Bool {
+    mutating func record(isFull: Bool) -> Bool {
         defer { self.isFull = isFull }
         return self.isFull != isFull
     }
@@ -55,7 +55,7 @@ struct Member {
     mutating func have(_ object: ObjectID) { missing[object] = nil }
 
     /// Records the member's backfill position.
-    mutating func fill(to position: BackfillPosition) { self.position = position }
+    mutating func advanceBackfill(to position: BackfillPosition) { self.position = position }
 
     // MARK: Withheld writes
 

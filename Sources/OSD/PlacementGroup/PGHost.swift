@@ -49,14 +49,14 @@ public protocol PGStore: AnyObject {
 
     /// Hands a transaction to the store. When it is durable, the PG's `committed()` is called: once for each call of
     /// this method, in order.
-    func commit(_ transaction: Transaction, for group: PGSlot)
-    func commit(_ change: Overwrite, for group: PGSlot)
+    func commit(_ transaction: Transaction, for pg: PGSlot)
+    func commit(_ change: Overwrite, for pg: PGSlot)
     /// True if what `need` names is in memory. Otherwise the store loads it, and the PG's `loadCompleted` follows.
-    func load(_ need: StoreNeed, number: UInt32, for group: PGSlot) -> Bool
+    func load(_ need: StoreNeed, number: UInt32, for pg: PGSlot) -> Bool
     /// Pads a short write with the stored bytes around it, out to block boundaries; nil if those are not in memory.
     func widened(_ object: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)?
     /// Reads data; the result goes to the PG's `readCompleted`. It is undefined if the range changes meanwhile.
-    func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for group: PGSlot)
+    func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for pg: PGSlot)
 
     func size(of object: ObjectID) -> UInt64?
     /// The parts of a range of an object that hold data, in order; the rest reads as zeros.
@@ -78,12 +78,12 @@ public protocol PGStore: AnyObject {
     /// How many objects of the range there are after `after`, counting `limit` at most.
     func count(in range: ObjectRange, after: ObjectID?, limit: Int) -> ObjectCount
     /// Keys of the PG in `from ..< to`, in order, at most `limit`.
-    func groupKeys(_ group: PGID, from: Bytes, to: Bytes, limit: Int) -> [KeyValue]
+    func groupKeys(_ pg: PGID, from: Bytes, to: Bytes, limit: Int) -> [KeyValue]
 }
 
 /// The other members, and the monitors.
 public protocol PGPeers: AnyObject {
-    /// Requests to a keeper may also go to this OSD. No reply arrives before this method returns.
+    /// Requests to a shard holder may also go to this OSD. No reply arrives before this method returns.
     func send(_ message: PGMessage, to osd: OSDID)
     /// Sends a primary's message to several members, encoding it only once.
     func send(_ message: PGMessage, to osds: [OSDID])
@@ -104,7 +104,7 @@ public protocol PGPeers: AnyObject {
     func requestUpThru(_ epoch: Epoch)
     /// Asks the monitors to make `osds` the PG's acting set, or the up set again if `osds` is empty; nil withdraws the
     /// request. The host repeats the request until an interval with that acting set begins, which `advance` reports.
-    func requestActing(_ osds: [OSDID]?, for group: PGID)
+    func requestActing(_ osds: [OSDID]?, for pg: PGID)
     /// Schedules a report of the PG's state to the monitor.
     func reportSoon()
 }
@@ -151,14 +151,14 @@ public protocol PGBudget: AnyObject {
     var areClientsIdle: Bool { get }
 
     /// Requests a reservation, which the PG's `reservationGranted` grants later. Repeated requests count as one.
-    func requestReservation(_ kind: ReservationKind, for group: PGSlot)
+    func requestReservation(_ kind: ReservationKind, for pg: PGSlot)
     /// Releases a reservation, or withdraws the request.
-    func releaseReservation(_ kind: ReservationKind, for group: PGSlot)
+    func releaseReservation(_ kind: ReservationKind, for pg: PGSlot)
     /// Schedules a call of the PG's `scrubMayResume`: soon if `isUrgent`, otherwise when client load allows.
-    func requestScrubStep(for group: PGSlot, isUrgent: Bool)
+    func requestScrubStep(for pg: PGSlot, isUrgent: Bool)
     /// Takes a slot to recover one more object; `endRecovery` releases it. If this returns false, the PG's
     /// `recoveryMayResume` is called later.
-    func beginRecovery(for group: PGSlot) -> Bool
+    func beginRecovery(for pg: PGSlot) -> Bool
     func endRecovery()
     /// Takes a slot for a fold, which an urgent one always gets; `endFold` releases it.
     func beginFold(isUrgent: Bool) -> Bool
@@ -167,7 +167,7 @@ public protocol PGBudget: AnyObject {
     func recovered(bytes: UInt64)
     /// True when background work must pause, so that clients keep their share. The PG's `pauseEnded` is then called
     /// later, with the same number. `took` is how long the last part of the work took, in milliseconds.
-    func pause(_ number: UInt32, after work: SharedWork, for group: PGSlot, took: UInt64) -> Bool
+    func pause(_ number: UInt32, after work: SharedWork, for pg: PGSlot, took: UInt64) -> Bool
 }
 
 extension PGClients {
@@ -185,8 +185,8 @@ extension PGBudget {
 
 extension PGStore {
     /// All keys of the PG in `from ..< to`, in order.
-    func groupKeys(_ group: PGID, from: Bytes, to: Bytes) -> [KeyValue] {
-        groupKeys(group, from: from, to: to, limit: .max)
+    func groupKeys(_ pg: PGID, from: Bytes, to: Bytes) -> [KeyValue] {
+        groupKeys(pg, from: from, to: to, limit: .max)
     }
 }
 
@@ -229,9 +229,9 @@ public enum ReadOutcome: Sendable {
 /// removal of copies.
 public enum ReservationKind: UInt8, CaseIterable, Hashable, Sendable {
     /// The local reservation of a primary that backfills another OSD.
-    case filling
+    case backfilling
     /// The remote reservation of a backfill target.
-    case beingFilled
+    case beingBackfilled
     /// The local reservation of a primary that scrubs its PG.
     case scrubbing
     /// The remote reservation of a replica that is scrubbed.

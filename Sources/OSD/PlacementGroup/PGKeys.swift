@@ -33,8 +33,8 @@ enum PGKeys {
     static let inconsistentEnd = Bytes("y")
 
     /// Removes one key.
-    static func removal(of key: Bytes, in group: PGID) -> Transaction.Operation {
-        .removeGroupKeys(group, from: key, to: Bytes(key.array + [0]))
+    static func removal(of key: Bytes, in pg: PGID) -> Transaction.Operation {
+        .removeGroupKeys(pg, from: key, to: Bytes(key.array + [0]))
     }
 
     static func log(_ version: Version) -> Bytes { key("l", version) }

@@ -16,18 +16,13 @@ extension PlacementGroup {
     public var statistics: PGStatistics {
         var (state, waitingFor) = condition
         if acting.count < Int(intervals.current.size) { state.formUnion([.undersized, .degraded]) }
-        if !hasAllKeepers { state.formUnion([.undersized, .degraded]) }
+        if erasure?.isUndersized == true { state.formUnion([.undersized, .degraded]) }
         if acting != up { state.insert(.remapped) }
         if isReadyToMerge { state.insert(.premerge) }
-        if !damage.objects.isEmpty { state.insert(.inconsistent) }
-        if !scrub.repairing.isEmpty { state.insert(.repair) }
-        if scrub.stage == .comparing || scrub.stage == .pausing {
-            state.insert(.scrubbing)
-            if scrub.pass?.kind.isDeep == true { state.insert(.deep) }
-        }
+        state.formUnion(scrubber.state)
         var result = PGStatistics(group: id, state: state, waitingFor: waitingFor, lastUpdate: info.lastUpdate)
         result.interval = interval
-        result.trimmed = snapsTrimmed
+        result.trimmed = trimmer.snapsTrimmed
         result.counts = counts
         result.scrubErrors = damage.objects.values.reduce(0) { $0 + UInt32($1.errorCount) }
         result.inconsistent = UInt32(damage.objects.count) + damage.record.unlisted
@@ -51,38 +46,13 @@ extension PlacementGroup {
             if let backfill = backfills.current, !backfills.full.contains(backfill.target) {
                 state.insert(backfill.stage == .running ? .backfilling : .backfillWait)
             }
-            if isErasureCoded { state.formUnion(stateOfShards) }
+            if let erasure { state.formUnion(erasure.state) }
             if isClean { state.insert(.clean) }
-            if !snapsToTrim.isEmpty { state.insert(mayTrimSnapshots ? .snapTrim : .snapTrimWait) }
+            if !trimmer.snapsToTrim.isEmpty { state.insert(mayTrimSnapshots ? .snapTrim : .snapTrimWait) }
             return (state, phase == .peered ? peering.mightHaveUnfound.sorted() : [])
         default:
             return ([.peering], peering.awaiting.sorted())
         }
-    }
-
-    private var stateOfShards: PGStatistics.State {
-        let shortfall = audit.shortfall
-        var state: PGStatistics.State = audit.isComplete ? [] : .recovering
-        if shortfall.missing > 0 { state.insert(.degraded) }
-        if shortfall.lacksSpace { state.insert(.recoveryTooFull) }
-        if !audit.unfound.isEmpty { state.insert(.degraded) }
-        if !unfoundByAudit.isEmpty { state.insert(.recoveryUnfound) }
-        return state
-    }
-
-    /// Counts shards instead of copies. The objects that the audit has not reached yet probably lack the same shards.
-    private func addShards(to counts: inout PGStatistics.Counts) {
-        let shortfall = audit.shortfall
-        let isRebuilding = audit.pass != nil && shortfall.missing + shortfall.misplaced > 0
-        let ahead = isRebuilding ? estimatedObjects(after: audit.pass?.cursor, of: counts.objects) : 0
-        counts.copies = counts.objects * UInt64(keepers.count)
-        let absent = UInt64(keepers.count - Set(keepers).subtracting([.none]).count) * counts.objects
-        let missing = absent + max(UInt64(shortfall.missing), shortfall.missing > 0 ? ahead : 0)
-        counts.degraded = min(counts.copies, max(counts.degraded, missing))
-        counts.misplaced = max(counts.misplaced, UInt64(shortfall.misplaced), shortfall.missing > 0 ? 0 : ahead)
-        counts.unfound += UInt64(unfoundByAudit.count)
-        counts.replicatedBytes = min(counts.bytes, totals.reported.bytes.replicated)
-        counts.codedBytes = totals.reported.bytes.coded
     }
 
     /// Numbers of objects and copies; zeros until the PG is activated.
@@ -92,22 +62,24 @@ extension PlacementGroup {
         let (objects, bytes) = totals.reported
         (counts.objects, counts.bytes, counts.sharedBytes) = (objects, bytes.own, bytes.shared)
         counts.copies = counts.objects * UInt64(intervals.current.size)
-        let others = salvage.partlyReadable.count { !recovery.unfound.all.contains($0) && audit.unfound[$0] == nil }
+        let others = salvager.partlyReadable.count {
+            !recovery.unfound.all.contains($0) && erasure?.hasUnfoundBase($0) != true
+        }
         counts.unfound = UInt64(recovery.unfound.count + others)
         let absent = max(0, Int(intervals.current.size) - members.count)
         counts.degraded = UInt64(absent) * counts.objects
         for member in members {
             counts.degraded += UInt64(member.osd == me ? missing.count : member.missing.count)
             guard !member.isComplete else { continue }
-            let lacking = estimatedMissing(of: member, objects: counts.objects)
+            let missingCount = estimatedMissing(of: member, objects: counts.objects)
             // If there are enough other copies, this member's missing objects count only as misplaced.
             if acting.count >= Int(intervals.current.size) {
-                counts.misplaced += lacking
+                counts.misplaced += missingCount
             } else {
-                counts.degraded += lacking
+                counts.degraded += missingCount
             }
         }
-        if isErasureCoded { addShards(to: &counts) }
+        erasure?.adjust(&counts, bytes: bytes)
         return counts
     }
 
@@ -119,8 +91,8 @@ extension PlacementGroup {
         return estimatedObjects(after: reached, of: objects)
     }
 
-    /// Hashes are spread evenly.
-    private func estimatedObjects(after reached: ObjectID?, of objects: UInt64) -> UInt64 {
+    /// Estimates how many objects come after `reached`, assuming that hashes are spread evenly.
+    func estimatedObjects(after reached: ObjectID?, of objects: UInt64) -> UInt64 {
         guard let reached else { return objects }
         let whole = UInt64(range.lastReversedHash - range.firstReversedHash) + 1
         let left = UInt64(range.lastReversedHash - min(reached.reversedHash, range.lastReversedHash))
@@ -133,15 +105,11 @@ extension PlacementGroup {
             "\($0.stage) \($0.target) after \(String(describing: $0.cursor)) \($0.pending)"
         }
         let held = members.map { "\($0.osd) at \($0.committed) \($0.position) lacks \($0.missing.count)" }
-        let scrubbing =
-            "\(scrub.stage) \(scrub.pass.map { "\($0.kind) after \(String(describing: $0.cursor))" } ?? ""), "
-            + "\(scrub.readErrorChecks.count) inspections, inconsistent \(damage.objects.keys.sorted())"
         return "\(id) on \(me) in \(interval): \(phase), acting \(acting), up \(up), log \(log.tail)..\(log.head), "
             + "\(info.lastBackfill), les \(info.lastEpochStarted), missing \(missing.count), \(commits.count) commits, "
             + "\(writes.count) writes, \(requests.early.count) waiting, members \(held), "
-            + "\(recovery.summary), backfill \(backfill ?? "none"), scrub \(scrubbing)"
-            + (isErasureCoded
-                ? ", keepers \(keepers), \(folds.count) folds, \(audit.shortfall), unfound \(audit.unfound)" : "")
+            + "\(recovery.summary), backfill \(backfill ?? "none"), scrub \(scrubber.summary)"
+            + (erasure.map { ", \($0.traceSummary)" } ?? "")
     }
 
     /// Records the log's head every second or so, so that writes need no timestamps of their own.
@@ -169,11 +137,11 @@ extension PlacementGroup {
     /// True when every copy and shard is complete and on the right OSD.
     var isClean: Bool {
         phase == .active && !recovery.isWorking && acting == up && acting.count == Int(intervals.current.size)
-            && (!isErasureCoded || audit.isComplete && hasAllKeepers)
+            && erasure?.isComplete != false
     }
 
     /// True while a scrub window is being compared.
-    package var isComparing: Bool { scrub.window?.hasStarted == true }
+    package var isComparing: Bool { scrubber.isComparingWindow }
 
     /// True while parts of an object are still to be sent.
     package func hasPushesInProgress(of object: ObjectID) -> Bool { transfers.isSending(object) }

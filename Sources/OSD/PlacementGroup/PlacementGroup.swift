@@ -50,7 +50,6 @@ public final class PlacementGroup<Host: PGHost> {
     var missedChanges = MissedChanges()
     /// The `mark_unfound_lost` command in progress.
     var unfoundResolution: UnfoundResolution?
-    var salvage = Salvage()
     /// Writes that some member has not committed, in version order.
     var writes: Deque<PendingWrite> = []
     /// Replies to writes that too few members have the data of.
@@ -66,38 +65,24 @@ public final class PlacementGroup<Host: PGHost> {
     var postponed = PostponedWrites()
     var reads: [UInt32: PendingRead] = [:]
     var nextRead: UInt32 = 0
-    /// Watches that were registered or renewed here.
-    var watches: [WatchKey: WatchState] = [:]
-    /// Notifications that some watchers have not answered yet, by number.
-    var notifications: [UInt64: Notification] = [:]
-    var nextNotification: UInt64 = 0
     /// When the read lease expires, as of the last check.
     var readableUntil: UInt64 = 0
     /// The size of the PG, as far as the primary has counted.
     var totals = ObjectTotals()
-    /// The state of the scrub.
-    var scrub = Scrub()
-    /// The scrub maps that this member is building.
-    var scrubMaps = ScrubMapBuilder()
-    /// The damage that was found.
-    var damage: KnownDamage
     /// The pool's snapshots in this OSD's map.
     var snapshots: PoolSnapshots?
-    var trimming = Trimming()
     /// True while this stray copy is being removed.
     var isRemoving = false
 
-    // The primary's state in an erasure-coded pool.
-    let erasure: (scheme: ErasureScheme, code: ErasureCode)?
-    /// Equals `erasure != nil`, which is slower to test.
-    let isErasureCoded: Bool
-    var keeperState = KeeperState()
-    var shardCalls = ShardCalls()
-    var bases = BaseLedger()
-    var chains = BaseChains()
-    var folds = Folds()
-    var spaceWait = SpaceWait()
-    var audit = Audit()
+    let store: StoreView<Host>
+
+    // Components with private state. They are set once, in `init`, and reach the PG only through `PGServices`.
+    private(set) var scrubber: Scrubber<Host>!
+    private(set) var salvager: Salvager<Host>!
+    private(set) var trimmer: SnapTrimmer<Host>!
+    private(set) var watches: WatchRegistry<Host>!
+    /// Nil in a replicated pool.
+    private(set) var erasure: ErasureBackend<Host>?
 
     /// Loads the PG from the store; everything else begins with the first call of `begin`.
     public init(id: PGID, slot: PGSlot, pool: Pool, intervals: IntervalHistory, host: Host) {
@@ -107,10 +92,14 @@ public final class PlacementGroup<Host: PGHost> {
         self.intervals = intervals
         range = ObjectRange(of: id, in: pool)
         copy = LocalCopy(of: id, cutAt: intervals.current.first)
-        damage = KnownDamage(of: id)
+        store = StoreView(host: host, erasure: pool.erasure)
         snapshots = pool.snapshots
-        erasure = pool.erasure.map { ($0, ErasureCode(dataShards: $0.dataShards, parityShards: $0.parityShards)) }
-        isErasureCoded = erasure != nil
+        let services = PGServices(self)
+        scrubber = Scrubber(services)
+        salvager = Salvager(services)
+        trimmer = SnapTrimmer(services)
+        watches = WatchRegistry(services)
+        erasure = pool.erasure.map { ErasureBackend(services, scheme: $0) }
         load()
     }
 
@@ -119,10 +108,12 @@ public final class PlacementGroup<Host: PGHost> {
         do {
             guard let stored = try LocalCopy(stored: { host.groupKeys(id, from: $0, to: $1) }) else { return }
             copy = stored
+            var trimmed = SnapIntervals()
             for pair in host.groupKeys(id, from: PGKeys.trimmedStart, to: PGKeys.trimmedEnd) {
-                trimming.trimmed.insert(try PGKeys.trimmedRange(pair))
+                trimmed.insert(try PGKeys.trimmedRange(pair))
             }
-            damage = try KnownDamage(of: id, stored: { host.groupKeys(id, from: $0, to: $1) })
+            trimmer.reset(to: trimmed)
+            scrubber.reset(to: try KnownDamage(of: id, stored: { host.groupKeys(id, from: $0, to: $1) }))
         } catch {
             preconditionFailure("group \(id) cannot be read from the store: \(error)")
         }
@@ -133,15 +124,15 @@ public final class PlacementGroup<Host: PGHost> {
     }
 
     /// The newest epoch that the stored copy of a PG refers to, which may not be in any map; none without a copy.
-    public static func newestEpoch(of group: PGID, in host: Host) -> Epoch {
-        let stored = host.groupKeys(group, from: PGKeys.info, to: PGKeys.logStart, limit: 1)
+    public static func newestEpoch(of pg: PGID, in host: Host) -> Epoch {
+        let stored = host.groupKeys(pg, from: PGKeys.info, to: PGKeys.logStart, limit: 1)
         guard let value = stored.first?.value else { return .none }
         do {
             var reader = ByteReader(value)
             let info = try PGInfo(from: &reader)
             return max(info.cutAt, info.lastEpochStarted)
         } catch {
-            preconditionFailure("group \(group) cannot be read from the store: \(error)")
+            preconditionFailure("group \(pg) cannot be read from the store: \(error)")
         }
     }
 
@@ -162,7 +153,7 @@ public final class PlacementGroup<Host: PGHost> {
         /// One step in removing the copy.
         case removal
         /// Nothing waits for the transaction.
-        case note
+        case unawaited
     }
 
     public var info: PGInfo { copy.info }
@@ -170,6 +161,8 @@ public final class PlacementGroup<Host: PGHost> {
     /// This copy's missing set.
     public var missing: MissingSet { copy.missing }
 
+    var damage: KnownDamage { scrubber.damage }
+    var isErasureCoded: Bool { erasure != nil }
     var me: OSDID { host.osd }
     var interval: Epoch { intervals.current.first }
     var acting: [OSDID] { intervals.current.acting }
@@ -190,17 +183,17 @@ public final class PlacementGroup<Host: PGHost> {
         // The OSD has processed past epochs since the PG was loaded. Without this call, every startup would wait for
         // primaries that were replaced long ago.
         intervals.forget(before: info.historyLastEpochClean)
-        noteRange()
-        for object in damaged where range.contains(object) { noteLostData(of: object) }
+        storeRange()
+        for object in damaged where range.contains(object) { recordLostData(of: object) }
         enterInterval()
     }
 
     /// Stores the PG's object range, which a copy from an earlier release does not record.
-    private func noteRange() {
+    private func storeRange() {
         guard !info.isEmpty,
             host.groupKeys(id, from: ObjectRange.groupKey, to: PGKeys.info, limit: 1).isEmpty
         else { return }
-        commit(Transaction([.setGroupKeys(id, entries: [PGKeys.entry(range)])]), .note)
+        commit(Transaction([.setGroupKeys(id, entries: [PGKeys.entry(range)])]), .unawaited)
     }
 
     /// Advances to the next epoch. The caller must give every epoch that moves the PG, in order; before `begin`,
@@ -231,8 +224,8 @@ public final class PlacementGroup<Host: PGHost> {
         case .waitingUpThru: membersKnown()
         case .peered, .leasing, .active:
             recoveryPeersChanged()
-            continueTrimming()
-            if isErasureCoded { shardHoldersChanged() }
+            trimmer.continueTrimming()
+            erasure?.mapChanged()
             reconsiderHolders()
         default: break
         }
@@ -241,7 +234,7 @@ public final class PlacementGroup<Host: PGHost> {
     /// Records that the next map declares an OSD's disk permanently gone: removed, replaced, or lost.
     public func forgetWitness(_ osd: OSDID) {
         intervals.forgetWitness(osd)
-        peering.noteLostOSD(osd)
+        peering.recordLostOSD(osd)
     }
 
     /// Records that the next map marks an OSD up with an older copy of its disk.
@@ -260,7 +253,7 @@ public final class PlacementGroup<Host: PGHost> {
     public func poolDeleted() {
         intervals.end()
         // Ignore the completions of transactions in flight, even those of an earlier removal.
-        commits = Deque(repeating: .note, count: commits.count)
+        commits = Deque(repeating: .unawaited, count: commits.count)
         endRemoval()
         if hasStarted { enterInterval() }
     }
@@ -268,12 +261,13 @@ public final class PlacementGroup<Host: PGHost> {
     /// A new interval begins: drops the state of the previous one; a primary begins to peer.
     func enterInterval() {
         cancelRecovery()
-        cancelScrub()
-        cancelTrimming()
+        scrubber.cancel()
+        salvager.cancel()
+        trimmer.cancel()
         // Another primary may have changed many objects.
         totals = isPrimary ? ObjectTotals(after: totals) : ObjectTotals()
         host.requestActing(nil, for: id)
-        host.releaseReservation(.beingFilled, for: slot)
+        host.releaseReservation(.beingBackfilled, for: slot)
         if acting.contains(me) || up.contains(me) { endRemoval() }
         peering = Peering()
         deferred.removeAll()
@@ -286,8 +280,7 @@ public final class PlacementGroup<Host: PGHost> {
         requests = ObjectQueue()
         postponed = PostponedWrites()
         reads.removeAll()
-        watches.removeAll()
-        notifications.removeAll()
+        watches.cancel()
         copy.endInterval()
         readableUntil = 0
         if isPrimary {
@@ -330,7 +323,7 @@ public final class PlacementGroup<Host: PGHost> {
             guard storedIn == interval else { break }
             send(.backfillStored, to: primary)
         case .removal: removalStored()
-        case .note: break
+        case .unawaited: break
         }
         if commits.isEmpty { settled() }
     }
@@ -338,9 +331,9 @@ public final class PlacementGroup<Host: PGHost> {
     /// Everything handed to the store is durable: peering may continue.
     private func settled() {
         if phase == .settling { startPeering() }
-        let questions = deferred
+        let queries = deferred
         deferred.removeAll()
-        for (from, message) in questions { received(message, from: from) }
+        for (from, message) in queries { received(message, from: from) }
     }
 
     /// A message from another member. The OSD has made sure that its own map is at least as new as the sender's
@@ -363,7 +356,7 @@ public final class PlacementGroup<Host: PGHost> {
         case .replicated(let version, let isFull):
             if phase == .active { memberCommitted(from, version, isFull: isFull) }
         case .queryInfo, .queryLog:
-            if from == primary { answerQuery(message, to: from) }
+            if from == primary { replyToQuery(message, to: from) }
         case .info(let info, let leases):
             receivedInfo(info, leases, from: from)
         case .log(let info, let entries, let missing):
@@ -375,9 +368,9 @@ public final class PlacementGroup<Host: PGHost> {
         case .pull, .push, .partStored, .pushed, .cannotPush, .noRoom, .baseRefused:
             receivedTransfer(message.body, from: from)
         case .scrub(let message):
-            receivedScrub(message, from: from)
+            scrubber.received(message, from: from)
         case .shards(let message):
-            receivedShardMessage(message, from: from)
+            erasure?.received(message, from: from)
         default:
             if from == primary {
                 receivedFromPrimary(message.body, from: from)
@@ -391,12 +384,12 @@ public final class PlacementGroup<Host: PGHost> {
     /// Handles a message from the primary.
     private func receivedFromPrimary(_ body: PGMessage.Body, from: OSDID) {
         switch body {
-        case .scan(let after, let limit): answerScan(after: after, limit: limit, to: from)
-        case .backfillProgress(let object, let lacking): recordBackfillProgress(object, lacking: lacking)
-        case .backfilled(let lacking): completeBackfill(lacking: lacking, primary: from)
-        case .reserve: host.requestReservation(.beingFilled, for: slot)
-        case .started(let epoch): if epoch == interval { noteStarted() }
-        case .clean(let epoch): if epoch == interval { noteClean() }
+        case .scan(let after, let limit): replyToScan(after: after, limit: limit, to: from)
+        case .backfillProgress(let object, let missingItems): recordBackfillProgress(object, except: missingItems)
+        case .backfilled(let missingItems): completeBackfill(except: missingItems, primary: from)
+        case .reserve: host.requestReservation(.beingBackfilled, for: slot)
+        case .started(let epoch): if epoch == interval { markStarted() }
+        case .clean(let epoch): if epoch == interval { markClean() }
         case .committed(let confirmation): unconfirmed.confirm(confirmation)
         case .remove: startRemoval()
         default: break
@@ -427,13 +420,13 @@ public final class PlacementGroup<Host: PGHost> {
             // again.
             if peering.awaiting.contains(osd) { startPeering() }
         case .peered, .leasing, .active:
-            repeatShardRequests(to: osd)
-            repeatCopySearches(to: osd)
+            erasure?.sessionReset(with: osd)
+            salvager.repeatCopySearches(to: osd)
             guard others.contains(osd) || recovery.fetches(from: osd) else { break }
             if phase == .active, members.contains(osd) { send(.started(interval), to: osd) }
             resendWrites(to: osd)
             recoveryPeersChanged(reset: osd)
-            if members.contains(osd) { repeatScrub(to: osd) }
+            if members.contains(osd) { scrubber.repeatScrub(to: osd) }
         case .stray:
             if osd == primary { announceStray() }
         case .replica, .settling: break
@@ -460,9 +453,6 @@ public final class PlacementGroup<Host: PGHost> {
         commits.append(purpose)
         host.commit(transaction, for: slot)
     }
-
-    /// The version of an object in this copy; zero when the object does not exist here.
-    func version(of object: ObjectID) -> Version { objectInfo(of: object).version }
 
     /// Checks the cheap invariants, which hold after every event.
     func checkInvariants() {

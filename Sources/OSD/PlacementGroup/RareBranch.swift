@@ -106,18 +106,18 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case foldCancelled
     /// A member without space for its backfill was told to remove an outdated object.
     case prunedOutdated
-    /// A keeper did not store its shard of a new base.
+    /// A shard holder did not store its shard of a new base.
     case shardRefused
-    /// A base was stored without a keeper whose rebuild waits for space.
-    case keeperLeftOut
+    /// A base was stored without a shard holder whose rebuild waits for space.
+    case shardHolderLeftOut
     /// Data was decoded from other shards.
     case decodedRead
-    /// A shard was read from an OSD that is not its keeper.
-    case readFromFormerKeeper
-    /// A keeper got a shard that it lacked, or that was bad.
+    /// A shard was read from an OSD that is not its shard holder.
+    case readFromFormerShardHolder
+    /// A shard holder got a shard that it lacked, or that was bad.
     case shardRebuilt
-    /// A rebuilt shard shares chunks with the keeper's shard of another base.
+    /// A rebuilt shard shares chunks with the shard holder's shard of another base.
     case rebuiltOntoShard
-    /// An audit dropped a base that no layout names.
+    /// A shard scan dropped a base that no layout names.
     case orphanDropped
 }

@@ -14,7 +14,7 @@ import Wire
     private func serve(_ osd: LoneOSD, as peer: PeerName = .client("x")) throws -> History {
         var history = try History(pools: [pool])
         history.start()
-        osd.follow(history)
+        osd.apply(history)
         osd.open(session, by: peer, at: node)
         write(osd, history)
         #expect(osd.acknowledged == 1)
@@ -31,11 +31,11 @@ import Wire
         var history = try serve(osd)
         let network = try #require(BlockedAddress(node, prefix: 24))
         history.next { $0.blockedAddresses = [network: 100] }
-        osd.follow(history)
+        osd.apply(history)
         write(osd, history)
         #expect(osd.acknowledged == 1 && osd.failures == [Errno.blocklisted])
         history.next { $0.blockedAddresses = [:] }
-        osd.follow(history)
+        osd.apply(history)
         write(osd, history)
         #expect(osd.acknowledged == 2)
     }
@@ -46,7 +46,7 @@ import Wire
         var history = try serve(osd)
         osd.leave(session)
         history.next { $0.blockedAddresses = [BlockedAddress(node): 100] }
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.isClientBlocklisted)
     }
 
@@ -54,7 +54,7 @@ import Wire
         let osd = try LoneOSD(Disk())
         var history = try serve(osd)
         history.next { $0.blockedAddresses = [BlockedAddress(NumericAddress(v4: 0x0a00_0908)): 100] }
-        osd.follow(history)
+        osd.apply(history)
         write(osd, history)
         #expect(osd.acknowledged == 2 && osd.failures.isEmpty)
     }
@@ -63,7 +63,7 @@ import Wire
         let osd = try LoneOSD(Disk())
         var history = try serve(osd, as: .osd(OSDID(1), incarnation: 1))
         history.next { $0.blockedAddresses = [BlockedAddress(node): 100] }
-        osd.follow(history)
+        osd.apply(history)
         #expect(!osd.isClientBlocklisted)
     }
 }

@@ -55,7 +55,7 @@ import Wire
         let known = history.newest
         let disk = try Disk()
         let before = try LoneOSD(disk)
-        before.follow(history)
+        before.apply(history)
         #expect(before.write(5, to: pool))
         disk.crash()
 
@@ -81,7 +81,7 @@ import Wire
         history.start()
         let disk = try Disk()
         let before = try LoneOSD(disk)
-        before.follow(history)
+        before.apply(history)
         #expect(before.write(1, to: History.pool(1)))
         let known = KnownEpoch(history.maps[history.maps.count - 1])
         disk.crash()
@@ -106,8 +106,8 @@ import Wire
         }
         let disk = try Disk()
         let before = try LoneOSD(disk)
-        before.follow(copy)
-        before.follow(history)
+        before.apply(copy)
+        before.apply(history)
         if isWriting {
             #expect(before.write(1, to: pool))
         } else {
@@ -133,9 +133,9 @@ import Wire
     @Test func osdMarkedDownRebootsWhenPeersAnswer() throws {
         var history = try pair()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         history.end()
-        osd.follow(history)
+        osd.apply(history)
         for _ in 0..<50 { osd.tick() }
         #expect(boots(osd) == 0)
         answer(osd, history)
@@ -149,17 +149,17 @@ import Wire
         var history = try History(osds: 3, pools: [pool])
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.write(1, to: pool))
         for number in [Int32(1), 2] { history.start(OSDID(number)) }
         history.next { $0.pools[pool.id]?.minSize = 2 }
-        osd.follow(history)
+        osd.apply(history)
         history.end()
-        osd.follow(history)
+        osd.apply(history)
         for _ in 0..<50 { osd.tick() }
         #expect(boots(osd) == 0)
         history.end(OSDID(2))
-        osd.follow(history)
+        osd.apply(history)
         osd.tick()
         #expect(boots(osd) == 1)
     }
@@ -167,12 +167,12 @@ import Wire
     @Test func osdRebootsAtOnceWhenAllAreMarkedDown() throws {
         var history = try pair()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         history.next { map in
             let epoch = map.epoch
             for osd in map.osds.keys { map.osds[osd]?.markDown(in: epoch, isDead: false) }
         }
-        osd.follow(history)
+        osd.apply(history)
         osd.tick()
         #expect(boots(osd) == 1)
     }
@@ -181,11 +181,11 @@ import Wire
     @Test func flappingOSDBacksOff() throws {
         var history = try pair()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         var absences: [UInt64] = []
         for _ in 0..<5 {
             history.end()
-            osd.follow(history)
+            osd.apply(history)
             let (since, before) = (osd.nowMilliseconds, boots(osd))
             let isBack = osd.passes {
                 answer(osd, history)
@@ -194,7 +194,7 @@ import Wire
             #expect(isBack)
             absences.append(osd.nowMilliseconds - since)
             history.start()
-            osd.follow(history)
+            osd.apply(history)
         }
         #expect(absences == [200, 2000, 2000, 4000, 8000])
     }

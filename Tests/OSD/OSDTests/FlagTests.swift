@@ -12,7 +12,7 @@ import Wire
         var history = try History(pools: [pool])
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.write(1, to: pool))
         return (osd, history)
     }
@@ -21,14 +21,14 @@ import Wire
     @Test func sessionsAreNotReadDuringPause() throws {
         var (osd, history) = try serving()
         history.next { $0.flags = .pause }
-        osd.follow(history)
+        osd.apply(history)
         let client = LoneOSD.clients[0]
         osd.send(2, to: pool, under: history.newest, from: client)
         #expect(!osd.passes { osd.acknowledged == 2 } && osd.unread == [client])
         for _ in 0..<10 { osd.tick() }
         #expect(osd.ended.isEmpty)
         history.next { $0.flags = [] }
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.acknowledged == 2 && osd.unread.isEmpty)
     }
 
@@ -39,7 +39,7 @@ import Wire
             quota.isReached = true
             map.pools[pool.id]?.quota = quota
         }
-        osd.follow(history)
+        osd.apply(history)
         osd.send(2, to: pool, under: history.newest, from: LoneOSD.clients[0])
         osd.settle()
         #expect(osd.acknowledged == 1 && osd.failures == [Errno.quota])
@@ -47,7 +47,7 @@ import Wire
         osd.settle()
         #expect(osd.acknowledged == 2)
         history.next { $0.pools[pool.id]?.quota = nil }
-        osd.follow(history)
+        osd.apply(history)
         osd.send(2, to: pool, under: history.newest, from: LoneOSD.clients[0])
         osd.settle()
         #expect(osd.acknowledged == 3)

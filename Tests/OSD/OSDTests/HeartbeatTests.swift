@@ -14,10 +14,10 @@ import Wire
         history.next { $0.osds[member]?.primaryAffinity = 0 }
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.write(1, to: pool))
         history.start(member)
-        osd.follow(history)
+        osd.apply(history)
         for message in osd.toPeers {
             guard case .queryInfo = message.body else { continue }
             let nothing = PGInfo(group: message.group, cutAt: message.interval)

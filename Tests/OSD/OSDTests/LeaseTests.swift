@@ -18,13 +18,13 @@ import Wire
             for osd in map.osds.keys { map.osds[osd]?.markUp(in: epoch, incarnation: 1, endpoint: LoneOSD.endpoint) }
         }
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.primaryPGs == 0)
         history.next { map in
             let epoch = map.epoch
             map.osds[former]?.markDown(in: epoch, isDead: isDead)
         }
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.primaryPGs == 1)
         return (osd, history)
     }
@@ -42,14 +42,14 @@ import Wire
             for osd in map.osds.keys { map.osds[osd]?.markUp(in: epoch, incarnation: 1, endpoint: LoneOSD.endpoint) }
         }
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.primaryPGs == 1)
         history.next { map in
             let epoch = map.epoch
             map.osds[former]?.markDown(in: epoch, isDead: false)
         }
         if isRemoved { history.next { $0.osds[former] = nil } }
-        osd.follow(history)
+        osd.apply(history)
         let began = osd.nowMilliseconds
         osd.send(0, to: pool, under: history.newest, from: LoneOSD.clients[0])
         osd.settle()
@@ -63,7 +63,7 @@ import Wire
         let (osd, before) = try successor()
         var history = before
         history.next { $0.osds[former] = nil }
-        osd.follow(history)
+        osd.apply(history)
         let removed = osd.nowMilliseconds
         osd.send(0, to: pool, under: history.newest, from: LoneOSD.clients[0])
         let isServed = osd.passes { osd.acknowledged == 1 }
@@ -76,7 +76,7 @@ import Wire
         let (osd, before) = try successor(isDead: true)
         var history = before
         history.next { $0.osds[former] = nil }
-        osd.follow(history)
+        osd.apply(history)
         osd.send(0, to: pool, under: history.newest, from: LoneOSD.clients[0])
         osd.settle()
         #expect(osd.acknowledged == 1)
@@ -90,7 +90,7 @@ import Wire
             map.pools[pool.id]?.size = 1
             map.osds[former]?.reweight = 0
         }
-        osd.follow(history)
+        osd.apply(history)
         osd.send(0, to: pool, under: history.newest, from: LoneOSD.clients[0])
         let isServed = osd.passes { osd.acknowledged == 1 }
         #expect(isServed)
@@ -102,7 +102,7 @@ import Wire
         history.end()
         history.start(incarnation: 2)
         let next = try LoneOSD(osd.disk, incarnation: 2)
-        next.follow(history)
+        next.apply(history)
         next.send(1, to: pool, under: history.newest, from: LoneOSD.clients[1])
         next.settle()
         #expect(next.acknowledged == 1)
@@ -121,7 +121,7 @@ import Wire
         #expect(osd.heartbeatReplies.last?.lease == 0)
         var history = before
         history.next { $0.pools[pool.id]?.size = 3 }
-        osd.follow(history)
+        osd.apply(history)
         osd.send(0, to: pool, under: history.newest, from: LoneOSD.clients[0])
         osd.settle()
         #expect(osd.acknowledged == 1)

@@ -19,7 +19,7 @@ import Wire
         disk.keys.isCold = true
         let osd = try LoneOSD(disk)
         osd.store.allowConversion(isNewest)
-        osd.follow(history)
+        osd.apply(history)
         let name = ObjectName("rbd_data.1.0"), object = ObjectID(pool: pool.id, hash: pool.hash(of: name), name: name)
         var number: UInt64 = 0
         func ask(_ steps: ObjectOperation..., snapshots: UInt64, at snap: SnapID = .head) throws {

@@ -31,8 +31,8 @@ struct History {
     }
 
     /// A pool created in the given epoch, with a `min_size` of 1.
-    static func pool(_ id: Int64, size: UInt8 = 1, groups: UInt32 = 1, created: Epoch = Epoch(1)) -> Pool {
-        Pool(id: PoolID(id), name: "rbd", size: size, minSize: 1, groupCount: groups, rule: 0, created: created)
+    static func pool(_ id: Int64, size: UInt8 = 1, pgs: UInt32 = 1, created: Epoch = Epoch(1)) -> Pool {
+        Pool(id: PoolID(id), name: "rbd", size: size, minSize: 1, groupCount: pgs, rule: 0, created: created)
     }
 
     /// Appends an epoch, and advances `upThru` of every OSD that is up in it.
@@ -111,7 +111,7 @@ final class LoneOSD: OSDEnvironment {
     /// The reasons for which the OSD has stopped.
     private(set) var stops: [String] = []
     /// Pauses that have not ended yet.
-    private var pauses: [(end: UInt64, number: UInt32, group: PGSlot)] = []
+    private var pauses: [(end: UInt64, number: UInt32, pg: PGSlot)] = []
     private(set) var branches: [RareBranch: Int] = [:]
     private var mayStop = false
     private(set) var requests: UInt64 = 0
@@ -137,7 +137,7 @@ final class LoneOSD: OSDEnvironment {
     // MARK: Test controls
 
     /// Advances to the newest epoch and settles.
-    func follow(_ history: History) {
+    func apply(_ history: History) {
         take(history)
         settle()
     }
@@ -189,7 +189,7 @@ final class LoneOSD: OSDEnvironment {
         nowMilliseconds += 1
         let ended = pauses.filter { $0.end <= nowMilliseconds }
         pauses.removeAll { $0.end <= nowMilliseconds }
-        for pause in ended { core.pauseEnded(pause.number, for: pause.group) }
+        for pause in ended { core.pauseEnded(pause.number, for: pause.pg) }
         if nowMilliseconds % 200 == 0 { core.tick() }
         turn()
     }
@@ -205,7 +205,7 @@ final class LoneOSD: OSDEnvironment {
     func findMonitor() { core.monitorFound() }
 
     /// Applies settings from a monitor.
-    func follow(_ settings: DaemonSettings) { core.follow(settings) }
+    func apply(_ settings: DaemonSettings) { core.apply(settings) }
 
     /// The interval between scrubs, in seconds.
     var scrubInterval: UInt64 { core.tuning.scrubInterval }
@@ -213,9 +213,9 @@ final class LoneOSD: OSDEnvironment {
     var isServing: Bool { core.isServing }
 
     /// The PG's current and past intervals, as the OSD knows them.
-    func intervals(of group: PGID) -> IntervalHistory? { core.intervals(of: group) }
+    func intervals(of pg: PGID) -> IntervalHistory? { core.intervals(of: pg) }
 
-    var hostedGroups: Int { core.hostedCount }
+    var hostedPGs: Int { core.hostedCount }
 
     /// The number of PGs for which the OSD is primary.
     var primaryPGs: Int { core.statistics.groups.count }
@@ -246,17 +246,17 @@ final class LoneOSD: OSDEnvironment {
     }
 
     /// Sends a command to a PG, from an administrator at this epoch.
-    func ask(_ command: PGCommand, of group: PGID, under epoch: Epoch) {
-        let object = ObjectID(pool: group.pool, hash: group.seed, name: ObjectName("any"))
-        ask([.administer(command)], of: object, in: group, under: epoch, from: Self.clients[0])
+    func ask(_ command: PGCommand, of pg: PGID, under epoch: Epoch) {
+        let object = ObjectID(pool: pg.pool, hash: pg.seed, name: ObjectName("any"))
+        ask([.administer(command)], of: object, in: pg, under: epoch, from: Self.clients[0])
     }
 
     private func ask(
-        _ steps: [ObjectOperation], of object: ObjectID, in group: PGID, under epoch: Epoch, from client: SessionID
+        _ steps: [ObjectOperation], of object: ObjectID, in pg: PGID, under epoch: Epoch, from client: SessionID
     ) {
         requests += 1
         let request = OperationRequest(
-            id: RequestID(client: 5, number: requests), epoch: epoch, group: group, object: object, steps: steps)
+            id: RequestID(client: 5, number: requests), epoch: epoch, group: pg, object: object, steps: steps)
         core.received(.operation(request), from: client)
     }
 
@@ -373,8 +373,8 @@ final class LoneOSD: OSDEnvironment {
     }
     func note(_ text: String) {}
     func warn(_ text: String) {}
-    func endPause(_ number: UInt32, for group: PGSlot, afterMilliseconds milliseconds: UInt64) {
-        pauses.append((nowMilliseconds + milliseconds, number, group))
+    func endPause(_ number: UInt32, for pg: PGSlot, afterMilliseconds milliseconds: UInt64) {
+        pauses.append((nowMilliseconds + milliseconds, number, pg))
     }
     func occurred(_ branch: RareBranch) { branches[branch, default: 0] += 1 }
 }

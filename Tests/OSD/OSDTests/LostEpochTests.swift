@@ -66,23 +66,23 @@ import Wire
     }
 
     /// The maps would assign its objects to PGs whose logs do not contain them.
-    @Test(arguments: [1, 2] as [UInt32]) func copySplitInLostEpochsStopsOSD(groups: UInt32) throws {
+    @Test(arguments: [1, 2] as [UInt32]) func copySplitInLostEpochsStopsOSD(pgs: UInt32) throws {
         let alone = History.pool(1)
         let copy = try History(pools: [alone])
         var history = copy
         history.start()
         let disk = try Disk()
         let before = try LoneOSD(disk)
-        before.follow(history)
+        before.apply(history)
         #expect(before.write(5, to: alone))
-        history.next { $0.pools[alone.id]?.setGroupCount(groups) }
-        before.follow(history)
+        history.next { $0.pools[alone.id]?.setGroupCount(pgs) }
+        before.apply(history)
         disk.crash()
 
         let osd = try LoneOSD(disk, incarnation: 2)
         osd.expectStop()
         var monitor = Follower(osd, copy)
         monitor.loseEpochs()
-        #expect(osd.stops.count == (groups == 1 ? 0 : 1), "\(osd.stops)")
+        #expect(osd.stops.count == (pgs == 1 ? 0 : 1), "\(osd.stops)")
     }
 }

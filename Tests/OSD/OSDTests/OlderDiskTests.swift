@@ -21,14 +21,14 @@ import Wire
         }
         history.next()
         let osd = try LoneOSD(Disk(), incarnation: 2)
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.write(1, to: pool) == !isOlder)
         guard isOlder else { return }
         history.next { map in
             let epoch = map.epoch
             map.osds[OSDID(1)]?.lostAt = epoch
         }
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.acknowledged == 1)
     }
 
@@ -59,7 +59,7 @@ import Wire
         func asked() -> [UInt64] {
             osd.toMonitor.compactMap { if case .boot(let boot) = $0 { boot.journalEnd } else { nil } }
         }
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.write(1, to: pool))
         #expect(osd.passes { said().last == osd.store.journalEnd })
         #expect(said().first == opened && opened < osd.store.journalEnd)
@@ -71,12 +71,12 @@ import Wire
         #expect(said() == reports + [last])
         // The monitors had already marked it down.
         history.end()
-        osd.follow(history)
+        osd.apply(history)
         osd.toMonitor.removeAll()
         #expect(osd.passes { !asked().isEmpty })
         #expect(asked() == [last] && last < osd.store.journalEnd)
         history.start()
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.passes { said().last == osd.store.journalEnd })
     }
 }

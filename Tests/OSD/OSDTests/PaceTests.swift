@@ -11,7 +11,7 @@ import Wire
         var history = try History(pools: [pool])
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         return osd
     }
 
@@ -92,9 +92,9 @@ import Wire
     @Test func changedSettingsTakeEffect() throws {
         let osd = try serving()
         let usual = osd.scrubInterval
-        osd.follow(DaemonSettings(["osd_scrub_min_interval": "60"]))
+        osd.apply(DaemonSettings(["osd_scrub_min_interval": "60"]))
         #expect(osd.scrubInterval == 60)
-        osd.follow(DaemonSettings())
+        osd.apply(DaemonSettings())
         #expect(osd.scrubInterval == usual)
     }
 }

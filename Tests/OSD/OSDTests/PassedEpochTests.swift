@@ -15,23 +15,23 @@ import Wire
         for _ in 0..<300 { past.next() }
         var (passed, intervals) = (0, 0)
         for number in 0..<8 as Range<UInt32> {
-            let group = PGID(pool: PoolID(1), seed: number)
-            let first = try #require(past.maps[0].pools[group.pool])
-            var thorough = IntervalHistory(group: group, pool: first, placement: past.maps[0].placement(of: group))
+            let pg = PGID(pool: PoolID(1), seed: number)
+            let first = try #require(past.maps[0].pools[pg.pool])
+            var thorough = IntervalHistory(group: pg, pool: first, placement: past.maps[0].placement(of: pg))
             var quick = thorough
             for (before, increment) in zip(past.maps, past.increments) {
                 let map = before.changed(by: increment)
-                let pool = try #require(map.pools[group.pool])
-                let placement = map.placement(of: group)
+                let pool = try #require(map.pools[pg.pool])
+                let placement = map.placement(of: pg)
                 let upThru = placement.primary.flatMap { map.osds[$0]?.upThru } ?? .none
                 func advance(_ history: inout IntervalHistory) {
-                    _ = history.advance(to: map.epoch, of: group, pool: pool, placement: placement, upThru: upThru)
+                    _ = history.advance(to: map.epoch, of: pg, pool: pool, placement: placement, upThru: upThru)
                 }
                 advance(&thorough)
                 if increment.mayMoveGroups(after: before) { advance(&quick) } else { passed += 1 }
             }
-            #expect(quick.current == thorough.current && quick.past == thorough.past, "\(group)")
-            #expect(quick.holders == thorough.holders, "\(group)")
+            #expect(quick.current == thorough.current && quick.past == thorough.past, "\(pg)")
+            #expect(quick.holders == thorough.holders, "\(pg)")
             intervals += quick.past.count
         }
         #expect(passed > 800 && intervals > 0)
@@ -85,14 +85,14 @@ import Wire
         for (map, increment) in zip(past.maps.dropFirst(), past.increments) {
             osd.take(map, increment)
             osd.settle()
-            everything.follow(map)
+            everything.apply(map)
             if map.epoch.rawValue % 4 == 0 { for _ in 0..<5 { osd.tick() } }
-            if osd.isServing { fewest = min(fewest, osd.hostedGroups) }
-            for (group, history) in everything.histories {
-                let known = try #require(osd.intervals(of: group))
-                #expect(known.current.first == history.current.first, "\(group) in \(map.epoch)")
-                #expect(known.current.acting == history.current.acting, "\(group) in \(map.epoch)")
-                #expect(known.past == history.past && known.holders == history.holders, "\(group) in \(map.epoch)")
+            if osd.isServing { fewest = min(fewest, osd.hostedPGs) }
+            for (pg, history) in everything.histories {
+                let known = try #require(osd.intervals(of: pg))
+                #expect(known.current.first == history.current.first, "\(pg) in \(map.epoch)")
+                #expect(known.current.acting == history.current.acting, "\(pg) in \(map.epoch)")
+                #expect(known.past == history.past && known.holders == history.holders, "\(pg) in \(map.epoch)")
             }
         }
         #expect(fewest < everything.histories.count)
@@ -100,7 +100,7 @@ import Wire
 
     /// Each snapshot ever made is an epoch that a starting OSD must process.
     @Test func snapshotEpochComputesNoPlacement() throws {
-        var pool = History.pool(1, groups: 1024)
+        var pool = History.pool(1, pgs: 1024)
         var map = try History(osds: 2, pools: [pool]).maps[0]
         map.osds[OSDID(1)]?.markUp(in: Epoch(1), incarnation: 1, endpoint: LoneOSD.endpoint)
         let osd = try LoneOSD(Disk())
@@ -129,26 +129,26 @@ private struct AllIntervals {
     init(_ map: OSDMap) {
         before = map
         for pool in map.pools.values {
-            for group in pool.groups {
-                histories[group] = IntervalHistory(group: group, pool: pool, placement: map.placement(of: group))
+            for pg in pool.groups {
+                histories[pg] = IntervalHistory(group: pg, pool: pool, placement: map.placement(of: pg))
             }
         }
     }
 
-    mutating func follow(_ map: OSDMap) {
+    mutating func apply(_ map: OSDMap) {
         for (osd, record) in map.osds where record.lostAt != before.osds[osd]?.lostAt {
-            for group in histories.keys { histories[group]?.forgetWitness(osd) }
+            for pg in histories.keys { histories[pg]?.forgetWitness(osd) }
         }
         for pool in map.pools.values {
             let old = before.pools[pool.id] ?? pool
-            for group in pool.groups where group.seed >= old.groupCount {
-                histories[group] = histories[old.group(ofHash: group.seed)]
+            for pg in pool.groups where pg.seed >= old.groupCount {
+                histories[pg] = histories[old.group(ofHash: pg.seed)]
             }
-            for group in pool.groups {
-                let placement = map.placement(of: group)
+            for pg in pool.groups {
+                let placement = map.placement(of: pg)
                 let upThru = placement.primary.flatMap { map.osds[$0]?.upThru } ?? .none
-                _ = histories[group]?.advance(
-                    to: map.epoch, of: group, pool: pool, placement: placement, upThru: upThru)
+                _ = histories[pg]?.advance(
+                    to: map.epoch, of: pg, pool: pool, placement: placement, upThru: upThru)
             }
         }
         before = map
@@ -167,7 +167,7 @@ private struct RandomHistory {
     init(seed: UInt64, osds: Int32 = 4) throws {
         random = SeededGenerator(seed: seed)
         self.osds = osds
-        maps = try History(osds: osds, pools: [History.pool(1, size: 3, groups: 8)]).maps
+        maps = try History(osds: osds, pools: [History.pool(1, size: 3, pgs: 8)]).maps
     }
 
     private mutating func append(_ increment: OSDMap.Increment) {
@@ -209,8 +209,8 @@ private struct RandomHistory {
             record.lostAt = increment.epoch
             increment.osds[osd] = record
         case 6:
-            let group = PGID(pool: pool.id, seed: UInt32.random(in: 0..<pool.groupCount, using: &random))
-            increment.exceptions.temporary[group] = map.exceptions.temporary[group] == nil ? [osd] : []
+            let pg = PGID(pool: pool.id, seed: UInt32.random(in: 0..<pool.groupCount, using: &random))
+            increment.exceptions.temporary[pg] = map.exceptions.temporary[pg] == nil ? [osd] : []
         case 7:
             pool.minSize = 3 - pool.minSize
             increment.pools = [pool]

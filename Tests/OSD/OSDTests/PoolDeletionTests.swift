@@ -15,14 +15,14 @@ import Wire
         var history = try History(pools: [deleted, other])
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.write(20, to: other))
         let used = osd.store.usage.used
         #expect(osd.write(Self.objects, to: deleted))
         #expect(osd.store.usage.used > used)
 
         history.next { $0.pools[deleted.id] = nil }
-        osd.follow(history)
+        osd.apply(history)
         #expect(try !osd.has(deleted))
         #expect(try osd.objects(of: other) == 20)
         let isFree = osd.passes { osd.store.usage.used <= used }
@@ -31,11 +31,11 @@ import Wire
 
     /// The PGs are removed one after the other, so that turns of the loop stay short for clients of other pools.
     @Test func oneTurnRemovesPartOfOnePG() throws {
-        let large = History.pool(1, groups: 4)
+        let large = History.pool(1, pgs: 4)
         var history = try History(pools: [large])
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.write(Self.objects, to: large))
 
         history.next { $0.pools[large.id] = nil }
@@ -55,12 +55,12 @@ import Wire
         var history = try History(pools: [deleted])
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.write(Self.objects, to: deleted))
         osd.tick()
 
         history.next { $0.pools[deleted.id] = nil }
-        osd.follow(history)
+        osd.apply(history)
         #expect(try osd.objects(of: deleted) == Self.objects)
         osd.tick()
         osd.settle()
@@ -73,7 +73,7 @@ import Wire
         var history = try History(pools: [deleted])
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.write(Self.objects, to: deleted))
 
         let anew = History.pool(3, created: history.maps[1].epoch.next)
@@ -81,7 +81,7 @@ import Wire
             map.pools[deleted.id] = nil
             map.pools[anew.id] = anew
         }
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.write(20, to: anew))
         #expect(try !osd.has(deleted))
         #expect(try osd.objects(of: anew) == 20)
@@ -92,7 +92,7 @@ import Wire
         history.start()
         let disk = try Disk()
         let before = try LoneOSD(disk)
-        before.follow(history)
+        before.apply(history)
         #expect(before.write(20, to: other) && before.write(Self.objects, to: deleted))
         history.next { $0.pools[deleted.id] = nil }
         before.take(history)
@@ -105,7 +105,7 @@ import Wire
         history.start(incarnation: 2)
         let after = try LoneOSD(disk, incarnation: 2)
         #expect(try after.has(deleted))
-        after.follow(history)
+        after.apply(history)
         #expect(try !after.has(deleted))
         #expect(try after.objects(of: other) == 20)
     }
@@ -115,7 +115,7 @@ import Wire
         history.start()
         let disk = try Disk()
         let before = try LoneOSD(disk)
-        before.follow(history)
+        before.apply(history)
         #expect(before.write(20, to: other) && before.write(Self.objects, to: deleted))
         disk.crash()
 
@@ -123,7 +123,7 @@ import Wire
         history.next { $0.pools[deleted.id] = nil }
         history.start(incarnation: 2)
         let after = try LoneOSD(disk, incarnation: 2)
-        after.follow(history)
+        after.apply(history)
         #expect(try !after.has(deleted))
         #expect(try after.objects(of: other) == 20)
     }
@@ -141,22 +141,22 @@ import Wire
         history.end(OSDID(1))
         history.start(incarnation: 2)
         let osd = try LoneOSD(Disk(), incarnation: 2)
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.isServing && osd.primaryPGs == 0)
     }
 
     /// Pushes that are in flight when the pool is deleted do not block the recovery of other pools.
     @Test func deletionReleasesRecoverySlots() throws {
-        let (large, small) = (History.pool(1, size: 2, groups: 4), History.pool(2, size: 2))
+        let (large, small) = (History.pool(1, size: 2, pgs: 4), History.pool(2, size: 2))
         var history = try History(osds: 2, pools: [large, small])
         let member = OSDID(1)
         history.next { $0.osds[member]?.primaryAffinity = 0 }
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.write(Self.objects, to: large) && osd.write(5, to: small))
         history.start(member)
-        osd.follow(history)
+        osd.apply(history)
 
         func pushes(of pool: Pool) -> Int {
             osd.toPeers.count { message in
@@ -167,7 +167,7 @@ import Wire
         #expect(pushes(of: large) > 0)
         #expect(pushes(of: small) == 0, "the large pool's objects leave room for others: the test shows nothing")
         history.next { $0.pools[large.id] = nil }
-        osd.follow(history)
+        osd.apply(history)
         #expect(pushes(of: small) > 0)
     }
 

@@ -15,7 +15,7 @@ import Wire
         var history = try History(pools: [pool])
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         return (osd, pool, history.newest)
     }
 
@@ -116,13 +116,13 @@ import Wire
         var history = try History(pools: [History.pool(1)])
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         osd.open(session, provenAs: "client.vms", "allow rw pool=rbd")
         osd.send(1, to: History.pool(1), under: history.newest, from: session)
         osd.settle()
         #expect(osd.acknowledged == 1)
         history.next { $0.pools[PoolID(1)]?.name = "other" }
-        osd.follow(history)
+        osd.apply(history)
         osd.send(1, to: History.pool(1), under: history.newest, from: session)
         osd.settle()
         #expect(osd.failures == [Errno.notPermitted])

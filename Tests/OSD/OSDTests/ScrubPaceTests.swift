@@ -9,12 +9,12 @@ import Wire
 
     /// The duration of a pool's deep scrub in milliseconds, on a disk that reads one object per millisecond. With
     /// `withClients`, a client writes to another pool fifty times a second.
-    private func scrub(groups: UInt32, withClients: Bool) throws -> UInt64 {
-        let (scrubbed, written) = (History.pool(1, groups: groups), History.pool(2))
+    private func scrub(pgs: UInt32, withClients: Bool) throws -> UInt64 {
+        let (scrubbed, written) = (History.pool(1, pgs: pgs), History.pool(2))
         var history = try History(pools: [scrubbed, written])
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         try #require(osd.write(Self.objects, to: scrubbed))
         func pass() {
             if withClients, osd.nowMilliseconds % 20 == 0 {
@@ -25,10 +25,10 @@ import Wire
         // Wait until the OSD knows whether clients are busy.
         for _ in 0..<2000 { pass() }
         let start = osd.nowMilliseconds
-        for group in 0..<groups {
-            osd.ask(.deepScrub, of: PGID(pool: scrubbed.id, seed: group), under: history.newest)
+        for pg in 0..<pgs {
+            osd.ask(.deepScrub, of: PGID(pool: scrubbed.id, seed: pg), under: history.newest)
         }
-        while osd.branches[.scrubbedClean, default: 0] < groups {
+        while osd.branches[.scrubbedClean, default: 0] < pgs {
             try #require(osd.nowMilliseconds < start + 60_000, "the scrub does not end")
             pass()
         }
@@ -36,12 +36,12 @@ import Wire
     }
 
     @Test func scrubWithoutClientsRunsAtDiskSpeed() throws {
-        #expect(try scrub(groups: 1, withClients: false) <= UInt64(Self.objects))
+        #expect(try scrub(pgs: 1, withClients: false) <= UInt64(Self.objects))
     }
 
     /// The scrub gets a quarter of the time, with many small PGs as with one large PG.
-    @Test(arguments: [UInt32(1), 32]) func scrubSharesTimeWithClients(_ groups: UInt32) throws {
-        let ratio = Double(try scrub(groups: groups, withClients: true)) / Double(Self.objects)
+    @Test(arguments: [UInt32(1), 32]) func scrubSharesTimeWithClients(_ pgs: UInt32) throws {
+        let ratio = Double(try scrub(pgs: pgs, withClients: true)) / Double(Self.objects)
         #expect(ratio > 3 && ratio < 5)
     }
 }

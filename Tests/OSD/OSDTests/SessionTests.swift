@@ -17,19 +17,19 @@ import Wire
         history.start(primary)
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         let (used, mistaken, newer) = (
             SessionID(2000), SessionID(2001), SessionID(2002)
         )
-        let question = PGMessage(
+        let query = PGMessage(
             group: PGID(pool: pool.id, seed: 0), interval: history.newest, body: .queryInfo)
         osd.open(used, from: primary)
-        osd.receive(question, on: used)
+        osd.receive(query, on: used)
         osd.open(mistaken, from: primary)
-        osd.receive(question, on: used)
+        osd.receive(query, on: used)
         #expect(osd.sentOn == [used, used])
         osd.open(newer, from: primary)
-        osd.receive(question, on: newer)
+        osd.receive(query, on: newer)
         #expect(osd.sentOn == [used, used, newer])
     }
 
@@ -39,14 +39,14 @@ import Wire
         history.next { $0.osds[primary]?.reweight = 0 }
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.write(1, to: pool))
         history.next { map in
             map.osds[primary]?.reweight = 0x10000
             map.osds[OSDID(0)]?.reweight = 0
         }
         history.start(primary)
-        osd.follow(history)
+        osd.apply(history)
         let old = SessionID(2000)
         osd.open(old, from: primary)
         osd.receive(PGMessage(group: PGID(pool: pool.id, seed: 0), interval: history.newest, body: .queryInfo), on: old)
@@ -54,7 +54,7 @@ import Wire
         #expect(osd.sentOn.last == old)
         history.end(primary)
         history.start(primary, incarnation: 2)
-        osd.follow(history)
+        osd.apply(history)
         let before = osd.sentOn.count
         #expect(osd.passes { osd.sentOn.count > before })
         #expect(!osd.sentOn[before...].contains(old))

@@ -24,20 +24,20 @@ import Wire
 
     /// A primary with a few objects that is about to backfill an empty member. The member answers every message until
     /// one matches `isLast`.
-    private func filling(
+    private func backfilling(
         until isLast: (PGMessage.Body) -> Bool
-    ) throws -> (osd: LoneOSD, question: PGMessage, epoch: Epoch) {
+    ) throws -> (osd: LoneOSD, query: PGMessage, epoch: Epoch) {
         var history = try History(osds: 2, pools: [pool])
         history.start()
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.write(5, to: pool))
         history.next { map in
             let epoch = map.epoch
             map.osds[member]?.markUp(in: epoch, incarnation: 1, endpoint: LoneOSD.endpoint)
             map.exceptions.temporary[PGID(pool: pool.id, seed: 0)] = [OSDID(0)]
         }
-        osd.follow(history)
+        osd.apply(history)
         var answered = 0
         while answered < osd.toPeers.count {
             let message = osd.toPeers[answered]
@@ -55,21 +55,21 @@ import Wire
     }
 
     /// The info of a copy that must be backfilled from the start.
-    private func nothing(_ question: PGMessage) -> PGInfo {
-        var info = PGInfo(group: question.group, cutAt: question.interval)
+    private func nothing(_ query: PGMessage) -> PGInfo {
+        var info = PGInfo(group: query.group, cutAt: query.interval)
         info.isComplete = false
         return info
     }
 
     /// Otherwise the member would be marked complete, and other copies could be made to match it.
     @Test func failedListingDoesNotCompleteBackfill() throws {
-        let (osd, question, _) = try filling { if case .scan = $0 { true } else { false } }
-        expectSilence(of: osd) { osd.receive(.scanned([], more: false), answering: question, from: member) }
+        let (osd, query, _) = try backfilling { if case .scan = $0 { true } else { false } }
+        expectSilence(of: osd) { osd.receive(.scanned([], more: false), answering: query, from: member) }
     }
 
     /// Otherwise the client would read it as a hole.
     @Test func failedLookupIsNotReportedAsMissingObject() throws {
-        let (osd, _, epoch) = try filling { if case .scan = $0 { true } else { false } }
+        let (osd, _, epoch) = try backfilling { if case .scan = $0 { true } else { false } }
         expectSilence(of: osd) {
             osd.ask([.read(offset: 0, length: 100)], of: 99, in: pool, under: epoch, from: LoneOSD.clients[0])
         }
@@ -77,16 +77,16 @@ import Wire
 
     /// Otherwise members would apply a transaction for a new object to one that has snapshots.
     @Test func failedLookupIsNotTreatedAsNewObject() throws {
-        let (osd, _, epoch) = try filling { if case .scan = $0 { true } else { false } }
+        let (osd, _, epoch) = try backfilling { if case .scan = $0 { true } else { false } }
         expectSilence(of: osd) { osd.send(99, to: pool, under: epoch, from: LoneOSD.clients[0]) }
     }
 
     /// The store applies only part of a transaction if it cannot read the metadata. Here that happens to the primary's
     /// activation, which the member's activation would follow.
     @Test func osdSendsNothingAfterPartlyAppliedTransaction() throws {
-        let (osd, question, _) = try filling { if case .queryInfo = $0 { true } else { false } }
+        let (osd, query, _) = try backfilling { if case .queryInfo = $0 { true } else { false } }
         expectSilence(of: osd) {
-            osd.receive(.info(nothing(question), leases: []), answering: question, from: member)
+            osd.receive(.info(nothing(query), leases: []), answering: query, from: member)
         }
     }
 
@@ -99,7 +99,7 @@ import Wire
         for run in 1...runs {
             history.start(incarnation: run)
             let osd = try LoneOSD(disk, incarnation: run)
-            osd.follow(history)
+            osd.apply(history)
             #expect(osd.write(5, to: alone))
             disk.crash()
             history.end()
@@ -112,7 +112,7 @@ import Wire
     @Test(arguments: 0..<7) func damagedLogStopsOSDCleanly(reads: Int) throws {
         let (osd, history) = try restarted(after: 2)
         osd.failRead(after: reads)
-        osd.follow(history)
+        osd.apply(history)
         for _ in 0..<5 { osd.tick() }
         #expect(osd.stops.count == 1)
     }
@@ -120,7 +120,7 @@ import Wire
     /// The object's record was read, but its block map was not. That does not mean that its data is damaged.
     @Test func failedBlockLookupIsNotReportedAsDamage() throws {
         let (osd, history) = try restarted(after: 1)
-        osd.follow(history)
+        osd.apply(history)
         expectSilence(of: osd, failingAfter: 1) {
             osd.ask([.read(offset: 0, length: 100)], of: 3, in: alone, under: history.newest, from: LoneOSD.clients[0])
         }

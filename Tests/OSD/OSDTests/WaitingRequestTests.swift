@@ -18,7 +18,7 @@ import Wire
 
     private func serving(_ history: History) throws -> LoneOSD {
         let osd = try LoneOSD(Disk())
-        osd.follow(history)
+        osd.apply(history)
         return osd
     }
 
@@ -30,10 +30,10 @@ import Wire
         osd.settle()
         #expect(osd.acknowledged == 0 && osd.unread == [LoneOSD.clients[0], other])
         history.next()
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.acknowledged == 1 && osd.unread == [other])
         history.next()
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.acknowledged == 2 && osd.unread.isEmpty && osd.ended.isEmpty)
     }
 
@@ -47,7 +47,7 @@ import Wire
             // Other epochs come meanwhile.
             if second % 10 == 0 {
                 history.next()
-                osd.follow(history)
+                osd.apply(history)
             }
             #expect(osd.ended.isEmpty || second >= 59)
         }
@@ -63,7 +63,7 @@ import Wire
         osd.send(0, to: pool, under: history.newest.next, from: other)
         osd.leave(other)
         history.next()
-        osd.follow(history)
+        osd.apply(history)
         #expect(osd.acknowledged == 0)
         #expect(try osd.objects(of: pool) == 0)
     }
@@ -86,7 +86,7 @@ import Wire
         osd.tick()
         #expect(osd.unread == [clients[0], clients[1]], "the third has little that waits")
         history.next { $0.pools[pool.id] = nil }
-        osd.follow(history)
+        osd.apply(history)
         osd.tick()
         #expect(osd.unread.isEmpty)
     }

@@ -27,7 +27,7 @@ import Wire
 
     /// A partly removed copy is backfilled on top of what remains, and indexes its clones again.
     @Test(arguments: 0...3) func interruptedRemovalKeepsCloneIndex(stored: Int) {
-        let setup = SnapshotGroupTests.Setup(osds: 4), script = setup.script
+        let setup = PGSnapshotTests.Setup(osds: 4), script = setup.script
         setup.write("one")
         let snap = setup.makeSnapshot()
         setup.write("two")

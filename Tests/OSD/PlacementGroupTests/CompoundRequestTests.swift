@@ -141,10 +141,10 @@ import Wire
         let last = script.objects[script.objects.count - 1]
         for index in 0..<PGLimits.writesInFlight { script.write("\(index)", on: last) }
         let waiting = script.write("older")
-        script.drain { script.answers.count > 10 }
-        #expect(script.answers[waiting] == nil && script.answers.count < PGLimits.writesInFlight / 4)
+        script.drain { script.replies.count > 10 }
+        #expect(script.replies[waiting] == nil && script.replies.count < PGLimits.writesInFlight / 4)
         script.write("newer")
         script.drain()
-        #expect(script.answers[waiting]?.outcome == .done(errno: 0) && script.read(0) == "newer")
+        #expect(script.replies[waiting]?.outcome == .done(errno: 0) && script.read(0) == "newer")
     }
 }

@@ -19,7 +19,7 @@ extension Script {
 
 /// A copy takes the space of its source, and gets only the data that it lacks.
 @Suite struct DeltaRecoveryTests {
-    typealias Setup = SnapshotGroupTests.Setup
+    typealias Setup = PGSnapshotTests.Setup
 
     /// Writes eight blocks, and then one block after each of six snapshots.
     @discardableResult
@@ -118,7 +118,7 @@ extension Script {
     }
 
     /// The log has no blocks for writes from before the level was raised.
-    @Test func writeOfAnEarlierLevelMakesTheWholeObjectUnknown() {
+    @Test func logEntryWithoutRangesForcesAFullPush() {
         let script = Script.newest()
         script.store("abcd")
         script.kill(2)
@@ -159,7 +159,7 @@ extension Script {
         script.expectEqual()
     }
 
-    @Test func onlyOtherCopyOfTheHeadKeepsTheOutdatedOne() {
+    @Test func outdatedHeadIsKeptWhileCurrentHeadHasOneCopy() {
         let setup = Setup(.newest()), script = setup.script
         script.store("abcd")
         script.kill(2)
@@ -224,8 +224,8 @@ extension Script {
         return script
     }
 
-    /// The other keepers have dropped the base that it has.
-    @Test(arguments: [Int32(0), 1, 3]) func keeperThatWasAwayGetsOnlyTheChangedStripes(osd: Int32) {
+    /// The returning OSD has a shard of a base that the others have dropped.
+    @Test(arguments: [Int32(0), 1, 3]) func shardHolderThatWasAwayGetsOnlyTheChangedStripes(osd: Int32) {
         let script = Script.erasureCoded(with: "abcdefghabcdefgh", isNewest: true)
         for (round, letters) in ["wxyz", "zyxw"].enumerated() {
             script.kill(osd)
@@ -267,7 +267,7 @@ extension Script {
         for isMove in [false, true] {
             let script = erasureHistory(at: level), before = script.blocks(on: position)
             if isMove {
-                script.place(script.keepers.map { $0 == position ? 6 : $0 })
+                script.place(script.shardHolders.map { $0 == position ? 6 : $0 })
                 script.drain()
             } else {
                 script.destroy([position])

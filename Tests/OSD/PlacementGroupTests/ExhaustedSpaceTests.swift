@@ -5,9 +5,10 @@ import Storage
 import Testing
 import Wire
 
-/// No request stops an OSD, and background work stops before clients do. `TestHost` traps if it gets data without space.
+/// No request stops an OSD, and background work stops before clients do. `TestHost` traps if it gets data without
+/// space.
 @Suite struct ExhaustedSpaceTests {
-    typealias Setup = SnapshotGroupTests.Setup
+    typealias Setup = PGSnapshotTests.Setup
 
     private func exhaust(_ osds: [Int32], _ script: Script, _ isExhausted: Bool = true) {
         for osd in osds { script.host(osd).lacksSpace = { _ in isExhausted } }
@@ -15,7 +16,7 @@ import Wire
 
     // MARK: Writes
 
-    /// A write within the object has the flat form.
+    /// An overwrite takes the fast path.
     @Test(arguments: [UInt64(1), 9]) func replicaWithoutSpaceIsLeftWithoutTheObject(block: UInt64) {
         let script = Script.newest()
         script.store("abcd")
@@ -46,11 +47,11 @@ import Wire
         let writes = [script.beginStoring("x", at: 1), script.beginStoring("y", at: 2)]
         let removal = script.send(script.request([.remove], on: other))
         script.tick()
-        #expect(writes.allSatisfy { script.answers[$0] == nil }, script.summary)
-        #expect(script.answers[removal]?.outcome == .done(errno: 0) && script.read(2, other) == nil, script.summary)
+        #expect(writes.allSatisfy { script.replies[$0] == nil }, script.summary)
+        #expect(script.replies[removal]?.outcome == .done(errno: 0) && script.read(2, other) == nil, script.summary)
         exhaust([1], script, false)
         script.tick()
-        #expect(writes.allSatisfy { script.answers[$0]?.outcome == .done(errno: 0) }, script.summary)
+        #expect(writes.allSatisfy { script.replies[$0]?.outcome == .done(errno: 0) }, script.summary)
         // The acknowledged writes are on a second disk.
         script.kill(0, keeping: 0)
         script.cutPower([1, 2])
@@ -65,8 +66,8 @@ import Wire
         let held = script.beginStoring("x", at: 1)
         script.drain()
         #expect(script.errno([.write(offset: 0, data: Bytes(blocks: "y"))]) == Errno.noSpace, script.summary)
-        #expect(script.answers[held] == nil && script.letters() == "axcd")
-        #expect(script.errno([.remove]) == 0 && script.answers[held]?.outcome == .done(errno: 0), script.summary)
+        #expect(script.replies[held] == nil && script.letters() == "axcd")
+        #expect(script.errno([.remove]) == 0 && script.replies[held]?.outcome == .done(errno: 0), script.summary)
         script.tick()
         #expect(script.isClean && (0..<3).allSatisfy { script.read($0) == nil }, script.summary)
     }
@@ -82,10 +83,10 @@ import Wire
         script.drain()
         script.send(request)
         script.tick()
-        #expect(script.answers[request.id.number] == nil, script.summary)
+        #expect(script.replies[request.id.number] == nil, script.summary)
         exhaust([2], script, false)
         script.tick()
-        #expect(script.answers[request.id.number]?.outcome == .done(errno: 0), script.summary)
+        #expect(script.replies[request.id.number]?.outcome == .done(errno: 0), script.summary)
     }
 
     /// The replicas' logs must not name a version that no disk has.
@@ -183,7 +184,7 @@ import Wire
 
     // MARK: Shards
 
-    @Test func newKeeperLeavesSpaceForClients() {
+    @Test func newShardHolderLeavesSpaceForClients() {
         let script = Script.erasureCoded(with: "abcd")
         script.host(6).takesCopies = false
         script.destroy([3])
@@ -194,8 +195,8 @@ import Wire
         script.expectShardsInPlace()
     }
 
-    /// With 2+1, no fold is possible without the new keeper, so it must not collect the overlay.
-    @Test(arguments: [Int32(0), 2]) func keeperWithoutSpaceForItsShardIsLeftWithoutTheOverlay(position: Int32) {
+    /// With 2+1, no fold is possible without the new shard holder, so it must not collect the overlay.
+    @Test(arguments: [Int32(0), 2]) func osdTooFullForItsShardRefusesTheOverlay(position: Int32) {
         let script = Script.erasureCoded(m: 1, with: "abcdefgh", isNewest: true)
         script.cluster.minSize = 2
         script.host(5).takesCopies = false
@@ -206,7 +207,7 @@ import Wire
         script.host(5).takesCopies = true
         for _ in 0..<4 { script.idle() }
         script.expectShardsInPlace()
-        #expect(script.placement.primary?.rawValue == script.keepers[0] && script.layout()?.overlayBlocks == 0)
+        #expect(script.placement.primary?.rawValue == script.shardHolders[0] && script.layout()?.overlayBlocks == 0)
     }
 
     @Test func pgStaysTooFullWhileItsOnlyObjectIsOfferedAgain() {
@@ -218,7 +219,7 @@ import Wire
         #expect(script.primary.statistics.state.contains(.recoveryTooFull), script.summary)
     }
 
-    @Test func basesAreStoredWithoutAKeeperThatHasNoSpaceForItsShard() {
+    @Test func basesAreStoredWithoutAShardHolderThatHasNoSpaceForItsShard() {
         let script = Script.erasureCoded(with: "abcdefgh", isNewest: true)
         script.host(6).takesCopies = false
         script.destroy([3])
@@ -248,7 +249,7 @@ import Wire
         #expect(script.errno([.remove]) == 0 && (0..<4).allSatisfy { script.shards(on: $0).isEmpty })
     }
 
-    @Test func returningKeeperCatchesUpBeyondTheLimitForBackfill() {
+    @Test func returningShardHolderCatchesUpBeyondTheLimitForBackfill() {
         let script = Script.erasureCoded(with: "abcd")
         script.kill(3)
         script.drain()
@@ -260,7 +261,7 @@ import Wire
         script.expectShardsInPlace()
     }
 
-    @Test func fullKeeperAcceptsTheFoldOfAnObjectWithSnapshots() {
+    @Test func fullShardHolderAcceptsTheFoldOfAnObjectWithSnapshots() {
         let script = Script.erasureCoded(with: "abcd"), setup = Setup(script)
         _ = setup.makeSnapshot()
         for block: UInt64 in 0..<4 { script.store("x", at: block, setup.context) }

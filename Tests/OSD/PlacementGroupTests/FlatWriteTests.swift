@@ -7,7 +7,7 @@ import Wire
 
 /// Compares the fast path for overwrites, available from format level 5, with the general path.
 @Suite struct FlatWriteTests {
-    private typealias Setup = SnapshotGroupTests.Setup
+    private typealias Setup = PGSnapshotTests.Setup
 
     private func group(at level: FormatLevel) -> Setup {
         let setup = Setup()
@@ -47,7 +47,7 @@ import Wire
             try #require(replies[0]?.outputs == replies[1]?.outputs)
             for osd in 0..<3 as Range<Int32> {
                 let (one, other) = (general.script.host(osd).store.durable, flat.script.host(osd).store.durable)
-                try #require(one.objects == other.objects && one.groups == other.groups, "step \(step), osd.\(osd)")
+                try #require(one.objects == other.objects && one.pgs == other.pgs, "step \(step), osd.\(osd)")
             }
             try #require(general.script.primary.statistics == flat.script.primary.statistics, "step \(step)")
         }
@@ -61,11 +61,11 @@ import Wire
         let request = script.request([blocks(1, at: 0, of: 2)])
         script.send(request)
         script.drain()
-        #expect(flatWrites(setup) == 1 && script.answers[request.id.number] == nil)
+        #expect(flatWrites(setup) == 1 && script.replies[request.id.number] == nil)
         script.held = []
         script.reset(0, 2)
         script.drain()
-        #expect(script.answers[request.id.number]?.outcome == .done(errno: 0))
+        #expect(script.replies[request.id.number]?.outcome == .done(errno: 0))
         setup.run([blocks(1, at: 0, of: 3)])
         script.send(request)
         script.drain()
@@ -79,7 +79,7 @@ import Wire
             request.isForReplica = true
             script.host(1).receive(request, from: SessionID(1))
             script.drain()
-            return script.answers[request.id.number]?.outcome
+            return script.replies[request.id.number]?.outcome
         }
         setup.run([blocks(2, at: 0, of: 1)])
         _ = errno(ofBlock: 0)

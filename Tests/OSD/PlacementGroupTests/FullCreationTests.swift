@@ -13,12 +13,12 @@ import Wire
         script.host(2).isFull = true
         // The member reports that it is full in its next reply.
         #expect(script.errno([.remove]) == 0)
-        let note = ObjectOperation.setOmap(entries: [KeyValue(Bytes("id"), Bytes("1"))])
-        let name: [ObjectOperation] = [.create(exclusive: true), .writeFull(data: Bytes("id")), note]
+        let marker = ObjectOperation.setOmap(entries: [KeyValue(Bytes("id"), Bytes("1"))])
+        let name: [ObjectOperation] = [.create(exclusive: true), .writeFull(data: Bytes("id")), marker]
         let much = Bytes(repeating: 1, count: OperationLimits.sizeWhenFull + 1)
         #expect(script.errno(name) == 28)
         #expect(script.errno([.tryWhenFull, .create(exclusive: true), .writeFull(data: much)]) == 28)
-        #expect(script.errno([.tryWhenFull, note]) == 28)
+        #expect(script.errno([.tryWhenFull, marker]) == 28)
         #expect(script.errno([.tryWhenFull] + name) == 0)
     }
 }

@@ -40,7 +40,7 @@ import Wire
         #expect(texts(script, 2) == script.objects.map { _ in "old" })
         let read = script.send(script.request([.read(offset: 0, length: 3)], on: script.objects[1]))
         script.drain()
-        #expect(script.answers[read]?.outputs.first == Bytes("new"))
+        #expect(script.replies[read]?.outputs.first == Bytes("new"))
         // Recovery is retried periodically, without success.
         script.drain()
         #expect(!script.isClean && script.primary.statistics.state.contains(.recoveryTooFull))
@@ -58,9 +58,9 @@ import Wire
         script.host(2).isFull = true
         // The member reports that it is full in its next reply.
         #expect(script.errno([.truncate(size: 1)]) == 0)
-        let note = ObjectOperation.setOmap(entries: [KeyValue(Bytes("removing"), Bytes("1"))])
-        #expect(script.errno([note]) == 28)
-        #expect(script.errno([.tryWhenFull, .assertExists, note]) == 0)
+        let marker = ObjectOperation.setOmap(entries: [KeyValue(Bytes("removing"), Bytes("1"))])
+        #expect(script.errno([marker]) == 28)
+        #expect(script.errno([.tryWhenFull, .assertExists, marker]) == 0)
         #expect(script.errno([.tryWhenFull, .setAttribute(name: "a", value: Bytes("b"))]) == 0)
         let much = Bytes(repeating: 1, count: OperationLimits.sizeWhenFull)
         #expect(script.errno([.tryWhenFull, .setOmap(entries: [KeyValue(Bytes("k"), much)])]) == 28)
@@ -68,7 +68,7 @@ import Wire
         // As a clone does with an object that is discarded.
         #expect(script.errno([.create(exclusive: false), .truncate(size: 0)]) == 0)
         #expect(script.errno([.remove]) == 0)
-        #expect(script.errno([.tryWhenFull, note]) == 28, "an object that does not exist would be made")
+        #expect(script.errno([.tryWhenFull, marker]) == 28, "an object that does not exist would be made")
     }
 
     /// Allocated space can be overwritten, unless a snapshot shares it.
@@ -92,12 +92,12 @@ import Wire
         script.drain()
         let refused = script.write("refused")
         script.drain()
-        #expect(script.answers[refused]?.outcome == .done(errno: 28), script.summary)
+        #expect(script.replies[refused]?.outcome == .done(errno: 28), script.summary)
         script.host(full).isFull = false
         script.drain()
         let taken = script.write("new")
         script.drain()
-        #expect(script.answers[taken]?.outcome == .done(errno: 0) && script.read(full) == "new", script.summary)
+        #expect(script.replies[taken]?.outcome == .done(errno: 0) && script.read(full) == "new", script.summary)
     }
 
     /// Two members are full. The one that gets space does not wait for the other.
@@ -180,7 +180,7 @@ import Wire
         for text in ["new", "newer"] {
             let writes = script.objects.map { script.write(text, on: $0) }
             script.drain()
-            for write in writes { #expect(script.answers[write]?.outcome == .done(errno: 0), script.summary) }
+            for write in writes { #expect(script.replies[write]?.outcome == .done(errno: 0), script.summary) }
         }
         #expect(!texts(script, 3).contains("new") && !texts(script, 3).contains("newer"), script.summary)
         script.host(3).isFull = false
@@ -191,7 +191,7 @@ import Wire
 
     /// The target lacks the rollback's source clone, but does not need it: it gets only the log entry.
     @Test func fullBackfillTargetDoesNotBlockRollback() {
-        let setup = SnapshotGroupTests.Setup(osds: 4), script = setup.script
+        let setup = PGSnapshotTests.Setup(osds: 4), script = setup.script
         fillUntilFull(script, after: 2)
         let object = script.objects.sorted()[0], snap = setup.makeSnapshot()
         setup.run([.writeFull(data: Bytes("new"))], on: object)
@@ -207,7 +207,7 @@ import Wire
     /// The target has the heads but no space for their clones. The primary learns this while a rollback already waits
     /// for a clone, which is not the object that is retried.
     @Test func rollbackStopsWaitingWhenTargetIsFull() {
-        let setup = SnapshotGroupTests.Setup(osds: 4), script = setup.script
+        let setup = PGSnapshotTests.Setup(osds: 4), script = setup.script
         fillUntilFull(script, after: 3)
         let objects = script.objects.sorted()
         script.write("new", on: objects[0])
@@ -227,7 +227,7 @@ import Wire
         script.send(rollback)
         script.holdsReads = false
         script.drain()
-        #expect(script.answers[rollback.id.number]?.outcome == .done(errno: 0), script.summary)
+        #expect(script.replies[rollback.id.number]?.outcome == .done(errno: 0), script.summary)
         #expect(script.read(0, objects[2]) == "old" && script.read(3, objects[2]) == "new")
     }
 
@@ -251,7 +251,7 @@ import Wire
         #expect(script.member(3).missing.count == 1, script.summary)
         let write = script.write("newer", on: first)
         script.drain()
-        #expect(script.answers[write]?.outcome == .done(errno: 0), script.summary)
+        #expect(script.replies[write]?.outcome == .done(errno: 0), script.summary)
     }
 
     /// Backfill leaves space for clients. Objects that the target already has are still written.
@@ -268,14 +268,14 @@ import Wire
         #expect(texts(script, 3).contains { $0 == nil }, script.summary)
         let write = script.write("new", on: first)
         script.drain()
-        #expect(script.answers[write]?.outcome == .done(errno: 0) && script.read(3, first) == "new", script.summary)
+        #expect(script.replies[write]?.outcome == .done(errno: 0) && script.read(3, first) == "new", script.summary)
         script.host(3).takesCopies = true
         script.drain()
         #expect(script.isClean && texts(script, 3) == texts(script, 0), script.summary)
     }
 
     /// A PG that has lost two of three copies and gets replacements. osd.3 has space only for clients.
-    private static func withOneCopy(toBeFilled osds: [Int32]) -> Script {
+    private static func withOneCopy(backfilling osds: [Int32]) -> Script {
         let script = Script(osds: 3 + osds.count)
         for object in script.objects { script.write("old", on: object) }
         script.fillLog()
@@ -288,14 +288,14 @@ import Wire
 
     /// Space reserved for clients may be used for a copy without which they cannot be served.
     @Test func pgBelowMinSizeBackfillsIntoClientSpace() {
-        let script = Self.withOneCopy(toBeFilled: [3])
+        let script = Self.withOneCopy(backfilling: [3])
         #expect(script.primary.phase == .active && script.placement.acting == [OSDID(0), OSDID(3)], script.summary)
         #expect(texts(script, 3) == texts(script, 0))
     }
 
     /// Another target has space that clients do not need.
     @Test func pgBelowMinSizePrefersTargetWithSpace() {
-        let script = Self.withOneCopy(toBeFilled: [3, 4])
+        let script = Self.withOneCopy(backfilling: [3, 4])
         #expect(script.primary.phase == .active && script.placement.acting == [OSDID(0), OSDID(4)], script.summary)
         #expect(texts(script, 3).allSatisfy { $0 == nil })
     }
@@ -313,7 +313,7 @@ import Wire
             request.context = context
             script.send(request)
             script.drain()
-            guard case .done(let errno)? = script.answers[request.id.number]?.outcome else { return nil }
+            guard case .done(let errno)? = script.replies[request.id.number]?.outcome else { return nil }
             return errno
         }
         #expect(errno(.zero(offset: 512, length: 512)) == 0)
@@ -352,7 +352,7 @@ import Wire
     /// A PG whose target is full releases its reservation for the OSD's other PGs.
     @Test func fullBackfillTargetDoesNotBlockOtherPGs() {
         let script = Script(osds: 5)
-        let cluster = script.cluster, other = cluster.groups[1]
+        let cluster = script.cluster, other = cluster.pgs[1]
         script.fillLog()
         guard let object = cluster.objects.first(where: { cluster.pool.group(ofHash: $0.hash) == other }) else {
             Issue.record("\(other) has no objects")
@@ -438,8 +438,8 @@ import Wire
         let read = script.send(script.request([.read(offset: 0, length: 3)], on: script.objects[1]))
         let write = script.write("more")
         script.drain()
-        #expect(script.answers[read]?.outputs.first == Bytes("new"), script.summary)
-        #expect(script.answers[write]?.outcome == .done(errno: 28), script.summary)
+        #expect(script.replies[read]?.outputs.first == Bytes("new"), script.summary)
+        #expect(script.replies[write]?.outcome == .done(errno: 28), script.summary)
         #expect(script.isClean && texts(script, full) == expected(script), script.summary)
     }
 
@@ -453,8 +453,8 @@ import Wire
         script.drain()
         #expect(script.placement.acting == [OSDID(0), OSDID(2)] && script.primary.phase == .active, script.summary)
         #expect(script.errno([.watch(cookie: 1, timeoutMilliseconds: 30_000)], on: header) == 0, script.summary)
-        let note = ObjectOperation.setOmap(entries: [KeyValue(Bytes("removing"), Bytes("1"))])
-        #expect(script.errno([.tryWhenFull, .assertExists, note], on: header) == 0, script.summary)
+        let marker = ObjectOperation.setOmap(entries: [KeyValue(Bytes("removing"), Bytes("1"))])
+        #expect(script.errno([.tryWhenFull, .assertExists, marker], on: header) == 0, script.summary)
         #expect(script.member(2).missing.count == script.objects.count - 1, script.summary)
     }
 
@@ -468,10 +468,10 @@ import Wire
         #expect(script.primary.statistics.state.contains(.recoveryTooFull), script.summary)
         let read = script.send(script.request([.read(offset: 0, length: 3)], on: script.objects[1]))
         script.drain()
-        #expect(script.answers[read] == nil && texts(script, 0) == script.objects.map { _ in "old" }, script.summary)
+        #expect(script.replies[read] == nil && texts(script, 0) == script.objects.map { _ in "old" }, script.summary)
         script.host(0).isFull = false
         script.drain()
-        #expect(script.isClean && script.answers[read]?.outputs.first == Bytes("new"), script.summary)
+        #expect(script.isClean && script.replies[read]?.outputs.first == Bytes("new"), script.summary)
         #expect(texts(script, 0) == expected(script))
     }
 

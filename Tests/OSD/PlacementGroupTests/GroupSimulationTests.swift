@@ -27,7 +27,8 @@ import Wire
         .rolledBack, .split,
         .splitWhileRecovering, .merged, .mergedOutOfStep, .waitedForLoad, .flatWrite, .baseRefused, .readFromReplica,
         .refusedByReplica, .directWrite, .folded, .foldedPastWrite, .foldCancelled, .shardRefused, .decodedRead,
-        .readFromFormerKeeper, .shardRebuilt, .orphanDropped, .baseStoredAhead, .keeperLeftOut, .prunedOutdated,
+        .readFromFormerShardHolder, .shardRebuilt, .orphanDropped, .baseStoredAhead, .shardHolderLeftOut,
+        .prunedOutdated,
     ]
 
     @Test func acknowledgedWritesSurviveCrashesMapsAndLostSessions() {
@@ -52,10 +53,10 @@ import Wire
 
     /// Runs one request to completion and returns its errno.
     private func run(_ steps: [ObjectOperation], number: UInt64, on object: ObjectID, _ cluster: PGCluster) -> Int32? {
-        let group = cluster.pool.group(ofHash: object.hash)
-        guard let primary = cluster.epochs[cluster.epochs.count - 1].placement(group).primary else { return nil }
+        let pg = cluster.pool.group(ofHash: object.hash)
+        guard let primary = cluster.epochs[cluster.epochs.count - 1].placement(pg).primary else { return nil }
         let request = OperationRequest(
-            id: RequestID(client: 9, number: number), epoch: cluster.clientEpoch, group: group, object: object,
+            id: RequestID(client: 9, number: number), epoch: cluster.clientEpoch, group: pg, object: object,
             steps: steps)
         cluster.replies.removeAll()
         cluster.hosts[Int(primary.rawValue)].receive(request, from: SessionID(9))
@@ -78,12 +79,12 @@ import Wire
         let keys = (0..<1100).map { n in Bytes(repeating: UInt8(n % 251), count: StorageLimits.omapKey) }
         #expect(run([.removeOmap(keys: keys)], number: 1_000_001, on: object, cluster) == 27)
         #expect(run([.removeOmap(keys: Array(keys[..<900]))], number: 1_000_002, on: object, cluster) == 0)
-        var answers: [Int32?] = []
+        var replies: [Int32?] = []
         for n in 0..<20 {
             let value = Bytes(repeating: 1, count: StorageLimits.attributeValue)
-            answers.append(
+            replies.append(
                 run([.setAttribute(name: "a\(n)", value: value)], number: 1_000_010 + UInt64(n), on: object, cluster))
         }
-        #expect(answers == Array(repeating: 0, count: 15) + Array(repeating: 27, count: 5))
+        #expect(replies == Array(repeating: 0, count: 15) + Array(repeating: 27, count: 5))
     }
 }

@@ -7,7 +7,7 @@ import Wire
 
 /// The merge of a member's log with the authoritative log, for each case in the replication rules.
 @Suite struct LogMergeTests {
-    let group = PGID(pool: PoolID(1), seed: 0)
+    let pg = PGID(pool: PoolID(1), seed: 0)
     func v(_ epoch: UInt32, _ counter: UInt64) -> Version { Version(epoch: Epoch(epoch), counter: counter) }
     func object(_ name: String) -> ObjectID { ObjectID(pool: PoolID(1), hash: 1, name: ObjectName(name)) }
 
@@ -18,7 +18,7 @@ import Wire
         LogEntry(kind: .delete, object: object(name), version: version, prior: prior, request: .none)
     }
     func info(_ log: [LogEntry], tail: Version = .zero, complete: Bool = true) -> PGInfo {
-        var info = PGInfo(group: group, cutAt: Epoch(8))
+        var info = PGInfo(group: pg, cutAt: Epoch(8))
         info.lastUpdate = log.last?.version ?? tail
         info.logTail = tail
         info.isComplete = complete
@@ -113,7 +113,7 @@ import Wire
 
     @Test func authorityIsCompleteAndHasNewestActivation() {
         func info(_ update: Version, les: UInt32, history: UInt32 = 0, complete: Bool = true) -> PGInfo {
-            var info = PGInfo(group: group, cutAt: Epoch(8))
+            var info = PGInfo(group: pg, cutAt: Epoch(8))
             info.lastUpdate = update
             info.lastEpochStarted = Epoch(les)
             info.historyLastEpochStarted = Epoch(history)

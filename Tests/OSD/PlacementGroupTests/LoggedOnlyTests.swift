@@ -34,17 +34,17 @@ import Wire
         #expect(script.primary.phase == .active && script.member(3).missing[object] != nil, script.summary)
         let write = script.write("new", on: object)
         script.drain()
-        #expect(script.answers[write]?.outcome == .done(errno: 0), script.summary)
+        #expect(script.replies[write]?.outcome == .done(errno: 0), script.summary)
         #expect(script.read(0, object) == "new" && script.read(1, object) == "new" && script.read(3, object) == nil)
         #expect(script.member(3).missing[object]?.need == script.member(0).info.lastUpdate)
         #expect(script.member(3).info.lastUpdate == script.member(0).info.lastUpdate)
         // A write to an object that is being pushed waits.
         let waits = script.write("new", on: script.objects.sorted()[0])
         script.drain()
-        #expect(script.answers[waits] == nil)
+        #expect(script.replies[waits] == nil)
         script.holdsReads = false
         script.drain()
-        #expect(script.isClean && script.answers[waits]?.outcome == .done(errno: 0), script.summary)
+        #expect(script.isClean && script.replies[waits]?.outcome == .done(errno: 0), script.summary)
         #expect(text(script, object) == ["new"])
     }
 
@@ -58,10 +58,10 @@ import Wire
         #expect(script.member(3).missing[object] != nil && script.member(4).missing[object] != nil, script.summary)
         let write = script.write("new", on: object)
         script.drain()
-        #expect(script.answers[write] == nil && script.read(0, object) == "old")
+        #expect(script.replies[write] == nil && script.read(0, object) == "old")
         script.holdsReads = false
         script.drain()
-        #expect(script.isClean && script.answers[write]?.outcome == .done(errno: 0), script.summary)
+        #expect(script.isClean && script.replies[write]?.outcome == .done(errno: 0), script.summary)
         for osd in [Int32(0), 3, 4] { #expect(script.read(osd, object) == "new") }
     }
 
@@ -72,7 +72,7 @@ import Wire
         script.slowDisks = [0, 1]
         let write = script.write("new", on: object)
         script.drain()
-        #expect(script.answers[write] == nil)
+        #expect(script.replies[write] == nil)
         script.kill(0, keeping: 0)
         if !losesPrimary { script.kill(1, keeping: 0) }
         script.slowDisks = []
@@ -85,7 +85,7 @@ import Wire
         script.place(losesPrimary ? [1, 3, 4] : [0, 1, 3])
         script.drain()
         #expect(script.isClean, script.summary)
-        #expect(script.answers[write] == nil)
+        #expect(script.replies[write] == nil)
         // Either value is correct, because the write was never acknowledged. But the object must exist.
         let found = Set((losesPrimary ? [Int32(1), 3, 4] : [0, 1, 3]).map { script.read($0, object) })
         #expect(found == ["old"] || found == ["new"], "\(found)")
@@ -134,14 +134,14 @@ import Wire
     /// While a member stores that it is complete, it gets no entries whose data is not durable yet.
     @Test func writeWaitsForEndOfBackfill() {
         let (script, object) = Self.backfillingFullTarget(beyond: 5)
-        script.monitorsAnswer = false
+        script.monitorsReply = false
         script.drain { script.member(3).info.isComplete }
         #expect(script.member(3).missing[object] != nil, script.summary)
         script.slowDisks = [0, 1, 2]
         script.write("newest", on: object)
         script.drain()
         #expect(script.member(3).info.lastUpdate < script.member(0).info.lastUpdate, script.summary)
-        (script.slowDisks, script.monitorsAnswer) = ([], true)
+        (script.slowDisks, script.monitorsReply) = ([], true)
         script.drain()
         #expect(script.isClean && text(script, object) == ["newest"], script.summary)
     }
@@ -151,7 +151,7 @@ import Wire
         let script = Self.lacking()
         let object = Self.far(script)
         let write = script.write("new", on: object)
-        script.drain { script.answers[write] != nil }
+        script.drain { script.replies[write] != nil }
         script.kill(lost, keeping: 0)
         script.holdsReads = false
         script.place(lost == 0 ? [3, 1, 4] : [0, 3, 4])
@@ -165,7 +165,7 @@ import Wire
         let script = Self.lacking()
         let object = Self.far(script)
         let write = script.write("new", on: object)
-        script.drain { script.answers[write] != nil }
+        script.drain { script.replies[write] != nil }
         script.kill(0)
         script.kill(1)
         script.holdsReads = false
@@ -174,7 +174,7 @@ import Wire
         let read = script.send(script.request([.read(offset: 0, length: 8)], on: object))
         let late = script.write("late", on: object)
         script.drain()
-        #expect(script.answers[read] == nil && script.answers[late] == nil, script.summary)
+        #expect(script.replies[read] == nil && script.replies[late] == nil, script.summary)
         #expect(script.read(3, object) == nil && script.read(4, object) == nil)
         script.start(1)
         script.drain()
@@ -212,14 +212,14 @@ import Wire
         script.drain()
         #expect(script.primary.phase == .peered, script.summary)
         for osd in [OSDID(0), OSDID(1)] {
-            for host in script.cluster.hosts where host.isRunning { host.groups[0].forgetWitness(osd) }
+            for host in script.cluster.hosts where host.isRunning { host.pgs[0].forgetWitness(osd) }
         }
         script.cluster.newEpoch { _ in }
         let other = ObjectID(pool: object.pool, hash: object.hash, name: ObjectName("fresh"))
         let write = script.write("new", on: other), waits = script.write("new", on: object)
         script.drain()
-        #expect(script.primary.phase == .active && script.answers[write] != nil, script.summary)
-        #expect(script.answers[waits] == nil)
+        #expect(script.primary.phase == .active && script.replies[write] != nil, script.summary)
+        #expect(script.replies[waits] == nil)
     }
 
     /// One holder's disk is lost. The other holder may still have a newer write.
@@ -228,7 +228,7 @@ import Wire
         script.holdsReads = false
         script.place([3, 4])
         script.drain()
-        for host in script.cluster.hosts where host.isRunning { host.groups[0].forgetWitness(OSDID(0)) }
+        for host in script.cluster.hosts where host.isRunning { host.pgs[0].forgetWitness(OSDID(0)) }
         script.cluster.newEpoch { _ in }
         script.drain()
         #expect(script.primary.phase == .peered && script.primary.statistics.waitingFor == [OSDID(1)], script.summary)
@@ -272,18 +272,18 @@ import Wire
     /// No epoch follows the one that marks the holder up, so the PG must notice it by itself.
     @Test func holderThatReturnsDuringPeeringIsQueried() {
         let (script, object) = Self.withoutHolders()
-        script.monitorsAnswer = false
+        script.monitorsReply = false
         script.place([3, 4, 2])
         script.drain()
         #expect(script.primary.phase == .waitingUpThru, script.summary)
         script.start(1)
         script.drain()
-        script.monitorsAnswer = true
+        script.monitorsReply = true
         script.drain { script.primary.intervals.current.mayHaveServed }
-        script.monitorsAnswer = false
+        script.monitorsReply = false
         script.drain()
         #expect(script.primary.phase == .peered && script.primary.statistics.waitingFor == [OSDID(0)], script.summary)
-        (script.holdsReads, script.monitorsAnswer) = (false, true)
+        (script.holdsReads, script.monitorsReply) = (false, true)
         script.drain()
         #expect(script.primary.phase == .active, script.summary)
         expectNewest(of: object, on: [3, 4, 2], script)
@@ -311,7 +311,7 @@ import Wire
         let fresh = ObjectID(pool: object.pool, hash: object.hash, name: ObjectName("fresh"))
         let write = script.write("new", on: fresh), waits = script.write("new", on: object)
         script.drain()
-        #expect(script.answers[write] != nil && script.answers[waits] == nil, script.summary)
+        #expect(script.replies[write] != nil && script.replies[waits] == nil, script.summary)
     }
 
     /// The PG after a crash of osd.0 and osd.1. They have an acknowledged write that osd.3 has only logged. The disks
@@ -320,7 +320,7 @@ import Wire
         let script = lacking()
         let object = far(script)
         let write = script.write("acknowledged", on: object)
-        script.drain { script.answers[write] != nil }
+        script.drain { script.replies[write] != nil }
         script.held = [[0, 3], [3, 0]]
         script.slowDisks = Set([0, 1]).subtracting(newest)
         script.write("on top", on: object)
@@ -352,10 +352,10 @@ import Wire
         #expect(script.placement.acting == [OSDID(0), OSDID(3)] && script.primary.phase == .active, script.summary)
         let write = script.write("new", on: object)
         script.drain()
-        #expect(script.answers[write] == nil && script.read(0, object) == "old")
+        #expect(script.replies[write] == nil && script.read(0, object) == "old")
         script.holdsReads = false
         script.drain()
-        #expect(script.answers[write]?.outcome == .done(errno: 0) && script.read(3, object) == "new", script.summary)
+        #expect(script.replies[write]?.outcome == .done(errno: 0) && script.read(3, object) == "new", script.summary)
     }
 
     /// The removal of the member's last missing object is still withheld when there is nothing left to push.
@@ -367,10 +367,10 @@ import Wire
         script.drain()
         script.holdsReads = false
         script.drain()
-        #expect(script.answers[removal] == nil && !script.isClean, script.summary)
+        #expect(script.replies[removal] == nil && !script.isClean, script.summary)
         script.slowDisks = []
         script.drain()
-        #expect(script.answers[removal]?.outcome == .done(errno: 0) && script.isClean, script.summary)
+        #expect(script.replies[removal]?.outcome == .done(errno: 0) && script.isClean, script.summary)
         #expect(text(script, object) == [nil])
     }
 
@@ -439,7 +439,7 @@ import Wire
             script.send(script.request([.write(offset: offset, data: Bytes("new"))], on: big))
         }
         script.drain()
-        for number in writes { #expect(script.answers[number]?.outcome == .done(errno: 0), script.summary) }
+        for number in writes { #expect(script.replies[number]?.outcome == .done(errno: 0), script.summary) }
         read(script.host(0).reads.count, script)
         let later = [
             script.send(script.request([.write(offset: 100, data: Bytes("newer"))], on: big)),
@@ -447,7 +447,7 @@ import Wire
             script.send(script.request([.write(offset: 3 * part, data: Bytes("longer"))], on: big)),
         ]
         script.drain()
-        for number in later { #expect(script.answers[number]?.outcome == .done(errno: 0), script.summary) }
+        for number in later { #expect(script.replies[number]?.outcome == .done(errno: 0), script.summary) }
         script.holdsReads = false
         script.drain()
         #expect(script.isClean && allCopiesMatch(script, big), script.summary)
@@ -468,10 +468,10 @@ import Wire
         script.send(script.request([.write(offset: 1, data: Bytes("new"))], on: big))
         let write = script.send(script.request([step], on: big))
         script.drain()
-        #expect(script.answers[write] == nil, script.summary)
+        #expect(script.replies[write] == nil, script.summary)
         script.holdsReads = false
         script.drain()
-        #expect(script.answers[write]?.outcome == .done(errno: 0), script.summary)
+        #expect(script.replies[write]?.outcome == .done(errno: 0), script.summary)
         #expect(script.isClean && allCopiesMatch(script, big), script.summary)
     }
 
@@ -527,7 +527,7 @@ import Wire
         script.holdsReads = false
         script.drain()
         // With a new interval the client has to send it again.
-        #expect(crashes || script.answers[write]?.outcome == .done(errno: 0), script.summary)
+        #expect(crashes || script.replies[write]?.outcome == .done(errno: 0), script.summary)
         #expect(script.isClean && allCopiesMatch(script, big), script.summary)
     }
 
@@ -548,7 +548,7 @@ import Wire
         #expect(script.member(3).info.lastUpdate == before && before < script.member(0).info.lastUpdate)
         script.slowDisks = []
         script.drain()
-        #expect(script.answers[first] != nil && script.answers[second] != nil, script.summary)
+        #expect(script.replies[first] != nil && script.replies[second] != nil, script.summary)
         #expect(script.read(3, far) == nil && script.read(3, fresh) == "made")
         #expect(script.member(3).info.lastUpdate == script.member(0).info.lastUpdate)
         script.holdsReads = false
@@ -565,7 +565,7 @@ import Wire
         script.drain()
         let removal = script.send(script.request([.remove], on: far))
         script.drain()
-        #expect(script.answers[removal]?.outcome == .done(errno: 0) && script.member(3).missing[far] == nil)
+        #expect(script.replies[removal]?.outcome == .done(errno: 0) && script.member(3).missing[far] == nil)
         script.write("again", on: far)
         script.drain()
         #expect(text(script, far) == ["again"], script.summary)

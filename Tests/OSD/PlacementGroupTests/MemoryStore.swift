@@ -14,7 +14,7 @@ struct MemoryStore {
 
     struct Content {
         var objects: [ObjectID: Object] = [:]
-        var groups: [PGID: [Bytes: Bytes]] = [:]
+        var pgs: [PGID: [Bytes: Bytes]] = [:]
         var blocks = BlockLocations()
 
         mutating func apply(_ transaction: Transaction) {
@@ -22,7 +22,7 @@ struct MemoryStore {
                 blocks.apply(operation, size: operation.object.flatMap { objects[$0]?.data.count } ?? 0)
                 apply(operation)
             }
-            if let (group, entry) = transaction.logEntry { apply(.setGroupKeys(group, entries: [entry])) }
+            if let (pg, entry) = transaction.logEntry { apply(.setGroupKeys(pg, entries: [entry])) }
         }
 
         private mutating func apply(_ operation: Transaction.Operation) {
@@ -65,11 +65,11 @@ struct MemoryStore {
                 let piece = source.data.dropFirst(Int(offset)).prefix(Int(length))
                 objects[target, default: Object()].data += []
                 if !piece.isEmpty { apply(.write(target, offset: at, data: Bytes(Array(piece)))) }
-            case .setGroupKeys(let group, let entries):
-                for entry in entries { groups[group, default: [:]][entry.key] = entry.value }
-            case .removeGroupKeys(let group, let from, let to):
-                groups[group] = groups[group]?.filter { $0.key < from || $0.key >= to }
-            case .removeGroup(let group): groups[group] = nil
+            case .setGroupKeys(let pg, let entries):
+                for entry in entries { pgs[pg, default: [:]][entry.key] = entry.value }
+            case .removeGroupKeys(let pg, let from, let to):
+                pgs[pg] = pgs[pg]?.filter { $0.key < from || $0.key >= to }
+            case .removeGroup(let pg): pgs[pg] = nil
             }
         }
     }
@@ -178,7 +178,8 @@ struct BlockLocations {
         case .write(let object, let offset, let data):
             for block in Self.blocks(of: offset..<offset + UInt64(data.count)) { move(block, of: object) }
         case .zero(let object, let offset, let length): clear(offset..<offset + length, of: object, size: UInt64(size))
-        case .truncate(let object, let cut): clear(cut..<max(cut, UInt64(size)), of: object, size: UInt64(size))
+        case .truncate(let object, let newSize):
+            clear(newSize..<max(newSize, UInt64(size)), of: object, size: UInt64(size))
         case .remove(let object): locations[object] = nil
         case .clone(let source, let target): locations[target] = locations[source]
         default: break

@@ -10,25 +10,25 @@ import Wire
     private final class Setup {
         let script: Script
         var cluster: PGCluster { script.cluster }
-        var groups: [PGID] { cluster.groups }
+        var pgs: [PGID] { cluster.pgs }
 
         init(osds: Int = 3) { script = Script(osds: osds) }
 
-        func objects(of group: PGID) -> [ObjectID] {
-            cluster.objects.filter { cluster.pool.group(ofHash: $0.hash) == group }
+        func objects(of pg: PGID) -> [ObjectID] {
+            cluster.objects.filter { cluster.pool.group(ofHash: $0.hash) == pg }
         }
 
         @discardableResult
-        func write(_ text: String, on object: ObjectID, in group: PGID, number: UInt64? = nil) -> UInt64 {
+        func write(_ text: String, on object: ObjectID, in pg: PGID, number: UInt64? = nil) -> UInt64 {
             var request = script.request([.writeFull(data: Bytes(text))], on: object, number: number)
-            request.group = group
+            request.group = pg
             return script.send(request)
         }
 
         /// Writes each object's name as its data.
         func writeAll() {
-            for group in groups {
-                for object in objects(of: group) { write("\(object)", on: object, in: group) }
+            for pg in pgs {
+                for object in objects(of: pg) { write("\(object)", on: object, in: pg) }
             }
             script.drain()
         }
@@ -42,7 +42,7 @@ import Wire
 
         /// The PGs' last updates, as their primaries report them to the monitor. Nil if they are not ready to merge.
         var versions: [UInt32: Version]? {
-            let said = script.host(0).groups.map(\.statistics)
+            let said = script.host(0).pgs.map(\.statistics)
             guard said.allSatisfy({ $0.state.isSuperset(of: [.active, .clean, .premerge]) }) else { return nil }
             return Dictionary(uniqueKeysWithValues: said.map { ($0.group.seed, $0.lastUpdate) })
         }
@@ -62,10 +62,10 @@ import Wire
     @Test func mergedPGHasObjectsOfBothSources() throws {
         let setup = Setup()
         setup.writeAll()
-        let other = setup.groups[1]
+        let other = setup.pgs[1]
         let known = setup.write("once", on: setup.objects(of: other)[0], in: other)
         setup.script.drain()
-        let answer = try #require(setup.script.answers[known])
+        let answer = try #require(setup.script.replies[known])
         setup.makeQuiet()
         setup.script.drain()
         let versions = try #require(setup.versions)
@@ -76,23 +76,23 @@ import Wire
         #expect(whole.info.lastUpdate.counter == versions.values.map(\.counter).max())
         #expect(whole.log.entries.isEmpty && whole.info.isComplete)
         // A request that a source PG has answered is not applied again.
-        #expect(setup.write("twice", on: setup.objects(of: other)[0], in: setup.groups[0], number: known) == known)
+        #expect(setup.write("twice", on: setup.objects(of: other)[0], in: setup.pgs[0], number: known) == known)
         setup.script.drain()
-        #expect(setup.script.answers[known]?.version == answer.version)
+        #expect(setup.script.replies[known]?.version == answer.version)
         #expect(setup.script.read(0, setup.objects(of: other)[0]) == "once")
-        setup.write("new", on: setup.objects(of: other)[1], in: setup.groups[0])
+        setup.write("new", on: setup.objects(of: other)[1], in: setup.pgs[0])
         setup.script.drain()
         for osd in Int32(0)..<3 {
             #expect(setup.script.read(osd, setup.objects(of: other)[1]) == "new")
-            #expect(setup.script.host(osd).store.durable.groups[other, default: [:]].isEmpty)
+            #expect(setup.script.host(osd).store.durable.pgs[other, default: [:]].isEmpty)
         }
     }
 
     /// An OSD that catches up on a merge and a later split hosts both PGs of that number for a moment.
     @Test func sourceLeavesTheKeysOfANewerPGWithItsNumber() throws {
-        let setup = Setup(), host = setup.script.host(0), source = host.groups[1]
+        let setup = Setup(), host = setup.script.host(0), source = host.pgs[1]
         setup.writeAll()
-        let keys = try #require(host.store.durable.groups[source.id])
+        let keys = try #require(host.store.durable.pgs[source.id])
         setup.makeQuiet()
         setup.script.drain()
         setup.merge(try #require(setup.versions))
@@ -107,23 +107,23 @@ import Wire
     @Test func quiescedPGsWriteNothing() throws {
         let setup = Setup()
         setup.writeAll()
-        let before = setup.script.host(0).groups.map(\.info.lastUpdate)
+        let before = setup.script.host(0).pgs.map(\.info.lastUpdate)
         #expect(setup.versions == nil, "groups are ready that clients write to")
         setup.makeQuiet()
         setup.script.drain()
-        let late = setup.groups.map { setup.write("late", on: setup.objects(of: $0)[0], in: $0) }
+        let late = setup.pgs.map { setup.write("late", on: setup.objects(of: $0)[0], in: $0) }
         setup.script.drain()
-        #expect(late.allSatisfy { setup.script.answers[$0] == nil })
-        #expect(setup.script.host(0).groups.map(\.info.lastUpdate) == before)
+        #expect(late.allSatisfy { setup.script.replies[$0] == nil })
+        #expect(setup.script.host(0).pgs.map(\.info.lastUpdate) == before)
         #expect(setup.versions?.count == 2)
         // When the merge is cancelled, the PGs serve again. Clients resend unanswered requests under the new map.
         setup.cluster.newEpoch { $0.lowering = nil }
         setup.script.drain()
-        for (number, group) in zip(late, setup.groups) {
-            setup.write("late", on: setup.objects(of: group)[0], in: group, number: number)
+        for (number, pg) in zip(late, setup.pgs) {
+            setup.write("late", on: setup.objects(of: pg)[0], in: pg, number: number)
         }
         setup.script.drain()
-        #expect(late.allSatisfy { setup.script.answers[$0]?.outcome == .done(errno: 0) })
+        #expect(late.allSatisfy { setup.script.replies[$0]?.outcome == .done(errno: 0) })
     }
 
     @Test func undersizedPGsAreNotReadyToMerge() {
@@ -149,8 +149,8 @@ import Wire
         #expect(!setup.script.host(2).store.pending.isEmpty)
         setup.script.kill(2, keeping: stored)
         // The same transaction updates the copy's stored range.
-        let copies = setup.groups.map { setup.script.host(2).store.durable.groups[$0, default: [:]] }
-        let covered = ObjectRange(pool: setup.groups[0].pool, seed: 0, bits: copies[1].isEmpty ? 0 : 1)
+        let copies = setup.pgs.map { setup.script.host(2).store.durable.pgs[$0, default: [:]] }
+        let covered = ObjectRange(pool: setup.pgs[0].pool, seed: 0, bits: copies[1].isEmpty ? 0 : 1)
         #expect(copies[0][ObjectRange.groupKey] == covered.encoded)
         setup.script.slowDisks = []
         setup.script.drain()
@@ -158,7 +158,7 @@ import Wire
         setup.script.drain()
         #expect(setup.script.isClean, setup.script.summary)
         #expect(setup.hasAll(2))
-        #expect(setup.script.host(2).store.durable.groups[setup.groups[1], default: [:]].isEmpty)
+        #expect(setup.script.host(2).store.durable.pgs[setup.pgs[1], default: [:]].isEmpty)
         #expect(setup.cluster.branches[.backfillStarted, default: 0] == 0, "a copy that was in step was filled")
     }
 
@@ -169,19 +169,19 @@ import Wire
         setup.script.kill(2)
         setup.script.drain()
         setup.cluster.newEpoch { record in
-            for group in setup.groups { record.raw[group] = [OSDID(0), OSDID(1), OSDID(3)] }
+            for pg in setup.pgs { record.raw[pg] = [OSDID(0), OSDID(1), OSDID(3)] }
         }
         setup.script.drain()
-        let group = setup.groups[part]
-        let object = setup.objects(of: group)[0]
-        setup.write("changed", on: object, in: group)
+        let pg = setup.pgs[part]
+        let object = setup.objects(of: pg)[0]
+        setup.write("changed", on: object, in: pg)
         setup.script.drain()
         setup.makeQuiet()
         setup.script.drain()
         let versions = try #require(setup.versions)
         setup.merge(versions)
         setup.script.drain()
-        setup.cluster.newEpoch { $0.raw[setup.groups[0]] = [OSDID(0), OSDID(1), OSDID(2)] }
+        setup.cluster.newEpoch { $0.raw[setup.pgs[0]] = [OSDID(0), OSDID(1), OSDID(2)] }
         setup.script.start(2)
         setup.script.drain()
         #expect(setup.script.isClean, setup.script.summary)

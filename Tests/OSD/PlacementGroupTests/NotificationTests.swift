@@ -8,7 +8,7 @@ import Wire
     private let watch = ObjectOperation.watch(cookie: 7, timeoutMilliseconds: 1000)
 
     private func result(_ script: Script, _ number: UInt64) throws -> NotifyResult? {
-        guard let reply = script.answers[number] else { return nil }
+        guard let reply = script.replies[number] else { return nil }
         #expect(reply.outcome == .done(errno: 0))
         return try NotifyResult(decoding: try #require(reply.outputs.first))
     }
@@ -41,7 +41,7 @@ import Wire
         let script = watched(by: [1, 2])
         let number = notify(script)
         let told = told(script)
-        #expect(told.map(\.client) == [1, 2] && script.answers[number] == nil)
+        #expect(told.map(\.client) == [1, 2] && script.replies[number] == nil)
         // The object can be changed meanwhile.
         #expect(script.errno([.append(data: Bytes("y"))]) == 0)
         for (client, id) in told {
@@ -67,7 +67,7 @@ import Wire
         #expect(script.errno([.acknowledge(notification: id, cookie: 7, payload: .empty)], client: 1) == 0)
         script.cluster.now += 499
         script.primary.watchTick()
-        #expect(script.answers[number] == nil)
+        #expect(script.replies[number] == nil)
         script.cluster.now += 1
         script.primary.watchTick()
         script.drain()
@@ -120,12 +120,12 @@ import Wire
         script.drain()
         script.cluster.now += 1500
         script.primary.watchTick()
-        let look = script.send(script.request([.assertUnwatched], client: 2))
+        let probe = script.send(script.request([.assertUnwatched], client: 2))
         script.drain()
-        #expect(script.answers[look] == nil)
+        #expect(script.replies[probe] == nil)
         script.slowDisks = []
         script.drain()
-        #expect(script.answers[look]?.outcome == .done(errno: 16))
+        #expect(script.replies[probe]?.outcome == .done(errno: 16))
         script.cluster.now += 1500
         script.primary.watchTick()
         script.drain()
@@ -176,7 +176,7 @@ import Wire
             if case .disconnected(110) = $0.event.kind { true } else { false }
         }
         #expect(ends.map(\.to.rawValue) == [1])
-        #expect(script.answers[number] == nil)
+        #expect(script.replies[number] == nil)
         // The next primary finds only the live watchers.
         script.cluster.events.removeAll()
         script.place([1, 0, 2])

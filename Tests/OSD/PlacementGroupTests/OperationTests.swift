@@ -11,7 +11,7 @@ import Wire
         script.slowDisks = [2]
         for text in ["ab", "cd", "ef"] { script.send(script.request([.append(data: Bytes(text))])) }
         script.drain()
-        #expect(script.answers.isEmpty)
+        #expect(script.replies.isEmpty)
         script.slowDisks = []
         script.drain()
         for osd in [Int32(0), 1, 2] { #expect(script.read(osd) == "abcdef") }
@@ -27,10 +27,10 @@ import Wire
         script.send(script.request([.remove]))
         let listing = script.send(script.request([.listObjects(after: nil, prefix: .empty, limit: 10)]))
         script.drain()
-        #expect(script.answers[listing] == nil)
+        #expect(script.replies[listing] == nil)
         script.slowDisks = []
         script.drain()
-        #expect(script.answers[listing] != nil)
+        #expect(script.replies[listing] != nil)
     }
 
     /// Each request that completes at once starts the next. The stack must not grow with each.
@@ -40,7 +40,7 @@ import Wire
         let waiting = (0..<4000).map { _ in script.send(script.request([.stat])) }
         #expect(script.cluster.replies.isEmpty)
         script.drain()
-        #expect(([write] + waiting).allSatisfy { script.answers[$0]?.outcome == .done(errno: 0) })
+        #expect(([write] + waiting).allSatisfy { script.replies[$0]?.outcome == .done(errno: 0) })
     }
 
     @Test func writeSameRepeatsItsPattern() {
@@ -74,9 +74,9 @@ import Wire
         let plain = script.send(script.request([.append(data: Bytes("er"))]))
         #expect(script.host(0).reads.count == 1)
         script.drain()
-        #expect(script.answers[one]?.outcome == .done(errno: 0))
-        #expect(script.answers[two]?.outcome == .done(errno: 4095))
-        #expect(script.answers[plain]?.outcome == .done(errno: 0))
+        #expect(script.replies[one]?.outcome == .done(errno: 0))
+        #expect(script.replies[two]?.outcome == .done(errno: 4095))
+        #expect(script.replies[plain]?.outcome == .done(errno: 0))
         for osd in [Int32(0), 1, 2] { #expect(script.read(osd) == "newer") }
         #expect(script.isClean, script.summary)
     }
@@ -121,10 +121,10 @@ import Wire
         let number = script.send(script.request(steps, on: object))
         script.drain()
         #expect(script.summary.rawValue.contains("fill running osd.3"), script.summary)
-        #expect(script.answers[number] == nil)
+        #expect(script.replies[number] == nil)
         script.holdsReads = false
         script.drain()
-        #expect(script.answers[number]?.outcome == .done(errno: 0) && script.isClean, script.summary)
+        #expect(script.replies[number]?.outcome == .done(errno: 0) && script.isClean, script.summary)
         for osd in [Int32(0), 1, 3] { #expect(script.read(osd, object) == "xy") }
     }
 

@@ -21,21 +21,22 @@ final class PGCluster {
         var merge: Pool.Merge?
         var erasure: ErasureScheme?
 
-        func placement(_ group: PGID) -> OSDMap.Placement {
-            let up = (raw[group] ?? []).filter { self.up.contains($0) }
-            let temporary = (temporary[group] ?? []).filter { self.up.contains($0) }
+        func placement(_ pg: PGID) -> OSDMap.Placement {
+            let up = (raw[pg] ?? []).filter { self.up.contains($0) }
+            let temporary = (temporary[pg] ?? []).filter { self.up.contains($0) }
             guard let erasure else { return OSDMap.Placement(up: up, acting: temporary.isEmpty ? up : temporary) }
-            let keepers = (raw[group] ?? []).map { self.up.contains($0) ? $0 : .none }
-            let copies = keepers.prefix(erasure.copies).filter { $0 != .none }
+            let shardHolders = (raw[pg] ?? []).map { self.up.contains($0) ? $0 : .none }
+            let copies = shardHolders.prefix(erasure.copies).filter { $0 != .none }
             let acting = temporary.isEmpty ? copies : temporary
             var placement = OSDMap.Placement(
-                up: keepers, upPrimary: up.first, acting: temporary.isEmpty ? keepers : temporary, primary: acting.first
+                up: shardHolders, upPrimary: up.first, acting: temporary.isEmpty ? shardHolders : temporary,
+                primary: acting.first
             )
             placement.copies = .init(up: copies, acting: acting)
             return placement
         }
 
-        func upThru(of group: PGID) -> Epoch { placement(group).primary.flatMap { upThru[$0] } ?? .none }
+        func upThru(of pg: PGID) -> Epoch { placement(pg).primary.flatMap { upThru[$0] } ?? .none }
     }
 
     struct Operation {
@@ -46,7 +47,7 @@ final class PGCluster {
     }
 
     let pool: Pool
-    let groups: [PGID]
+    let pgs: [PGID]
     var random: SeededGenerator
     var hosts: [TestHost] = []
     var epochs: [EpochRecord] = []
@@ -55,8 +56,10 @@ final class PGCluster {
     var replies: [OperationReply] = []
     /// The events sent to watchers.
     var events: [(event: WatchEvent, to: SessionID)] = []
+    /// Observes each message between OSDs, with its sender and its receiver.
+    var onSend: ((PGMessage, OSDID, OSDID) -> Void)?
     var clientEpoch = Epoch(1)
-    var actingWanted: [(osd: OSDID, incarnation: Int, group: PGID, osds: [OSDID])] = []
+    var actingWanted: [(osd: OSDID, incarnation: Int, pg: PGID, osds: [OSDID])] = []
     var branches: [RareBranch: Int] = [:]
     var now: UInt64 = 0
     /// How far the wall clock is ahead, in seconds.
@@ -99,10 +102,10 @@ final class PGCluster {
             (pool.size, pool.minSize) = (UInt8(erasure.positions), UInt8(erasure.dataShards + 1))
         }
         self.pool = pool
-        groups = Array(pool.groups)
+        pgs = Array(pool.groups)
         objects = (0..<12).map { ObjectID(pool: PoolID(1), hash: UInt32($0 * 7 + 1), name: ObjectName("o\($0)")) }
         let all = (0..<osds).map { OSDID(Int32($0)) }
-        let raw = Dictionary(uniqueKeysWithValues: groups.map { ($0, Array(all.prefix(Int(pool.size)))) })
+        let raw = Dictionary(uniqueKeysWithValues: pgs.map { ($0, Array(all.prefix(Int(pool.size)))) })
         let first = EpochRecord(
             up: Set(all), incarnations: Dictionary(uniqueKeysWithValues: all.map { ($0, 0) }), raw: raw,
             erasure: erasure)
@@ -113,6 +116,7 @@ final class PGCluster {
     }
 
     func send(_ message: PGMessage, from: OSDID, to: OSDID) {
+        onSend?(message, from, to)
         let (a, b) = (Int(from.rawValue), Int(to.rawValue))
         links[a * hosts.count + b].append((message, hosts[a].incarnation, hosts[b].incarnation))
     }
@@ -140,7 +144,7 @@ final class PGCluster {
         case 0..<45: deliver()
         case 45..<65: completeDisk()
         case 65..<69: completeRead()
-        case 69: grantTurn()
+        case 69: grantReservations()
         case 70..<78: deliverRequest()
         case 78..<84: advanceOneOSD()
         case 84..<94: startOperation()
@@ -290,7 +294,7 @@ final class PGCluster {
         // Usually one OSD is down, long enough for the others to write without it. Sometimes several crash at once,
         // preferably while writes are withheld from a member.
         let away = hosts.filter { !$0.isRunning }
-        let isWithholding = hosts.contains { $0.isRunning && $0.groups.contains(where: \.isWithholding) }
+        let isWithholding = hosts.contains { $0.isRunning && $0.pgs.contains(where: \.isWithholding) }
         if hasMultipleCrashes, away.count < 2, random.chance(isWithholding ? 90 : 15) {
             for host in hosts.shuffled(using: &random).dropFirst(Int.random(in: 0...1, using: &random))
             where host.isRunning { crash(host) }
@@ -338,16 +342,16 @@ final class PGCluster {
 
     func commitActing() {
         guard !actingWanted.isEmpty else { return }
-        let (osd, incarnation, group, osds) = actingWanted.removeFirst()
+        let (osd, incarnation, pg, osds) = actingWanted.removeFirst()
         let newest = epochs[epochs.count - 1]
         guard newest.up.contains(osd), newest.incarnations[osd] == incarnation,
-            newest.placement(group).primary == osd, newest.temporary[group] ?? [] != osds
+            newest.placement(pg).primary == osd, newest.temporary[pg] ?? [] != osds
         else { return }
-        newEpoch { $0.temporary[group] = osds.isEmpty ? nil : osds }
+        newEpoch { $0.temporary[pg] = osds.isEmpty ? nil : osds }
     }
 
     /// Grants one reservation of each kind at a time, and wakes PGs that wait for a recovery slot.
-    private func grantTurn() {
+    private func grantReservations() {
         guard let host = hosts.filter({ $0.isRunning && $0.isServing }).randomElement(using: &random) else { return }
         _ = tend(host)
     }
@@ -357,25 +361,26 @@ final class PGCluster {
         guard host.isServing else { return false }
         var hasGranted = false
         for kind in ReservationKind.allCases {
-            guard let index = host.turns.firstIndex(where: { $0.kind == kind }), !host.turns[index].isGranted
+            guard let index = host.reservations.firstIndex(where: { $0.kind == kind }),
+                !host.reservations[index].isGranted
             else { continue }
-            host.turns[index].isGranted = true
+            host.reservations[index].isGranted = true
             hasGranted = true
-            host.groups[Int(host.turns[index].group.index)].reservationGranted(kind)
+            host.pgs[Int(host.reservations[index].pg.index)].reservationGranted(kind)
         }
         let starved = host.starved
         host.starved.removeAll()
-        for slot in starved { host.groups[Int(slot.index)].recoveryMayResume() }
+        for slot in starved { host.pgs[Int(slot.index)].recoveryMayResume() }
         let paused = host.paused
         host.paused.removeAll()
-        for (number, slot) in paused { host.groups[Int(slot.index)].pauseEnded(number) }
+        for (number, slot) in paused { host.pgs[Int(slot.index)].pauseEnded(number) }
         let steps = host.scrubSteps
         host.scrubSteps.removeAll()
-        for slot in steps { host.groups[Int(slot.index)].scrubMayResume() }
+        for slot in steps { host.pgs[Int(slot.index)].scrubMayResume() }
         if !steps.isEmpty { hasGranted = true }
-        for group in host.groups {
-            if ticks { group.tick() }
-            group.leaseTick()
+        for pg in host.pgs {
+            if ticks { pg.tick() }
+            pg.leaseTick()
         }
         return hasGranted || !paused.isEmpty || (!starved.isEmpty && host.starved.isEmpty)
     }
@@ -384,15 +389,15 @@ final class PGCluster {
     private func exhaustSpace() {
         guard random.chance(50) else { return freeSpace() }
         let host = hosts.randomElement(using: &random)!
-        host.lacksSpace = { [unowned host, pool] in !host.groups[Int(pool.group(ofHash: $0.hash).seed)].isPrimary }
+        host.lacksSpace = { [unowned host, pool] in !host.pgs[Int(pool.group(ofHash: $0.hash).seed)].isPrimary }
     }
 
     private func freeSpace() { for host in hosts { host.lacksSpace = { _ in false } } }
 
     private func changePlacement() {
-        let group = groups.randomElement(using: &random)!
+        let pg = pgs.randomElement(using: &random)!
         let chosen = hosts.map(\.osd).shuffled(using: &random).prefix(copies)
-        newEpoch { $0.raw[group] = Array(chosen) }
+        newEpoch { $0.raw[pg] = Array(chosen) }
     }
 
     private func resetSession() {
@@ -403,7 +408,7 @@ final class PGCluster {
         links[b * hosts.count + a].removeAll()
         for (host, peer) in [(hosts[a], hosts[b].osd), (hosts[b], hosts[a].osd)] where host.isRunning && host.isServing
         {
-            for group in host.groups { group.sessionReset(with: peer) }
+            for pg in host.pgs { pg.sessionReset(with: peer) }
         }
     }
 
@@ -426,21 +431,21 @@ final class PGCluster {
         return clientEpoch.rawValue == UInt32(newest) && pending.isEmpty && links.allSatisfy(\.isEmpty)
             && requests.isEmpty && upThruWanted.isEmpty && actingWanted.isEmpty
             && hosts.allSatisfy { $0.store.pending.isEmpty && Int($0.epoch.rawValue) == newest }
-            && hosts.allSatisfy { $0.scrubSteps.isEmpty } && groups.allSatisfy { isSettled($0) }
+            && hosts.allSatisfy { $0.scrubSteps.isEmpty } && pgs.allSatisfy { isSettled($0) }
     }
 
     /// True if the PG is idle. It may still have known inconsistencies.
-    private func isSettled(_ group: PGID) -> Bool {
-        leader(of: group)?.statistics.state.subtracting(.inconsistent) == .activeClean
+    private func isSettled(_ pg: PGID) -> Bool {
+        leader(of: pg)?.statistics.state.subtracting(.inconsistent) == .activeClean
     }
 
-    func isClean(_ group: PGID) -> Bool {
-        guard let primary = epochs[epochs.count - 1].placement(group).primary else { return false }
-        return hosts[Int(primary.rawValue)].groups[Int(group.seed)].statistics.state == .activeClean
+    func isClean(_ pg: PGID) -> Bool {
+        guard let primary = epochs[epochs.count - 1].placement(pg).primary else { return false }
+        return hosts[Int(primary.rawValue)].pgs[Int(pg.seed)].statistics.state == .activeClean
     }
 
-    func phase(of group: PGID) -> PGPhase? {
-        guard let primary = epochs[epochs.count - 1].placement(group).primary else { return nil }
-        return hosts[Int(primary.rawValue)].groups[Int(group.seed)].phase
+    func phase(of pg: PGID) -> PGPhase? {
+        guard let primary = epochs[epochs.count - 1].placement(pg).primary else { return nil }
+        return hosts[Int(primary.rawValue)].pgs[Int(pg.seed)].phase
     }
 }

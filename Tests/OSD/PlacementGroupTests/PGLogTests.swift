@@ -49,18 +49,18 @@ import Wire
         for _ in 0..<300 {
             switch UInt8.random(in: 0..<20, using: &random) {
             case 0:
-                let cut = model.entries.randomElement(using: &random)?.version ?? model.tail
-                log.rewind(to: cut)
-                model.entries.removeAll { $0.version > cut }
+                let version = model.entries.randomElement(using: &random)?.version ?? model.tail
+                log.rewind(to: version)
+                model.entries.removeAll { $0.version > version }
                 // Later entries belong to a newer interval.
                 epoch += 1
                 counter = model.head.counter
             case 1:
-                let cut = model.entries.randomElement(using: &random)?.version ?? model.tail
-                let (added, dropped) = log.trim(to: cut, requestsKept: 50)
-                let leaving = model.entries.filter { $0.version <= cut }
-                model.entries.removeAll { $0.version <= cut }
-                model.tail = max(model.tail, cut)
+                let version = model.entries.randomElement(using: &random)?.version ?? model.tail
+                let (added, dropped) = log.trim(to: version, requestsKept: 50)
+                let leaving = model.entries.filter { $0.version <= version }
+                model.entries.removeAll { $0.version <= version }
+                model.tail = max(model.tail, version)
                 let requests = leaving.filter { $0.request != .none }
                 #expect(added?.requests.map(\.request) ?? [] == requests.map(\.request), "seed \(seed)")
                 if !requests.isEmpty { model.former.append(requests) }

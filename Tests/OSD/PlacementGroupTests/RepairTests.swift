@@ -86,7 +86,7 @@ import Wire
         script.host(0).completeRead(at: 0)
         script.holdsReads = false
         script.drain()
-        for number in numbers { #expect(script.answers[number]?.outputs.first == Bytes("sound data")) }
+        for number in numbers { #expect(script.replies[number]?.outputs.first == Bytes("sound data")) }
         #expect(script.isClean && script.inconsistent.isEmpty, script.summary)
     }
 
@@ -140,7 +140,7 @@ import Wire
         script.drain()
         script.tick()
         #expect(script.isClean, script.summary)
-        #expect(script.answers[read]?.outputs == [Bytes("long")])
+        #expect(script.replies[read]?.outputs == [Bytes("long")])
         script.administer(.repair)
         script.expectEqual()
     }
@@ -148,7 +148,7 @@ import Wire
     /// A snapshot read waits for a clone that turns out to be bad everywhere. It is answered, and so are later
     /// requests.
     @Test func readOfUnrecoverableCloneIsAnswered() {
-        let setup = SnapshotGroupTests.Setup(), script = setup.script
+        let setup = PGSnapshotTests.Setup(), script = setup.script
         setup.write("one")
         let snap = setup.makeSnapshot()
         setup.write("two")
@@ -164,10 +164,10 @@ import Wire
         read.snap = snap
         script.send(read)
         script.drain()
-        #expect(script.answers[read.id.number] == nil)
+        #expect(script.replies[read.id.number] == nil)
         script.holdsReads = false
         script.drain()
-        #expect(script.answers[read.id.number]?.outcome == .done(errno: 5), script.summary)
+        #expect(script.replies[read.id.number]?.outcome == .done(errno: 5), script.summary)
         setup.write("three")
         #expect(setup.read() == "three")
     }
@@ -202,7 +202,7 @@ import Wire
             #expect(found.map(\.object) == [object] && found.first?.good == nil)
             let read = script.send(script.request([.read(offset: 0, length: 4)], on: object))
             script.drain()
-            #expect(script.answers[read]?.outcome == .done(errno: 5))
+            #expect(script.replies[read]?.outcome == .done(errno: 5))
             script.tick()
         }
         for osd: Int32 in [0, 1, 2] { #expect(script.content(osd) == before) }
@@ -213,7 +213,7 @@ import Wire
         script.drain()
         let read = script.send(script.request([.read(offset: 0, length: 3)], on: object))
         script.administer(.deepScrub)
-        #expect(script.answers[read]?.outputs == [Bytes("new")] && script.inconsistent.isEmpty && script.isClean)
+        #expect(script.replies[read]?.outputs == [Bytes("new")] && script.inconsistent.isEmpty && script.isClean)
     }
 
     /// The copies differ, but each matches its own checksums. There is no way to choose between them.
@@ -244,7 +244,7 @@ import Wire
         script.host(0).store.rot(object, .data)
         let number = script.send(script.request(steps, on: object))
         script.drain()
-        #expect(script.answers[number]?.outcome == .done(errno: 0))
+        #expect(script.replies[number]?.outcome == .done(errno: 0))
         #expect(script.isClean && script.inconsistent.isEmpty && script.host(0).store.rotten.isEmpty)
         script.expectEqual()
     }
@@ -267,7 +267,7 @@ import Wire
         read.snap = SnapID(1)
         script.send(read)
         script.drain()
-        #expect(script.answers[read.id.number]?.outputs == [Bytes("data")])
+        #expect(script.replies[read.id.number]?.outputs == [Bytes("data")])
         #expect(script.isClean && script.inconsistent.isEmpty && script.host(0).store.rotten.isEmpty)
         script.expectEqual()
     }
@@ -284,8 +284,8 @@ import Wire
             states.insert(script.member(0).statistics.state.contains(.inconsistent))
             return false
         }
-        #expect(script.answers[read]?.outputs == [Bytes("data")])
-        #expect(script.answers[write]?.outcome == .done(errno: 0))
+        #expect(script.replies[read]?.outputs == [Bytes("data")])
+        #expect(script.replies[write]?.outcome == .done(errno: 0))
         #expect(states == [true, false], "it is listed until it is healed")
         #expect(script.isClean && script.inconsistent.isEmpty && script.report?.scrub.repaired == 1)
         #expect(script.cluster.branches[.readRepaired] == 1)
@@ -303,7 +303,7 @@ import Wire
             }
         }
         script.drain()
-        for read in reads { #expect(script.answers[read]?.outputs == [Bytes("data")]) }
+        for read in reads { #expect(script.replies[read]?.outputs == [Bytes("data")]) }
         script.expectEqual()
     }
 
@@ -313,7 +313,7 @@ import Wire
         script.host(0).failingReads = 1
         let read = script.send(script.request([.read(offset: 0, length: 4)]))
         script.drain()
-        #expect(script.answers[read]?.outputs == [Bytes("data")])
+        #expect(script.replies[read]?.outputs == [Bytes("data")])
         #expect(script.inconsistent.isEmpty && script.report?.scrub.repaired == 0)
     }
 
@@ -518,7 +518,7 @@ import Wire
         #expect(script.primary.phase == .active && script.unfound.isEmpty, script.summary)
         let write = script.write("new", on: object)
         script.drain()
-        #expect(script.answers[write]?.outcome == .done(errno: 0), script.summary)
+        #expect(script.replies[write]?.outcome == .done(errno: 0), script.summary)
         #expect(script.read(0, object) == "new")
     }
 
@@ -535,7 +535,7 @@ import Wire
         script.drain()
         let read = script.send(script.request([.read(offset: 0, length: 4)], on: script.objects[1]))
         script.drain()
-        #expect(script.answers[read]?.outputs == [Bytes("data")])
+        #expect(script.replies[read]?.outputs == [Bytes("data")])
         #expect(script.content(0) == wanted)
     }
 }

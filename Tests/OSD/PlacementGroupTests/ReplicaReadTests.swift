@@ -27,7 +27,7 @@ import Wire
     /// The data, or nil for a refusal. The replica must answer.
     private func result(of number: UInt64) -> String? {
         script.drain()
-        let reply = script.answers[number]
+        let reply = script.replies[number]
         #expect(reply?.outcome == .done(errno: reply?.outputs.isEmpty == false ? 0 : Errno.tryAgain))
         return reply?.outputs.first.map { String($0) }
     }

@@ -13,8 +13,8 @@ extension Script {
             request.snap = snap
             let number = send(request)
             drain()
-            if answers[number]?.outcome == .done(errno: Errno.inputOutput) { return "!" }
-            return answers[number]?.outputs.first?.letters ?? "waits"
+            if replies[number]?.outcome == .done(errno: Errno.inputOutput) { return "!" }
+            return replies[number]?.outputs.first?.letters ?? "waits"
         }.joined()
     }
 
@@ -40,7 +40,7 @@ extension Script {
 
 /// Damage costs only the damaged blocks.
 @Suite struct SalvageTests {
-    typealias Setup = SnapshotGroupTests.Setup
+    typealias Setup = PGSnapshotTests.Setup
 
     private func replicated(_ letters: String = "abcdefgh") -> Script {
         let script = Script.newest(osds: 5)
@@ -156,7 +156,7 @@ extension Script {
         #expect(script.letters() == "abcdefgh" && script.unfound.isEmpty, script.summary)
     }
 
-    @Test func searchWithoutAnAnswerGivesUpNothing() {
+    @Test func unansweredSearchMarksNoBlockLost() {
         let script = replicated()
         script.damage(block: 1, on: 0, 1)
         script.damage(block: 5, on: 2)
@@ -170,7 +170,7 @@ extension Script {
         script.held = []
         script.beat()
         script.tick()
-        #expect(script.answers[read] != nil && script.letters() == "abcdefgh", script.summary)
+        #expect(script.replies[read] != nil && script.letters() == "abcdefgh", script.summary)
     }
 
     @Test func badBlockThatAReturningMemberHasDoesNotStopItsRecovery() {
@@ -220,7 +220,7 @@ extension Script {
         script.expectShardsInPlace()
     }
 
-    @Test func readAcrossABadDeadBlockSucceeds() {
+    @Test func readAcrossABadUnusedBlockSucceeds() {
         let script = erasureCoded()
         script.store("x", at: 1)
         for osd in [0, 2] { script.damage(block: 1, of: script.storedShard(at: osd), on: Int32(osd)) }
@@ -229,7 +229,7 @@ extension Script {
         #expect(script.layout()?.overlayBlocks == 1)
     }
 
-    @Test func baseWithABadDeadBlockIsReplacedWithoutACommand() {
+    @Test func baseWithABadUnusedBlockIsReplacedAutomatically() {
         let script = erasureCoded()
         script.store("x", at: 1)
         script.damage(block: 1, of: script.storedShard(at: 0), on: 0)

@@ -11,13 +11,13 @@ extension Script {
     func administer(_ command: PGCommand) -> Bytes {
         let number = send(request([.administer(command)]))
         drain()
-        return answers[number]?.outputs.first ?? .empty
+        return replies[number]?.outputs.first ?? .empty
     }
 
     /// Advances the clock, so that the PGs check their schedules.
     func tick(seconds: UInt64 = 1) {
         cluster.now += seconds * 1000
-        for host in cluster.hosts where host.isRunning && host.isServing { for group in host.groups { group.tick() } }
+        for host in cluster.hosts where host.isRunning && host.isServing { for pg in host.pgs { pg.tick() } }
         drain()
     }
 
@@ -48,7 +48,7 @@ extension Script {
 
     /// The PG's objects on one member.
     func content(_ osd: Int32) -> [ObjectID: MemoryStore.Object] {
-        host(osd).store.durable.objects.filter { cluster.pool.group(ofHash: $0.key.hash) == group }
+        host(osd).store.durable.objects.filter { cluster.pool.group(ofHash: $0.key.hash) == pg }
     }
 
     func expectEqual(_ osds: [Int32] = [0, 1, 2]) {
@@ -63,7 +63,7 @@ extension Script {
         let request = request(steps, on: object, client: client)
         send(request)
         drain()
-        return answers[request.id.number]
+        return replies[request.id.number]
     }
 
     func errno(_ steps: [ObjectOperation], on object: ObjectID? = nil, client: UInt64 = 1) -> Int32? {

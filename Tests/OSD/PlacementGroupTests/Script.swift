@@ -9,7 +9,7 @@ import Wire
 final class Script {
     let cluster: PGCluster
     /// False while the monitors do not answer.
-    var monitorsAnswer = true
+    var monitorsReply = true
     /// Links on which nothing arrives, by sender and receiver.
     var held: Set<[Int32]> = []
     /// OSDs whose disks complete no transactions.
@@ -19,7 +19,7 @@ final class Script {
     /// If false, OSDs report whether they are full only when they are asked to store something.
     var hasHeartbeats = true
     var number: UInt64 = 0
-    private(set) var answers: [UInt64: OperationReply] = [:]
+    private(set) var replies: [UInt64: OperationReply] = [:]
 
     init(osds: Int = 3, erasure: ErasureScheme? = nil) {
         cluster = PGCluster(seed: 1, osds: osds, erasure: erasure)
@@ -54,16 +54,16 @@ final class Script {
         return script
     }
 
-    var group: PGID { cluster.groups[0] }
+    var pg: PGID { cluster.pgs[0] }
     /// Objects of the PG.
-    var objects: [ObjectID] { cluster.objects.filter { cluster.pool.group(ofHash: $0.hash) == group } }
+    var objects: [ObjectID] { cluster.objects.filter { cluster.pool.group(ofHash: $0.hash) == pg } }
     func host(_ osd: Int32) -> TestHost { cluster.hosts[Int(osd)] }
-    func member(_ osd: Int32) -> PlacementGroup<TestHost> { host(osd).groups[0] }
-    var placement: OSDMap.Placement { cluster.epochs[cluster.epochs.count - 1].placement(group) }
+    func member(_ osd: Int32) -> PlacementGroup<TestHost> { host(osd).pgs[0] }
+    var placement: OSDMap.Placement { cluster.epochs[cluster.epochs.count - 1].placement(pg) }
     var primary: PlacementGroup<TestHost> { member(placement.primary?.rawValue ?? 0) }
-    var isClean: Bool { cluster.isClean(group) }
+    var isClean: Bool { cluster.isClean(pg) }
     /// The PG's state on every OSD, for failure messages.
-    var summary: Comment { Comment(rawValue: cluster.hosts.map { $0.groups[0].summary }.joined(separator: "\n")) }
+    var summary: Comment { Comment(rawValue: cluster.hosts.map { $0.pgs[0].summary }.joined(separator: "\n")) }
 
     /// Runs all events that are not held back, until none is left or `isDone` returns true.
     func drain(until isDone: () -> Bool = { false }) {
@@ -75,10 +75,10 @@ final class Script {
                 hasTicked = true
                 if hasHeartbeats { beat() }
                 for host in cluster.hosts where host.isRunning && host.isServing {
-                    for group in host.groups { group.tick() }
+                    for pg in host.pgs { pg.tick() }
                 }
             }
-            for reply in cluster.replies { answers[reply.number] = reply }
+            for reply in cluster.replies { replies[reply.number] = reply }
             cluster.replies.removeAll()
         }
     }
@@ -89,7 +89,7 @@ final class Script {
         for host in serving {
             for other in serving
             where other !== host && !held.contains([other.osd.rawValue, host.osd.rawValue]) {
-                for group in host.groups { group.handleFullness(from: other.osd, isFull: other.isFull) }
+                for pg in host.pgs { pg.handleFullness(from: other.osd, isFull: other.isFull) }
             }
         }
     }
@@ -102,7 +102,7 @@ final class Script {
                 isBusy = true
             }
         }
-        if monitorsAnswer, !cluster.upThruWanted.isEmpty || !cluster.actingWanted.isEmpty {
+        if monitorsReply, !cluster.upThruWanted.isEmpty || !cluster.actingWanted.isEmpty {
             cluster.commitUpThru()
             cluster.commitActing()
             isBusy = true
@@ -140,7 +140,7 @@ final class Script {
         let object = object ?? objects[0]
         return OperationRequest(
             id: RequestID(client: client, number: number ?? self.number),
-            epoch: Epoch(UInt32(cluster.epochs.count - 1)), group: group, object: object, steps: steps)
+            epoch: Epoch(UInt32(cluster.epochs.count - 1)), group: pg, object: object, steps: steps)
     }
 
     /// Sends a request to the primary; the answer, if there is one, is in `answers` after a `drain`.
@@ -182,7 +182,7 @@ final class Script {
 
     func start(_ osd: Int32) { cluster.restart(host(osd), cluster.epochs[cluster.epochs.count - 1]) }
 
-    func place(_ osds: [Int32]) { cluster.newEpoch { $0.raw[self.group] = osds.map { OSDID($0) } } }
+    func place(_ osds: [Int32]) { cluster.newEpoch { $0.raw[self.pg] = osds.map { OSDID($0) } } }
 
     /// Resets the session between two OSDs. Messages in flight are lost.
     func reset(_ a: Int32, _ b: Int32) {
@@ -190,7 +190,7 @@ final class Script {
         cluster.links[Int(a) * count + Int(b)].removeAll()
         cluster.links[Int(b) * count + Int(a)].removeAll()
         for (one, other) in [(a, b), (b, a)] {
-            for group in host(one).groups { group.sessionReset(with: OSDID(other)) }
+            for pg in host(one).pgs { pg.sessionReset(with: OSDID(other)) }
         }
     }
 }

@@ -104,15 +104,15 @@ import Wire
         let read = script.send(script.request([.read(offset: 0, length: 4)], on: second))
         #expect(script.host(0).reads.count == 1, "nor does a read")
         script.drain()
-        for number in [inside, outside, read] { #expect(script.answers[number]?.outcome == .done(errno: 0)) }
-        #expect(script.answers[read]?.outputs == [Bytes("data")])
+        for number in [inside, outside, read] { #expect(script.replies[number]?.outcome == .done(errno: 0)) }
+        #expect(script.replies[read]?.outputs == [Bytes("data")])
         #expect(script.cluster.branches[.waitedForScrub, default: 0] > 0 && script.inconsistent.isEmpty)
         script.expectEqual()
     }
 
     /// An object and its clones may be much larger than one scrub read. A write waits for only some of them.
     @Test func writeDoesNotWaitForAllClonesToBeRead() {
-        let setup = SnapshotGroupTests.Setup(), script = setup.script
+        let setup = PGSnapshotTests.Setup(), script = setup.script
         for _ in 0..<5 {
             #expect(setup.run([.write(offset: 3 << 20, data: Bytes("x"))])?.outcome == .done(errno: 0))
             _ = setup.makeSnapshot()
@@ -123,11 +123,11 @@ import Wire
         let write = script.write("new")
         var versions: Set<ObjectID> = []
         script.drain {
-            guard script.answers[write] == nil else { return true }
+            guard script.replies[write] == nil else { return true }
             for read in script.host(0).reads { versions.insert(read.0) }
             return false
         }
-        #expect(script.answers[write]?.outcome == .done(errno: 0) && versions.count == 2, "\(versions)")
+        #expect(script.replies[write]?.outcome == .done(errno: 0) && versions.count == 2, "\(versions)")
         script.drain()
         #expect(script.cluster.branches[.scrubbedClean] == 1 && script.inconsistent.isEmpty, script.summary)
     }
@@ -142,14 +142,14 @@ import Wire
         script.held = [[2, 0]]
         let write = script.write("inside", on: first)
         script.drain()
-        #expect(script.answers[write] == nil)
+        #expect(script.replies[write] == nil)
         script.kill(2)
         script.drain()
         // The old interval's requests are dropped. The client resends, as it does in every new interval.
         script.send(script.request([.writeFull(data: Bytes("inside"))], on: first, number: write))
         script.held = []
         script.drain()
-        #expect(script.answers[write]?.outcome == .done(errno: 0) && script.read(0, first) == "inside")
+        #expect(script.replies[write]?.outcome == .done(errno: 0) && script.read(0, first) == "inside")
         #expect(script.cluster.branches[.scrubPreempted, default: 0] > 0)
         script.start(2)
         script.drain()
@@ -186,7 +186,7 @@ import Wire
         script.cluster.clockError = 0
         for _ in 0..<5 { script.tick() }
         let scrubs = script.cluster.branches[.scrubbedClean, default: 0] - before
-        #expect(scrubs == script.cluster.groups.count, "each group once")
+        #expect(scrubs == script.cluster.pgs.count, "each group once")
     }
 
     @Test func pgsAreScrubbedOnScheduleAndNotAllAtOnce() {

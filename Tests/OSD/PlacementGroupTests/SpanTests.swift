@@ -26,10 +26,10 @@ import Wire
         script.send(script.request([.write(offset: 4096, data: block)]))
         let reads = [4096, 0, 8192, 8191].map { read($0, script) }
         script.drain()
-        #expect(reads.map { script.answers[$0] != nil } == [false, true, true, false])
+        #expect(reads.map { script.replies[$0] != nil } == [false, true, true, false])
         script.slowDisks = []
         script.drain()
-        #expect(script.answers[reads[0]]?.outputs == [block])
+        #expect(script.replies[reads[0]]?.outputs == [block])
     }
 
     @Test func readBeyondEndWaitsForExtendingWrite() {
@@ -37,7 +37,7 @@ import Wire
         script.send(script.request([.write(offset: 40960, data: block)]))
         let reads = [12288, 16384].map { read($0, script) }
         script.drain()
-        #expect(reads.map { script.answers[$0] != nil } == [true, false])
+        #expect(reads.map { script.replies[$0] != nil } == [true, false])
     }
 
     @Test func readDoesNotSeeLaterExtendingWrite() {
@@ -47,7 +47,7 @@ import Wire
         script.send(script.request([.write(offset: 40960, data: block)]))
         script.holdsReads = false
         script.drain()
-        #expect(script.answers[read]?.outputs == [.empty])
+        #expect(script.replies[read]?.outputs == [.empty])
     }
 
     @Test func readWaitsForCreatingWrite() {
@@ -55,7 +55,7 @@ import Wire
         script.send(script.request([.write(offset: 8192, data: block)], on: script.objects[1]))
         let read = script.send(script.request([.read(offset: 0, length: 1)], on: script.objects[1]))
         script.drain()
-        #expect(script.answers[read] == nil)
+        #expect(script.replies[read] == nil)
     }
 
     @Test func wholeObjectRequestIsNotOvertaken() {
@@ -64,7 +64,7 @@ import Wire
         script.send(script.request([.stat]))
         let read = read(0, script)
         script.drain()
-        #expect(script.answers[read] == nil)
+        #expect(script.replies[read] == nil)
     }
 
     @Test func writesKeepTheirOrder() throws {
@@ -73,10 +73,10 @@ import Wire
         _ = read(0, script)
         let writes = [0, 8192].map { script.send(script.request([.write(offset: $0, data: block)])) }
         script.drain()
-        #expect(writes.allSatisfy { script.answers[$0] == nil })
+        #expect(writes.allSatisfy { script.replies[$0] == nil })
         script.holdsReads = false
         script.drain()
-        #expect(try #require(script.answers[writes[0]]).version < #require(script.answers[writes[1]]).version)
+        #expect(try #require(script.replies[writes[0]]).version < #require(script.replies[writes[1]]).version)
     }
 
     @Test func loadingRequestBlocksOnlyItsObject() {
@@ -85,7 +85,7 @@ import Wire
         script.host(0).mustLoad = { if case .record(first) = $0 { true } else { false } }
         let writes = [script.write("a"), script.write("b"), script.write("c", on: script.objects[1])]
         script.drain()
-        #expect(writes.map { script.answers[$0] != nil } == [false, false, true])
+        #expect(writes.map { script.replies[$0] != nil } == [false, false, true])
         script.host(0).mustLoad = { _ in false }
         script.host(0).completeLoad()
         script.drain()
@@ -100,9 +100,9 @@ import Wire
         script.host(1).mustLoad = { _ in false }
         script.write("b")
         script.drain()
-        #expect(script.answers[first] == nil && script.read(1) == nil)
+        #expect(script.replies[first] == nil && script.read(1) == nil)
         script.host(1).completeLoad()
         script.drain()
-        #expect(script.answers[first] != nil && script.read(1) == "b")
+        #expect(script.replies[first] != nil && script.read(1) == "b")
     }
 }

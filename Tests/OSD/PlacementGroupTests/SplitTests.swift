@@ -15,7 +15,7 @@ import Wire
         for object in script.objects { script.write("\(object)", on: object) }
         script.drain()
         let host = script.host(0)
-        let whole = host.groups[0]
+        let whole = host.pgs[0]
         let before = Array(whole.log.entries)
         var pool = script.cluster.pool
         (pool.groupCount, pool.placementGroupCount) = (4, 4)
@@ -42,7 +42,7 @@ import Wire
             #expect(!own.isEmpty && half.log.entries.filter { $0.kind != .error } == own)
             #expect(half.log.entries.map(\.version) == before.map(\.version))
             #expect(half.info.cutAt == epoch && half.info.lastUpdate == whole.info.lastUpdate)
-            #expect(host.store.durable.groups[id]?[ObjectRange.groupKey] == ObjectRange(of: id, in: pool).encoded)
+            #expect(host.store.durable.pgs[id]?[ObjectRange.groupKey] == ObjectRange(of: id, in: pool).encoded)
             // Each half forgets the requests of the other half.
             let foreign = before.filter { pool.group(ofHash: $0.object.hash) != id }
             #expect(foreign.allSatisfy { half.log.outcome(of: $0.request) == nil })
@@ -54,7 +54,7 @@ import Wire
     private func splitting(
         _ script: Script
     ) -> (pool: Pool, other: PGID, epoch: Epoch, load: (PGID, Pool) -> PlacementGroup<TestHost>) {
-        let host = script.host(0), intervals = host.groups[0].intervals
+        let host = script.host(0), intervals = host.pgs[0].intervals
         var pool = script.cluster.pool
         (pool.groupCount, pool.placementGroupCount) = (4, 4)
         return (
@@ -67,10 +67,10 @@ import Wire
 
     /// An import has restored the parent from before the split, without the child's objects.
     @Test func splitLeavesNewerChildAlone() throws {
-        let script = Script(), host = script.host(0), whole = host.groups[0]
+        let script = Script(), host = script.host(0), whole = host.pgs[0]
         script.write("old")
         script.drain()
-        let old = try #require(host.store.durable.groups[whole.id])
+        let old = try #require(host.store.durable.pgs[whole.id])
         script.write("new")
         script.drain()
         let newest = whole.info.lastUpdate
@@ -93,25 +93,25 @@ import Wire
         script.write("x")
         script.drain()
         host.store.submit(
-            Transaction([.removeGroupKeys(script.group, from: ObjectRange.groupKey, to: Bytes("f"))]),
+            Transaction([.removeGroupKeys(script.pg, from: ObjectRange.groupKey, to: Bytes("f"))]),
             for: PGSlot(index: 0))
         // The primary cannot reach it, so it is not activated.
         script.held = [[0, 2]]
         script.kill(2)
-        #expect(host.store.durable.groups[script.group]?[ObjectRange.groupKey] == nil)
+        #expect(host.store.durable.pgs[script.pg]?[ObjectRange.groupKey] == nil)
         script.start(2)
         script.drain()
-        let range = ObjectRange(of: script.group, in: script.cluster.pool)
-        #expect(host.store.durable.groups[script.group]?[ObjectRange.groupKey] == range.encoded)
+        let range = ObjectRange(of: script.pg, in: script.cluster.pool)
+        #expect(host.store.durable.pgs[script.pg]?[ObjectRange.groupKey] == range.encoded)
     }
 
     /// An index of snapshots may be larger than what one transaction holds.
     @Test(.whenOptimised, arguments: [1, 2, 9]) func largeSnapshotIndexIsMovedInBatches(stored: Int) {
-        let script = Script(), host = script.host(0), whole = host.groups[0]
+        let script = Script(), host = script.host(0), whole = host.pgs[0]
         script.write("x")
         script.drain()
         let clones = (0..<1000).map { number in
-            ObjectID(pool: script.group.pool, hash: UInt32(2 * number), name: ObjectName("clone \(number)"))
+            ObjectID(pool: script.pg.pool, hash: UInt32(2 * number), name: ObjectName("clone \(number)"))
         }
         let keys = (1...UInt64(10)).flatMap { snap in
             clones.map { object in
@@ -140,7 +140,7 @@ import Wire
         if again.isCut(before: epoch) { again.split(into: [load(other, pool)], pool, at: epoch) }
         host.store.crash(keeping: host.store.pending.count)
         func index(_ id: PGID) -> Set<Bytes> {
-            Set((host.store.durable.groups[id] ?? [:]).keys.filter { $0 >= Bytes("s") && $0 < Bytes("t") })
+            Set((host.store.durable.pgs[id] ?? [:]).keys.filter { $0 >= Bytes("s") && $0 < Bytes("t") })
         }
         let parts = [index(whole.id), index(other)]
         #expect(parts[0].isDisjoint(with: parts[1]) && parts[0].union(parts[1]) == Set(keys))

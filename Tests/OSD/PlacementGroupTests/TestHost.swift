@@ -7,12 +7,12 @@ import Storage
 import Wire
 
 /// One OSD of the simulated cluster: its PGs, its store and its pending messages.
-final class TestHost: PGHost, KeeperHost {
+final class TestHost: PGHost, ShardHolderHost {
     let osd: OSDID
     unowned let cluster: PGCluster
     var store = MemoryStore()
-    var groups: [PlacementGroup<TestHost>] = []
-    lazy var keeper = ShardKeeper(host: self)
+    var pgs: [PlacementGroup<TestHost>] = []
+    lazy var shardHolder = ShardHolder(host: self)
     var incarnation = 0
     var isRunning = true
     var isServing = false
@@ -20,7 +20,7 @@ final class TestHost: PGHost, KeeperHost {
     var early: [(from: OSDID, message: PGMessage)] = []
     var earlyRequests: [(OperationRequest, SessionID)] = []
     var reads: [(ObjectID, UInt64, Int, UInt32, PGSlot)] = []
-    var turns: [(kind: ReservationKind, group: PGSlot, isGranted: Bool)] = []
+    var reservations: [(kind: ReservationKind, pg: PGSlot, isGranted: Bool)] = []
     var recoveries = 0
     var starved: [PGSlot] = []
 
@@ -38,8 +38,8 @@ final class TestHost: PGHost, KeeperHost {
     func isBlocklisted(_ client: UInt64) -> Bool { blocklist.contains(client) }
     func sendEvent(_ event: WatchEvent, to client: SessionID) { cluster.events.append((event, client)) }
     var scrubSteps: [PGSlot] = []
-    func requestScrubStep(for group: PGSlot, isUrgent: Bool) {
-        if !scrubSteps.contains(group) { scrubSteps.append(group) }
+    func requestScrubStep(for pg: PGSlot, isUrgent: Bool) {
+        if !scrubSteps.contains(pg) { scrubSteps.append(pg) }
     }
     var leaseEnd = UInt64.max
     var promises: [OSDID: UInt32] = [:]
@@ -85,22 +85,22 @@ final class TestHost: PGHost, KeeperHost {
     /// The objects that the store reports as damaged at its next start.
     var damaged: [ObjectID] = []
     func requestUpThru(_ epoch: Epoch) { cluster.upThruWanted.append((osd, incarnation, epoch)) }
-    func requestActing(_ osds: [OSDID]?, for group: PGID) {
-        if let osds { cluster.actingWanted.append((osd, incarnation, group, osds)) }
+    func requestActing(_ osds: [OSDID]?, for pg: PGID) {
+        if let osds { cluster.actingWanted.append((osd, incarnation, pg, osds)) }
     }
-    func requestReservation(_ kind: ReservationKind, for group: PGSlot) {
-        if let turn = turns.first(where: { $0.kind == kind && $0.group == group }) {
-            if turn.isGranted { groups[Int(group.index)].reservationGranted(kind) }
+    func requestReservation(_ kind: ReservationKind, for pg: PGSlot) {
+        if let reservation = reservations.first(where: { $0.kind == kind && $0.pg == pg }) {
+            if reservation.isGranted { pgs[Int(pg.index)].reservationGranted(kind) }
         } else {
-            turns.append((kind, group, false))
+            reservations.append((kind, pg, false))
         }
     }
-    func releaseReservation(_ kind: ReservationKind, for group: PGSlot) {
-        turns.removeAll { $0.kind == kind && $0.group == group }
+    func releaseReservation(_ kind: ReservationKind, for pg: PGSlot) {
+        reservations.removeAll { $0.kind == kind && $0.pg == pg }
     }
-    func beginRecovery(for group: PGSlot) -> Bool {
+    func beginRecovery(for pg: PGSlot) -> Bool {
         if recoveries >= 3 {
-            if !starved.contains(group) { starved.append(group) }
+            if !starved.contains(pg) { starved.append(pg) }
             return false
         }
         recoveries += 1
@@ -112,10 +112,10 @@ final class TestHost: PGHost, KeeperHost {
     func recovered(bytes: UInt64) { recoveredObjects += 1 }
     var areClientsIdle: Bool { cluster.random.chance(50) }
     /// Pauses that have not ended yet.
-    var paused: [(number: UInt32, group: PGSlot)] = []
-    func pause(_ number: UInt32, after work: SharedWork, for group: PGSlot, took: UInt64) -> Bool {
+    var paused: [(number: UInt32, pg: PGSlot)] = []
+    func pause(_ number: UInt32, after work: SharedWork, for pg: PGSlot, took: UInt64) -> Bool {
         guard cluster.random.chance(30) else { return false }
-        paused.append((number, group))
+        paused.append((number, pg))
         return true
     }
     var isTimeForScrubs = true
@@ -156,30 +156,30 @@ final class TestHost: PGHost, KeeperHost {
     }
 
     func reply(_ reply: OperationReply, to client: SessionID) { cluster.replies.append(reply) }
-    func commit(_ transaction: Transaction, for group: PGSlot) {
+    func commit(_ transaction: Transaction, for pg: PGSlot) {
         precondition(hasSpace(for: transaction), "\(osd) stops for lack of space")
-        store.submit(transaction, for: group)
+        store.submit(transaction, for: pg)
     }
-    func commit(_ change: Overwrite, for group: PGSlot) { commit(change.transaction, for: group) }
-    func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for group: PGSlot) {
-        reads.append((object, offset, length, number, group))
+    func commit(_ change: Overwrite, for pg: PGSlot) { commit(change.transaction, for: pg) }
+    func read(_ object: ObjectID, offset: UInt64, length: Int, number: UInt32, for pg: PGSlot) {
+        reads.append((object, offset, length, number, pg))
     }
-    func load(_ need: StoreNeed, number: UInt32, for group: PGSlot) -> Bool {
+    func load(_ need: StoreNeed, number: UInt32, for pg: PGSlot) -> Bool {
         guard mustLoad(need) else { return true }
-        loads.append((number, group))
+        loads.append((number, pg))
         return false
     }
     /// Selects the needs that are not in memory. `loads` has the pending loads.
     var mustLoad: (StoreNeed) -> Bool = { _ in false }
-    var loads: [(number: UInt32, group: PGSlot)] = []
+    var loads: [(number: UInt32, pg: PGSlot)] = []
     func completeLoad() {
-        let (number, group) = loads.removeFirst()
-        group == .keeper ? keeper.loadCompleted(number) : groups[Int(group.index)].loadCompleted(number)
+        let (number, pg) = loads.removeFirst()
+        pg == .shardHolder ? shardHolder.loadCompleted(number) : pgs[Int(pg.index)].loadCompleted(number)
     }
     /// Makes the oldest transaction durable.
     func completeCommit() {
         let slot = store.completeOldest()
-        slot == .keeper ? keeper.committed() : groups[Int(slot.index)].committed()
+        slot == .shardHolder ? shardHolder.committed() : pgs[Int(slot.index)].committed()
     }
     func widened(_ object: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)? { nil }
     func size(of object: ObjectID) -> UInt64? { store.current.objects[object].map { UInt64($0.data.count) } }
@@ -227,22 +227,22 @@ final class TestHost: PGHost, KeeperHost {
         count.last = found.count == limit ? found.last : nil
         return count
     }
-    func groupKeys(_ group: PGID, from: Bytes, to: Bytes, limit: Int) -> [KeyValue] {
-        let keys = (store.current.groups[group] ?? [:]).filter { $0.key >= from && $0.key < to }
+    func groupKeys(_ pg: PGID, from: Bytes, to: Bytes, limit: Int) -> [KeyValue] {
+        let keys = (store.current.pgs[pg] ?? [:]).filter { $0.key >= from && $0.key < to }
         return keys.sorted { $0.key < $1.key }.prefix(limit).map { KeyValue($0.key, $0.value) }
     }
 
     /// Creates the PGs from the store and goes through the maps up to the newest.
     func start() {
         epoch = Epoch(1)
-        turns.removeAll()
+        reservations.removeAll()
         scrubSteps.removeAll()
         starved.removeAll()
         paused.removeAll()
         recoveries = 0
-        keeper = ShardKeeper(host: self)
+        shardHolder = ShardHolder(host: self)
         let first = cluster.epochs[1]
-        groups = cluster.groups.enumerated().map { index, id in
+        pgs = cluster.pgs.enumerated().map { index, id in
             PlacementGroup(
                 id: id, slot: PGSlot(index: UInt32(index)), pool: cluster.pool(first),
                 intervals: IntervalHistory(
@@ -257,7 +257,7 @@ final class TestHost: PGHost, KeeperHost {
     private func serve() {
         isServing = true
         let count = cluster.epochs[Int(epoch.rawValue)].groupCount
-        for group in groups where group.id.seed < count { group.begin(damaged: damaged) }
+        for pg in pgs where pg.id.seed < count { pg.begin(damaged: damaged) }
         damaged = []
     }
 
@@ -265,12 +265,12 @@ final class TestHost: PGHost, KeeperHost {
         epoch = epoch.next
         let record = cluster.epochs[Int(epoch.rawValue)]
         if let merge = record.merge, merge.epoch == epoch {
-            groups[0].merge(Array(groups[1...]), cluster.pool(record), merge)
+            pgs[0].merge(Array(pgs[1...]), cluster.pool(record), merge)
         }
-        for group in groups where group.id.seed < record.groupCount {
-            group.advance(
-                to: epoch, pool: cluster.pool(record), placement: record.placement(group.id),
-                upThru: record.upThru(of: group.id))
+        for pg in pgs where pg.id.seed < record.groupCount {
+            pg.advance(
+                to: epoch, pool: cluster.pool(record), placement: record.placement(pg.id),
+                upThru: record.upThru(of: pg.id))
         }
         if !isServing, record.up.contains(osd), record.incarnations[osd] == incarnation { serve() }
         let held = early
@@ -290,25 +290,27 @@ final class TestHost: PGHost, KeeperHost {
             if case .put(let put) = request, put.purpose == .rebuild || put.purpose == .move {
                 receivedBytes += put.chunks.reduce(0) { $0 + $1.data.count }
             }
-            return keeper.received(request, number: number, in: message.group, interval: message.interval, from: from)
+            return shardHolder.received(
+                request, number: number, in: message.group, interval: message.interval, from: from)
         }
-        groups[Int(message.group.seed)].received(message, from: from)
+        pgs[Int(message.group.seed)].received(message, from: from)
     }
 
     func receive(_ request: OperationRequest, from client: SessionID) {
         guard isServing, request.epoch <= epoch else { return earlyRequests.append((request, client)) }
-        let group = groups[Int(request.group.seed)]
+        let pg = pgs[Int(request.group.seed)]
         if request.isForReplica {
-            group.readAsReplica(request, from: client)
-        } else if group.isPrimary {
-            group.request(request, from: client)
+            pg.readAsReplica(request, from: client)
+        } else if pg.isPrimary {
+            pg.request(request, from: client)
         }
     }
 
     func completeRead(at index: Int) {
         let (object, offset, length, number, slot) = reads.remove(at: index)
         let outcome = outcome(ofReading: object, offset: offset, length: length)
-        slot == .keeper ? keeper.readCompleted(number, outcome) : groups[Int(slot.index)].readCompleted(number, outcome)
+        slot == .shardHolder
+            ? shardHolder.readCompleted(number, outcome) : pgs[Int(slot.index)].readCompleted(number, outcome)
     }
 
     private func outcome(ofReading object: ObjectID, offset: UInt64, length: Int) -> ReadOutcome {
@@ -328,12 +330,12 @@ final class TestHost: PGHost, KeeperHost {
         return .data(Bytes(Array(slice)))
     }
 
-    // MARK: The keeper
+    // MARK: The shard holder
 
-    func range(of group: PGID, in interval: Epoch) -> ObjectRange? {
-        let current = groups[Int(group.seed)].intervals.current
+    func range(of pg: PGID, in interval: Epoch) -> ObjectRange? {
+        let current = pgs[Int(pg.seed)].intervals.current
         guard current.first == interval else { return nil }
-        return ObjectRange(pool: group.pool, seed: group.seed, bits: Int(current.bits))
+        return ObjectRange(pool: pg.pool, seed: pg.seed, bits: Int(current.bits))
     }
     func canStore(_ transaction: Transaction, for purpose: ShardPut.Purpose) -> Bool {
         switch purpose {

@@ -16,7 +16,7 @@ extension Script {
 
     /// Marks these OSDs lost on every running OSD. An OSD forgets the mark when it replays the maps.
     func strike(_ osds: [Int32]) {
-        for host in cluster.hosts where host.isRunning { for osd in osds { host.groups[0].forgetWitness(OSDID(osd)) } }
+        for host in cluster.hosts where host.isRunning { for osd in osds { host.pgs[0].forgetWitness(OSDID(osd)) } }
     }
 
     var unfound: [UnfoundObject] {
@@ -30,7 +30,7 @@ extension Script {
 
 /// Unfound objects, and the administrator's commands for them.
 @Suite struct UnfoundTests {
-    typealias Setup = SnapshotGroupTests.Setup
+    typealias Setup = PGSnapshotTests.Setup
 
     /// A PG on osd.2, 3 and 4. `changes` ran while osd.2 was down, and osd.2 has their log entries. osd.0 and osd.1 had
     /// the data, and are down now. Of the new versions, only those in `sent` were pushed to osd.2.
@@ -87,7 +87,7 @@ extension Script {
         #expect(script.isClean && script.unfound.isEmpty, script.summary)
         script.expectEqual(osds)
         for osd in osds {
-            let problems = SnapshotGroupTests.problems(in: script.host(osd), script.group, trimmed: SnapIntervals())
+            let problems = PGSnapshotTests.problems(in: script.host(osd), script.pg, trimmed: SnapIntervals())
             #expect(problems.isEmpty, "osd.\(osd): \(problems)")
         }
         script.administer(.deepScrub)
@@ -105,16 +105,16 @@ extension Script {
         let write = script.send(script.request([.write(offset: 1, data: Bytes("!"))]))
         let later = script.send(script.request([.read(offset: 0, length: 8)]))
         script.drain()
-        #expect(script.answers[read] == nil && script.answers[write] == nil && !script.isClean)
+        #expect(script.replies[read] == nil && script.replies[write] == nil && !script.isClean)
         let found = script.unfound
         #expect(found.map(\.object) == [object] && found.first?.holders == [])
         #expect(found.first.map { $0.have != .zero && $0.have < $0.need } == true)
         let isReverted = decision == .revert
         #expect(script.giveUp(decision) == .done(isReverted ? .init(reverted: 1) : .init(removed: 1)))
-        #expect(script.answers[read]?.outcome == .done(errno: isReverted ? 0 : 2))
-        #expect(script.answers[read]?.outputs.first == (isReverted ? Bytes("old") : nil))
-        #expect(script.answers[write]?.outcome == .done(errno: 0))
-        #expect(script.answers[later]?.outputs.first == (isReverted ? Bytes("o!d") : Bytes([0, UInt8(ascii: "!")])))
+        #expect(script.replies[read]?.outcome == .done(errno: isReverted ? 0 : 2))
+        #expect(script.replies[read]?.outputs.first == (isReverted ? Bytes("old") : nil))
+        #expect(script.replies[write]?.outcome == .done(errno: 0))
+        #expect(script.replies[later]?.outputs.first == (isReverted ? Bytes("o!d") : Bytes([0, UInt8(ascii: "!")])))
         expectConsistent(script)
         #expect(script.giveUp(decision) == .done(UnfoundCounts()), "there is nothing left to give up")
     }
@@ -185,7 +185,8 @@ extension Script {
         expectConsistent(script, on: [0, 1, 2])
     }
 
-    /// The first parts of the newer version can be read, but not the last. Both the primary and another member have an older one.
+    /// The first parts of the newer version can be read, but not the last. Both the primary and another member have an
+    /// older one.
     @Test(arguments: [[2, 0, 1], [0, 2, 1]] as [[Int32]]) func olderVersionSurvivesFailedTransfer(order: [Int32]) {
         let script = Script.withOlderCopy("older version", under: "newer version")
         script.kill(1)
@@ -212,7 +213,7 @@ extension Script {
 
     /// osd.3 is being backfilled, and has an older copy of an object that the other two cannot read. After `turns`
     /// turns, a session reset drops the primary's messages to it.
-    private static func withUnreadableBesideFilling(resetAfter turns: Int = .max) -> Script {
+    private static func withUnreadableDuringBackfill(resetAfter turns: Int = .max) -> Script {
         let script = Script(osds: 4)
         script.fill()
         script.place([0, 1, 3])
@@ -241,7 +242,7 @@ extension Script {
 
     /// A target with an older copy of an unreadable object gets all other objects, and records that one as missing.
     @Test func backfillCompletesWithoutUnfoundObject() {
-        let script = Self.withUnreadableBesideFilling()
+        let script = Self.withUnreadableDuringBackfill()
         let object = script.objects[1]
         #expect(script.unfound.map(\.object) == [object] && script.read(3, object) != nil, script.summary)
         #expect(script.member(3).info.isComplete && script.member(3).missing[object] != nil, script.summary)
@@ -253,7 +254,7 @@ extension Script {
 
     /// No lost message may leave the target treating its older copy as current.
     @Test(.whenOptimised, arguments: 1...60) func backfilledMemberKnowsItsMissingObjects(resetAfter turns: Int) {
-        let script = Self.withUnreadableBesideFilling(resetAfter: turns)
+        let script = Self.withUnreadableDuringBackfill(resetAfter: turns)
         let object = script.objects[1]
         #expect(script.unfound.map(\.object) == [object], script.summary)
         #expect(script.member(3).info.isComplete && script.member(3).missing[object] != nil, script.summary)
@@ -317,11 +318,11 @@ extension Script {
         script.slowDisks = [3]
         let first = script.send(script.request([.administer(.giveUpUnfound(.delete))]))
         script.drain()
-        #expect(script.answers[first] == nil, "a member has not stored it")
+        #expect(script.replies[first] == nil, "a member has not stored it")
         let second = script.send(script.request([.administer(.giveUpUnfound(.delete))], client: 2))
         script.drain()
         func answer(_ number: UInt64) -> UnfoundAnswer? {
-            script.answers[number]?.outputs.first.flatMap { try? UnfoundAnswer(decoding: $0) }
+            script.replies[number]?.outputs.first.flatMap { try? UnfoundAnswer(decoding: $0) }
         }
         #expect(answer(second) == .done(.init(left: 5)))
         script.slowDisks = []
@@ -556,9 +557,9 @@ extension Script {
         read.snap = snaps[1]
         script.send(read)
         script.drain()
-        #expect(script.answers[read.id.number] == nil)
+        #expect(script.replies[read.id.number] == nil)
         #expect(script.giveUp(decision) == .done(.init(removed: 1)))
-        #expect(script.answers[read.id.number]?.outcome == .done(errno: 2))
+        #expect(script.replies[read.id.number]?.outcome == .done(errno: 2))
         expectConsistent(script)
         let output = try #require(setup.run([.listSnaps])?.outputs.first)
         var reader = ByteReader(output)
@@ -581,10 +582,10 @@ extension Script {
         script.drain()
         for _ in 0..<script.host(2).store.pending.count {
             let slot = script.host(2).store.completeOldest()
-            script.host(2).groups[Int(slot.index)].committed()
+            script.host(2).pgs[Int(slot.index)].committed()
         }
         script.drain()
-        #expect(script.answers[command] == nil && script.member(2).missing.isEmpty, script.summary)
+        #expect(script.replies[command] == nil && script.member(2).missing.isEmpty, script.summary)
         script.kill(2, keeping: 0)
         script.slowDisks = []
         script.drain()

@@ -79,7 +79,7 @@ struct Simulate {
 /// The result of running one seed.
 struct SeedResult: Sendable {
     var problems: [String] = []
-    var hasWrongAnswer = false
+    var hasWrongReply = false
     var operations = 0
     var refusals = 0
     var faults: [String: Int] = [:]
@@ -96,7 +96,7 @@ struct SeedResult: Sendable {
                 (faults, branches, lines) = (cluster.faults, cluster.branches, cluster.lines)
             }
             problems = try cluster.check()
-            hasWrongAnswer = cluster.hasWrongAnswer
+            hasWrongReply = cluster.hasWrongReply
         } catch {
             problems = ["seed \(seed): \(error)"]
         }
@@ -114,7 +114,7 @@ struct SimulationCommand: Sendable {
         .awaitedHolder, .unfound, .backfillResumed, .nothingToRepairFrom, .baseRefused,
     ]
     /// Branches that need OSDs that run full.
-    static let coveredWhenFull: [RareBranch] = [.writeRefused, .awaitedCopies, .keeperLeftOut, .prunedOutdated]
+    static let coveredWhenFull: [RareBranch] = [.writeRefused, .awaitedCopies, .shardHolderLeftOut, .prunedOutdated]
     /// With at least this many seeds, every rare branch must be taken.
     static let manySeeds = 40
 
@@ -138,7 +138,7 @@ struct SimulationCommand: Sendable {
             for line in result.lines { print(line) }
             if options.keepsTrace { print("seed \(seed): digest \(String(result.digest, radix: 16))") }
             if !problems.isEmpty { noticed += 1 }
-            if result.hasWrongAnswer { wrongReads += 1 }
+            if result.hasWrongReply { wrongReads += 1 }
             undetected.removeAll { fault in problems.contains { $0.contains(fault.rawValue) } }
             if isExpectedToFail {
                 print(problems.first.map { String($0.prefix(160)) } ?? "seed \(seed): no problem")

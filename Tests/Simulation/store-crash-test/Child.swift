@@ -14,8 +14,9 @@ struct Child {
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
         posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO)
-        let words = ["store-crash-test", "write", directory, "--seed", "\(seed)"] + (withoutRing ? ["--threads"] : [])
-        var arguments: [UnsafeMutablePointer<CChar>?] = words.map { strdup($0) } + [nil]
+        let arguments =
+            ["store-crash-test", "write", directory, "--seed", "\(seed)"] + (withoutRing ? ["--threads"] : [])
+        var arguments: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
         defer { for argument in arguments { free(argument) } }
         var pid = pid_t()
         let result = posix_spawn(&pid, "/proc/self/exe", &actions, nil, &arguments, environ)

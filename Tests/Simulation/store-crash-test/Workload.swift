@@ -22,7 +22,7 @@ struct Mixer: RandomNumberGenerator {
 /// Numbered transactions: on few objects, so that they interact, and with every kind of operation. Each stores its
 /// number in the PG.
 struct Workload {
-    static let group = PGID(pool: PoolID(1), seed: 0)
+    static let pg = PGID(pool: PoolID(1), seed: 0)
     static let numberKey = Bytes("number")
     private static let heads = (0..<4).map { n in
         ObjectID(pool: PoolID(1), hash: UInt32(n) &* 0x9e37_79b9, name: ObjectName("object\(n)"))
@@ -51,7 +51,7 @@ struct Workload {
         random = Mixer(seed: seed &* 0x1_0000_0001 ^ number)
         var transaction = Transaction((0..<1 + random.number(below: 3)).map { _ in operation() })
         let value = Bytes.encoding(capacity: 8) { $0.writeU64(number) }
-        transaction.logEntry = (Self.group, KeyValue(Self.numberKey, value))
+        transaction.logEntry = (Self.pg, KeyValue(Self.numberKey, value))
         return transaction
     }
 
@@ -72,7 +72,7 @@ struct Workload {
             return .setAttribute(object, name: "a\(random.number(below: 4))", value: bytes(random.number(below: 200)))
         case 15, 16: return .setOmap(object, entries: [KeyValue(key, bytes(random.number(below: 100)))])
         case 17: return .removeOmap(object, keys: [key])
-        case 18: return .setGroupKeys(Self.group, entries: [KeyValue(key, bytes(150))])
+        case 18: return .setGroupKeys(Self.pg, entries: [KeyValue(key, bytes(150))])
         case 19: return .clone(clone.head, to: clone)
         case 20: return .remove(clone)
         default:

@@ -3,14 +3,14 @@ import Wire
 
 /// Which client instances are at a blocklisted address.
 ///
-/// PGs know clients only by their instance ids. So the OSD notes the session on which each instance has sent its
+/// PGs know clients only by their instance ids. So the OSD records the session on which each instance has sent its
 /// requests, and remembers its addresses after it has closed: requests may still wait then, and watches remain.
 struct AddressFence {
     /// The source addresses of a session.
     private final class Origin {
         let addresses: [NumericAddress]
-        /// The client instance that was recorded last, and in which round.
-        var lastRecorded: (client: UInt64, round: Int) = (0, -1)
+        /// The client instance that was recorded last, and in which generation.
+        var lastRecorded: (client: UInt64, generation: Int) = (0, -1)
         /// Whether the origin is blocklisted, and the blocklist version for which that was computed.
         var verdict: (isBlocked: Bool, version: Int) = (false, -1)
 
@@ -20,16 +20,17 @@ struct AddressFence {
     private var entries: Set<BlockedAddress> = []
     private var version = 0
     private var sessions = NumberTable<Origin>()
-    /// The client instances seen in this round and in the previous one. A round ends when it has too many instances.
+    /// The client instances seen in this generation and in the previous one. A generation ends when it has too many
+    /// instances.
     private var recent: [UInt64: Origin] = [:]
     private var older: [UInt64: Origin] = [:]
-    private var round = 0
+    private var generation = 0
 
     /// True while no address is blocklisted.
     var isEmpty: Bool { entries.isEmpty }
 
     /// Updates the entries from a new map.
-    mutating func follow(_ map: OSDMap) {
+    mutating func apply(_ map: OSDMap) {
         let next = Set(map.blockedAddresses.keys)
         guard next != entries else { return }
         entries = next
@@ -44,16 +45,16 @@ struct AddressFence {
     mutating func closed(_ session: SessionID) { sessions.removeValue(for: session.rawValue) }
 
     /// Records the session on which an instance has sent a request.
-    mutating func note(_ client: UInt64, on session: SessionID) {
+    mutating func record(_ client: UInt64, on session: SessionID) {
         guard let origin = sessions[session.rawValue],
-            origin.lastRecorded.client != client || origin.lastRecorded.round != round
+            origin.lastRecorded.client != client || origin.lastRecorded.generation != generation
         else { return }
         if recent.count >= OSDLimits.maxInstancesPerEntity {
             (older, recent) = (recent, [:])
-            round += 1
+            generation += 1
         }
         recent[client] = origin
-        origin.lastRecorded = (client, round)
+        origin.lastRecorded = (client, generation)
     }
 
     /// Whether the requests of an instance have come from a blocklisted address.

@@ -49,8 +49,8 @@ extension OSDCore {
     /// that could drift.
     func limitWaitingRequests() {
         var waiting: [SessionID: Int] = [:]
-        for group in hosted.all {
-            group.countWaiting { client, bytes in
+        for pg in hosted.all {
+            pg.countWaiting { client, bytes in
                 waiting[client, default: 0] += max(bytes, OSDLimits.minBytesPerWaitingRequest)
             }
         }

@@ -127,9 +127,9 @@ extension OSDCore {
             sendToMonitor(.failureWithdrawn(report(osd, peer, silence: 1)))
         }
         heartbeats.peers[osd] = peer
-        for group in hosted.all where group.isPrimary {
-            group.handleFullness(from: osd, isFull: heartbeat.isFull)
-            group.leasesRenewed()
+        for pg in hosted.all where pg.isPrimary {
+            pg.handleFullness(from: osd, isFull: heartbeat.isFull)
+            pg.leasesRenewed()
         }
     }
 

@@ -8,7 +8,7 @@ extension OSDCore {
     /// Records an empty epoch that replaces a lost one. After the last such epoch, every PG is notified before it
     /// starts. Any OSD with a copy may have taken writes in the lost epochs, so a PG serves only after all such OSDs
     /// have replied.
-    func noteLost(_ increment: OSDMap.Increment, after before: OSDMap) {
+    func recordLostEpoch(_ increment: OSDMap.Increment, after before: OSDMap) {
         guard !increment.isEmpty else {
             lostSince = lostSince ?? increment.epoch
             return
@@ -19,9 +19,9 @@ extension OSDCore {
         guard !isServing else { return stop(because: "\(id) has missed \(lost): restart it") }
         let osds = before.osdsInOrder.map(\.id)
         unhosted.lose(first...before.epoch, among: osds)
-        for group in hosted.all {
-            guard group.lose(first...before.epoch, among: osds) else {
-                return stop(because: "PG \(group.id) was split or merged in \(lost): its maps do not fit this disk")
+        for pg in hosted.all {
+            guard pg.lose(first...before.epoch, among: osds) else {
+                return stop(because: "PG \(pg.id) was split or merged in \(lost): its maps do not fit this disk")
             }
         }
     }

@@ -51,7 +51,7 @@ extension OSDCore {
         if let before {
             forgetLostWitnesses(before, next, increment)
             removePGsOfDeletedPools(before, next)
-            if let increment { noteLost(increment, after: before) }
+            if let increment { recordLostEpoch(increment, after: before) }
             for pool in next.poolsInOrder {
                 guard let old = before.pools[pool.id] else { continue }
                 if old.groupCount < pool.groupCount { split(old, into: pool, at: next.epoch) }
@@ -70,12 +70,12 @@ extension OSDCore {
         let lifted = flags.subtracting(next.flags)
         applyMapFlags(next)
         blocklist = next.blocklist
-        fence.follow(next)
+        fence.apply(next)
         hasBlocklist = !blocklist.isEmpty || !fence.isEmpty
         if let before, increment?.mayMoveGroups(after: before) == false {
             skipEpoch(next)
         } else {
-            moveGroups(next, after: before, increment)
+            movePGs(next, after: before, increment)
         }
         if isServing, let reason = reasonToStop { return stop(because: reason) }
         if !isServing, isUpInMap { beginService() }
@@ -86,7 +86,7 @@ extension OSDCore {
         }
         sendUpThruRequest()
         updateSessions(next)
-        if !lifted.isEmpty { for group in hosted.all { group.recoveryMayResume() } }
+        if !lifted.isEmpty { for pg in hosted.all { pg.recoveryMayResume() } }
         deliverEarly()
     }
 
@@ -106,7 +106,7 @@ extension OSDCore {
             environment.warn(
                 "\(id): the store cannot vouch for all data of \(damaged.count) objects, which count as missing")
         }
-        for group in hosted.all { group.begin(damaged: damaged) }
+        for pg in hosted.all { pg.begin(damaged: damaged) }
         environment.store.clearDamagedObjects()
     }
 
@@ -120,14 +120,14 @@ extension OSDCore {
     }
 
     private func stay(_ id: PGID, _ next: OSDMap) {
-        guard let group = hosted[id] else { return }
-        let upThru = next.upThru(of: group.intervals.current.primary)
-        group.advance(snapshots: next.pools[id.pool]?.snapshots, upThru: upThru)
+        guard let pg = hosted[id] else { return }
+        let upThru = next.upThru(of: pg.intervals.current.primary)
+        pg.advance(snapshots: next.pools[id.pool]?.snapshots, upThru: upThru)
     }
 
     // MARK: PGs that move
 
-    private func moveGroups(_ next: OSDMap, after before: OSDMap?, _ increment: OSDMap.Increment?) {
+    private func movePGs(_ next: OSDMap, after before: OSDMap?, _ increment: OSDMap.Increment?) {
         let moves = placements.moves(from: before, to: next, by: increment)
         var buffer = OSDMap.PlacementBuffer()
         for pool in next.poolsInOrder where moves.pools.contains(pool.id) {
@@ -148,46 +148,46 @@ extension OSDCore {
     ) {
         placements.place(id, in: pool, of: next, into: &buffer)
         let placement = buffer.placement
-        if pool.erasure != nil { noteKeepers(placement.up, of: id) }
-        if let group = hosted[id] {
+        if pool.erasure != nil { checkForStrayShards(placement.up, of: id) }
+        if let pg = hosted[id] {
             let upThru = next.upThru(of: placement.primary)
-            group.advance(to: next.epoch, pool: pool, placement: placement, upThru: upThru)
+            pg.advance(to: next.epoch, pool: pool, placement: placement, upThru: upThru)
             // Start a PG that a split or merge has just created.
-            if isServing, !group.hasStarted { group.begin() }
+            if isServing, !pg.hasStarted { pg.begin() }
             return
         }
-        unhosted.follow(id, pool, placement, next, after: before)
+        unhosted.apply(id, pool, placement, next, after: before)
         let isHere = isUpInMap && (placement.up.contains(self.id) || placement.acting.contains(self.id))
         guard isHere || stored.contains(id) else { return }
-        let group = host(id, pool)
-        if isServing { group.begin() }
+        let pg = host(id, pool)
+        if isServing { pg.begin() }
     }
 
     // MARK: Adding and removing PGs
 
     /// Starts hosting a PG for which only the intervals were tracked so far.
     @discardableResult
-    private func host(_ id: PGID, _ pool: Pool) -> Group {
+    private func host(_ id: PGID, _ pool: Pool) -> PG {
         guard var intervals = unhosted[id] else { preconditionFailure("group \(id) is in no map") }
         if let map { intervals.extend(upThru: map.upThru(of: intervals.current.primary)) }
-        let group = Group(id: id, slot: hosted.nextSlot, pool: pool, intervals: intervals, host: self)
-        hosted.append(group)
-        return group
+        let pg = PG(id: id, slot: hosted.nextSlot, pool: pool, intervals: intervals, host: self)
+        hosted.append(pg)
+        return pg
     }
 
     /// Hosts a PG that is mapped to other OSDs, in order to answer a peering query.
-    func hostForQuery(_ id: PGID, in interval: Epoch) -> Group? {
+    func hostForQuery(_ id: PGID, in interval: Epoch) -> PG? {
         guard let pool = map?.pools[id.pool], unhosted[id]?.current.first == interval else { return nil }
-        let group = host(id, pool)
-        group.begin()
-        return group
+        let pg = host(id, pool)
+        pg.begin()
+        return pg
     }
 
     /// Stops hosting strays that have no data here.
     func removeUnneededPGs() {
-        for group in hosted.removeUnneeded() {
-            unhosted[group.id] = group.intervals
-            stored.remove(group.id)
+        for pg in hosted.removeUnneeded() {
+            unhosted[pg.id] = pg.intervals
+            stored.remove(pg.id)
         }
     }
 
@@ -197,11 +197,11 @@ extension OSDCore {
         for osd in increment?.changedOSDs ?? before.osds.keys {
             guard let record = before.osds[osd] else { continue }
             if let after = next.osds[osd], after.setBackAt != record.setBackAt {
-                for group in hosted.all { group.markRolledBack(osd) }
+                for pg in hosted.all { pg.markRolledBack(osd) }
                 unhosted.markRolledBack(osd)
             }
             guard next.osds[osd]?.uuid != record.uuid || next.osds[osd]?.lostAt != record.lostAt else { continue }
-            for group in hosted.all { group.forgetWitness(osd) }
+            for pg in hosted.all { pg.forgetWitness(osd) }
             unhosted.forgetWitness(osd)
             // Every startup processes all relevant epochs again, and gets the same result.
             guard next.osds[osd]?.uuid != record.uuid else { continue }
@@ -222,7 +222,7 @@ extension OSDCore {
 
     /// Splits PGs when `pg_num` grows. Each child takes its part of the parent's local data.
     private func split(_ old: Pool, into pool: Pool, at epoch: Epoch) {
-        var parts: [PGID: [Group]] = [:]
+        var parts: [PGID: [PG]] = [:]
         for seed in old.groupCount..<pool.groupCount {
             let id = PGID(pool: pool.id, seed: seed)
             let whole = old.group(ofHash: seed)

@@ -51,7 +51,7 @@ struct RecoveryReservations {
         var result: [PGSlot] = []
         let limit =
             switch kind {
-            case .filling, .beingFilled: settings.maxBackfills
+            case .backfilling, .beingBackfilled: settings.maxBackfills
             case .scrubbing, .beingScrubbed: settings.maxScrubs
             case .removing: OSDLimits.maxConcurrentPGRemovals
             }
@@ -96,13 +96,13 @@ struct ActingRequests {
 }
 
 extension OSDCore {
-    public func requestActing(_ osds: [OSDID]?, for group: PGID) {
+    public func requestActing(_ osds: [OSDID]?, for pg: PGID) {
         if let osds {
-            guard acting.wanted[group] != osds else { return }
-            acting.wanted[group] = osds
+            guard acting.wanted[pg] != osds else { return }
+            acting.wanted[pg] = osds
             acting.isReported = false
         } else if !acting.wanted.isEmpty {
-            acting.wanted[group] = nil
+            acting.wanted[pg] = nil
         }
     }
 
@@ -114,16 +114,16 @@ extension OSDCore {
         sendToMonitor(.acting(id, incarnation: incarnation, requests))
     }
 
-    public func requestReservation(_ kind: ReservationKind, for group: PGSlot) { reservations.request(kind, group) }
-    public func releaseReservation(_ kind: ReservationKind, for group: PGSlot) { reservations.release(kind, group) }
-    public func beginRecovery(for group: PGSlot) -> Bool { reservations.begin(group) }
+    public func requestReservation(_ kind: ReservationKind, for pg: PGSlot) { reservations.request(kind, pg) }
+    public func releaseReservation(_ kind: ReservationKind, for pg: PGSlot) { reservations.release(kind, pg) }
+    public func beginRecovery(for pg: PGSlot) -> Bool { reservations.begin(pg) }
     public func endRecovery() { reservations.end() }
 
     public var areClientsIdle: Bool { !reservations.isBusy }
 
     /// Pauses background work under client load. The pause is proportional to `took`, so the work gets a fixed share of
     /// the time.
-    public func pause(_ number: UInt32, after work: SharedWork, for group: PGSlot, took: UInt64) -> Bool {
+    public func pause(_ number: UInt32, after work: SharedWork, for pg: PGSlot, took: UInt64) -> Bool {
         let times =
             switch work {
             case .recovery: reservations.settings.recoveryPauseFactor
@@ -131,13 +131,13 @@ extension OSDCore {
             }
         guard reservations.isBusy, times > 0 else { return false }
         let pause = min(max(took, 1) * times, OSDLimits.maxPauseMilliseconds)
-        environment.endPause(number, for: group, afterMilliseconds: pause)
+        environment.endPause(number, for: pg, afterMilliseconds: pause)
         return true
     }
 
     /// Resumes the work whose pause has ended.
-    public func pauseEnded(_ number: UInt32, for group: PGSlot) {
-        hosted[group]?.pauseEnded(number)
+    public func pauseEnded(_ number: UInt32, for pg: PGSlot) {
+        hosted[pg]?.pauseEnded(number)
     }
 
     public func occurred(_ branch: RareBranch) { environment.occurred(branch) }

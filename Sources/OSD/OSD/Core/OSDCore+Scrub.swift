@@ -17,11 +17,11 @@ extension OSDCore {
         recovered.bytes &+= bytes
     }
 
-    public func requestScrubStep(for group: PGSlot, isUrgent: Bool) {
+    public func requestScrubStep(for pg: PGSlot, isUrgent: Bool) {
         if isUrgent {
-            if !scrubSteps.urgent.contains(group) { scrubSteps.urgent.append(group) }
-        } else if !scrubSteps.deferrable.contains(group) {
-            scrubSteps.deferrable.append(group)
+            if !scrubSteps.urgent.contains(pg) { scrubSteps.urgent.append(pg) }
+        } else if !scrubSteps.deferrable.contains(pg) {
+            scrubSteps.deferrable.append(pg)
         }
         if isUrgent || !reservations.isBusy { environment.requestTurn() }
     }

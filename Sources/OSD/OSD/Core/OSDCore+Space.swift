@@ -3,7 +3,7 @@ import PlacementGroup
 import Protocol
 import Storage
 
-/// Who may take the store's remaining space.
+/// Decides which writes may use the store's remaining space.
 extension OSDCore {
     public var isFull: Bool { !environment.store.canAccept(OSDLimits.headroomBytes, as: .client) }
 
@@ -19,7 +19,7 @@ extension OSDCore {
         readOrStop { () throws(StoreError) in try environment.store.spaceNeeded(toWrite: ranges, of: object) } ?? 0
     }
 
-    /// The rest of the objects that are being pushed to this OSD counts, too.
+    /// Also counts the space that unfinished pushes to this OSD still need.
     public func mayRecover(_ bytes: Int, usingReserve: Bool) -> Bool {
         guard bytes > 0 else { return environment.store.admits(0, as: .recovery) }
         let needed = hosted.all.reduce(bytes) { $0 + $1.arrivingBytes }

@@ -4,7 +4,7 @@ import Wire
 
 /// The PG statistics that were last sent to the monitor.
 struct ReportedStatistics {
-    var groups: [PGID: PGStatistics] = [:]
+    var pgs: [PGID: PGStatistics] = [:]
     /// When the last full report was sent.
     var lastFullReportAt: UInt64?
 }
@@ -21,13 +21,13 @@ extension OSDCore {
         }
         // Deleted pools accumulate, so the list may exceed its limit.
         statistics.pools.removeFirst(max(0, statistics.pools.count - MonitorLimits.pools))
-        for group in hosted.all where group.isPrimary {
-            guard let slow = group.slowWrites(after: reservations.settings.slowWrite) else { continue }
+        for pg in hosted.all where pg.isPrimary {
+            guard let slow = pg.slowWrites(after: reservations.settings.slowWrite) else { continue }
             let seconds = UInt32(clamping: slow.oldest / 1000)
             statistics.slowWrites += UInt32(slow.count)
             statistics.oldestWrite = max(statistics.oldestWrite, seconds)
             performance.slowWrites.append(
-                .init(group: group.id, seconds: seconds, waitingFor: slow.waitingFor))
+                .init(group: pg.id, seconds: seconds, waitingFor: slow.waitingFor))
         }
         performance.slowWrites.sort { ($1.seconds, $0.group) < ($0.seconds, $1.group) }
         performance.slowWrites.removeLast(max(0, performance.slowWrites.count - MonitorLimits.slowWrites))
@@ -39,16 +39,16 @@ extension OSDCore {
     /// PGs are included, because earlier reports may have been lost with a session.
     func unreportedStatistics(at now: UInt64) -> OSDStatistics {
         if isUpInMap, reportedStatistics.lastFullReportAt != nil { reportedJournalEnd = environment.store.journalEnd }
-        var news = statistics
+        var changes = statistics
         let isWhole = reportedStatistics.lastFullReportAt.map { now - $0 >= OSDLimits.fullStatisticsInterval } ?? true
-        let before = reportedStatistics.groups
-        reportedStatistics.groups = Dictionary(news.groups.map { ($0.group, $0) }, uniquingKeysWith: { $1 })
+        let before = reportedStatistics.pgs
+        reportedStatistics.pgs = Dictionary(changes.groups.map { ($0.group, $0) }, uniquingKeysWith: { $1 })
         if isWhole {
             reportedStatistics.lastFullReportAt = now
         } else {
-            news.isWhole = false
-            news.groups.removeAll { before[$0.group] == $0 }
+            changes.isWhole = false
+            changes.groups.removeAll { before[$0.group] == $0 }
         }
-        return news
+        return changes
     }
 }

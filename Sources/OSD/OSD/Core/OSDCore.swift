@@ -47,11 +47,11 @@ public final class OSDCore<Environment: OSDEnvironment> {
     var fence = AddressFence()
     /// OSDs that were removed from the map, by ID.
     var removed: [OSDID: RemovedOSD] = [:]
-    typealias Group = PlacementGroup<OSDCore<Environment>>
+    typealias PG = PlacementGroup<OSDCore<Environment>>
     var hosted = HostedPGs<OSDCore<Environment>>()
     var unhosted = UnhostedPGs()
     var placements = PlacementIndex()
-    lazy var keeper = ShardKeeper(host: self)
+    lazy var shardHolder = ShardHolder(host: self)
     var shards = ShardDuties()
     /// PGs for which this incarnation has found data on its disk.
     var stored: Set<PGID> = []
@@ -95,9 +95,9 @@ public final class OSDCore<Environment: OSDEnvironment> {
     var reportedJournalEnd: UInt64
     /// The object copies and bytes recovered since startup by the PGs that this OSD is primary for.
     var recovered = (objects: UInt64(0), bytes: UInt64(0))
-    /// The first lost epoch, while the OSD processes lost epochs. See `noteLost`.
+    /// The first lost epoch, while the OSD processes lost epochs. See `recordLostEpoch`.
     var lostSince: Epoch?
-    private var lastGroupTick: UInt64 = 0
+    private var lastPGTick: UInt64 = 0
     private var lastSecond: UInt64 = 0
     /// See `watchDisk`.
     var isDiskHanging = false
@@ -172,12 +172,12 @@ public final class OSDCore<Environment: OSDEnvironment> {
         guard isServing else { return }
         guard isUpInMap else { return setHeartbeatPeers(rejoining.peers.filter { map.isUp($0) }) }
         var wanted = Set<OSDID>()
-        for group in hosted.all {
-            let interval = group.intervals.current
+        for pg in hosted.all {
+            let interval = pg.intervals.current
             guard interval.acting.contains(id) || interval.up.contains(id) else { continue }
             wanted.formUnion(interval.acting)
             wanted.formUnion(interval.up)
-            wanted.formUnion(interval.keepers.lazy.filter { $0 != .none })
+            wanted.formUnion(interval.shardHolders.lazy.filter { $0 != .none })
         }
         wanted.remove(id)
         for osd in wanted.sorted() { _ = session(to: osd) }
@@ -227,7 +227,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     /// The other end of a session that this OSD opened has lost its state: messages in progress are lost.
     public func reset(_ session: SessionID) {
         guard let (osd, _) = sessions.target(of: session) else { return }
-        for group in hosted.all where isServing { group.sessionReset(with: osd) }
+        for pg in hosted.all where isServing { pg.sessionReset(with: osd) }
     }
 
     /// Handles a refused session that this OSD opened. The refusal proves that the peer's process has ended.
@@ -251,9 +251,9 @@ public final class OSDCore<Environment: OSDEnvironment> {
         case .group(let message):
             guard let osd = sessions.sender(on: session) else { return }
             guard isServing, message.interval <= epoch else { return early.hold(.group(message), session) }
-            if deliverToKeeper(message, from: osd) { return }
-            guard let group = hosted[message.group] ?? hostForQuery(message.group, in: message.interval) else { return }
-            group.received(message, from: osd)
+            if deliverToShardHolder(message, from: osd) { return }
+            guard let pg = hosted[message.group] ?? hostForQuery(message.group, in: message.interval) else { return }
+            pg.received(message, from: osd)
         case .heartbeat(let heartbeat):
             guard let osd = sessions.sender(on: session) else { return }
             received(heartbeat, from: osd, on: session)
@@ -283,19 +283,19 @@ public final class OSDCore<Environment: OSDEnvironment> {
                 number: request.id.number, outcome: .done(errno: Errno.notPermitted), outputs: [Bytes(denial)])
             return send(.operationReply(reply), to: session)
         }
-        guard let group = hosted[request.group], group.isPrimary != request.isForReplica, isUpInMap,
-            request.epoch >= group.intervals.current.first
+        guard let pg = hosted[request.group], pg.isPrimary != request.isForReplica, isUpInMap,
+            request.epoch >= pg.intervals.current.first
         else { return misdirect(request, session) }
-        fence.note(request.id.client, on: session)
+        fence.record(request.id.client, on: session)
         // A replica read that is refused here is counted by the primary. An accepted read is never answered before this
         // method returns.
-        if request.isForReplica, !group.readAsReplica(request, from: session) { return }
+        if request.isForReplica, !pg.readAsReplica(request, from: session) { return }
         reservations.clientOperations += 1
         if let isWrite = pace.count(request.steps, in: request.group.pool) {
             requests.recordStart(request.id.number, on: session, isWrite: isWrite, environment.nowMicroseconds)
             if milliseconds > 0 { requests.recordArrival(milliseconds * 1000, ago: request.id.number, on: session) }
         }
-        if !request.isForReplica { group.request(request, from: session) }
+        if !request.isForReplica { pg.request(request, from: session) }
     }
 
     private func misdirect(_ request: OperationRequest, _ session: SessionID) {
@@ -311,7 +311,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
             case .committed(let token):
                 pace.commit(now: environment.nowMilliseconds)
                 let slot = PGSlot(index: UInt32(token))
-                slot == .keeper ? keeperCommitted() : hosted[slot]?.committed()
+                slot == .shardHolder ? shardHolderCommitted() : hosted[slot]?.committed()
             case .read(let token, let result):
                 switch result {
                 case .success(let data):
@@ -325,7 +325,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
                 }
             case .loaded(let token):
                 let (slot, number) = (PGSlot(index: UInt32(token >> 32)), UInt32(truncatingIfNeeded: token))
-                slot == .keeper ? keeper.loadCompleted(number) : hosted[slot]?.loadCompleted(number)
+                slot == .shardHolder ? shardHolder.loadCompleted(number) : hosted[slot]?.loadCompleted(number)
             case .failed(let error):
                 stop(after: error)
             }
@@ -338,7 +338,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     @inline(__always)
     private func readCompleted(_ token: UInt64, _ outcome: ReadOutcome) {
         let (slot, number) = (PGSlot(index: UInt32(token >> 32)), UInt32(truncatingIfNeeded: token))
-        slot == .keeper ? keeper.readCompleted(number, outcome) : hosted[slot]?.readCompleted(number, outcome)
+        slot == .shardHolder ? shardHolder.readCompleted(number, outcome) : hosted[slot]?.readCompleted(number, outcome)
     }
 
     /// The turn of the event loop is over: sends the remaining messages.
@@ -373,9 +373,9 @@ public final class OSDCore<Environment: OSDEnvironment> {
             takeScrubSteps(isTick: true)
             grantReservations(of: .removing)
         }
-        for group in hosted.all {
-            group.leaseTick()
-            group.watchTick()
+        for pg in hosted.all {
+            pg.leaseTick()
+            pg.watchTick()
         }
         // Once the OSD is up, others wait for its replies. It cannot reply before it has processed all past epochs.
         let isCatchingUp = newEpochs >= OSDLimits.catchUpEpochs
@@ -386,11 +386,11 @@ public final class OSDCore<Environment: OSDEnvironment> {
             sendToMonitor(announcement)
         }
         sendUpThruRequest()
-        if isServing, now - lastGroupTick >= OSDLimits.pgTickMilliseconds {
-            lastGroupTick = now
+        if isServing, now - lastPGTick >= OSDLimits.pgTickMilliseconds {
+            lastPGTick = now
             reservations.tick()
             acting.isReported = false
-            for group in hosted.all { group.tick() }
+            for pg in hosted.all { pg.tick() }
             removeUnneededPGs()
             announceStrayShards()
             removeShardsOfDeletedPools()
@@ -436,7 +436,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     private var storedEpoch: Epoch {
         let told: Epoch = readOrStop { () throws(StoreError) in try environment.store.rememberedEpoch() } ?? .none
         let stored = readOrStop { () throws(StoreError) in try environment.store.groups() } ?? []
-        return stored.reduce(told) { max($0, Group.newestEpoch(of: $1, in: self)) }
+        return stored.reduce(told) { max($0, PG.newestEpoch(of: $1, in: self)) }
     }
 
     private func sendStatistics() {
@@ -447,24 +447,24 @@ public final class OSDCore<Environment: OSDEnvironment> {
     }
 
     /// Whether a version of a PG is on this OSD's disk, for tests; true for a version of an older interval.
-    package func hasStored(_ version: Version, of group: PGID) -> Bool {
-        hosted[group]?.hasStored(version) ?? true
+    package func hasStored(_ version: Version, of pg: PGID) -> Bool {
+        hosted[pg]?.hasStored(version) ?? true
     }
 
     /// The intervals of a PG, as this OSD knows them, for tests.
-    package func intervals(of group: PGID) -> IntervalHistory? { hosted[group]?.intervals ?? unhosted[group] }
+    package func intervals(of pg: PGID) -> IntervalHistory? { hosted[pg]?.intervals ?? unhosted[pg] }
 
     /// Whether this OSD is the PG's primary.
-    func leads(_ group: PGID) -> Bool { isUpInMap && hosted[group]?.isPrimary == true }
+    func leads(_ pg: PGID) -> Bool { isUpInMap && hosted[pg]?.isPrimary == true }
 
     /// The first epoch of a PG's current interval, if this OSD is its primary; otherwise nil.
-    func interval(ofLed group: PGID) -> Epoch? { leads(group) ? hosted[group]?.intervals.current.first : nil }
+    func interval(ofLed pg: PGID) -> Epoch? { leads(pg) ? hosted[pg]?.intervals.current.first : nil }
 
     /// The number of hosted PGs, for tests.
     package var hostedCount: Int { hosted.all.count }
 
     /// The state of each PG that this OSD leads or has a copy of, in one line each, for traces and failing tests.
-    public var groupSummaries: [String] { hosted.all.filter { $0.isPrimary || !$0.info.isEmpty }.map(\.summary) }
+    public var pgSummaries: [String] { hosted.all.filter { $0.isPrimary || !$0.info.isEmpty }.map(\.summary) }
 
     /// The state of the OSD, and of the PGs that it leads.
     public var statistics: OSDStatistics {
@@ -493,7 +493,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         if isServing { sendStatistics() }
         // Peers treat the announcement as proof that this OSD has stopped, so it must not even answer a waiting read.
         hasLeft = true
-        for group in hosted.all { group.dropLease() }
+        for pg in hosted.all { pg.dropLease() }
         sendToMonitor(.leaving(id, incarnation: incarnation))
     }
 

@@ -58,7 +58,7 @@ public protocol OSDEnvironment: AnyObject {
     /// Logs a line about a problem for the administrator.
     func warn(_ text: String)
     /// Schedules a call of the core's `pauseEnded` with these values, after the delay.
-    func endPause(_ number: UInt32, for group: PGSlot, afterMilliseconds: UInt64)
+    func endPause(_ number: UInt32, for pg: PGSlot, afterMilliseconds: UInt64)
     /// Reports that something rare has happened; tests count these.
     func occurred(_ branch: RareBranch)
 }

@@ -40,7 +40,7 @@ struct OSDSettings {
 
 extension OSDCore {
     /// Applies the settings that a monitor has for this OSD.
-    public func follow(_ settings: DaemonSettings) {
+    public func apply(_ settings: DaemonSettings) {
         reservations.settings = OSDSettings(settings)
         environment.requestTurn()
     }

@@ -30,7 +30,7 @@ struct UnhostedPGs {
     }
 
     /// Advances a PG, perhaps a new one, to an epoch that may have moved it.
-    mutating func follow(
+    mutating func apply(
         _ id: PGID, _ pool: Pool, _ placement: OSDMap.Placement, _ map: OSDMap, after before: OSDMap?
     ) {
         let (seed, upThru) = (Int(id.seed), map.upThru(of: placement.primary))

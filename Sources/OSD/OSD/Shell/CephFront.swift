@@ -18,7 +18,7 @@ final class CephFront {
     private let lookups: (any CephLookups)?
     private let logger: Logger
     private var listener: CephListener!
-    private(set) var guests: CephClientHandler<OSDShell>!
+    private(set) var clients: CephClientHandler<OSDShell>!
 
     /// Starts to accept connections.
     init(
@@ -27,7 +27,7 @@ final class CephFront {
     ) {
         self.lookups = lookups
         (self.messenger, self.gatekeeper, self.logger) = (messenger, gatekeeper, logger)
-        guests = CephClientHandler(core, self)
+        clients = CephClientHandler(core, self)
         listener = CephListener(
             of: CephDaemon(
                 .osd, number: Int64(core.id.rawValue), nonce: CephOSDMap.nonce(of: core.incarnation),
@@ -50,7 +50,7 @@ final class CephFront {
     /// To be called several times a second.
     func tick() {
         listener.closeExpiredSessions()
-        guests.tick()
+        clients.tick()
     }
 
     /// Flushes the messages that were sent to clients in this turn.
@@ -69,7 +69,7 @@ extension CephFront: CephConnections {
         result.assumeIsolated().whenSuccess { [weak self] result in
             guard let self, messenger.guest != nil else { return }
             messenger.requestTurnEnd()
-            guests.lookedUp(ticket, result)
+            clients.lookedUp(ticket, result)
         }
     }
 
@@ -78,15 +78,15 @@ extension CephFront: CephConnections {
 
 extension CephFront: CephListenerOwner {
     func opened(_ session: SessionID, by client: CephClient) {
-        if !guests.opened(session, by: client) { listener.close(session) }
+        if !clients.opened(session, by: client) { listener.close(session) }
     }
 
     func received(_ message: CephMessage, from session: SessionID) {
         messenger.requestTurnEnd()
-        guests.received(message, from: session)
+        clients.received(message, from: session)
     }
 
-    func closed(_ session: SessionID) { guests.closed(session) }
+    func closed(_ session: SessionID) { clients.closed(session) }
 
     func wantsFlush() { messenger.requestTurnEnd() }
 }

@@ -40,10 +40,10 @@ struct OSDKeyring {
         guard Glibc.write(file, bytes, bytes.count) == bytes.count, fsync(file) == 0, rename(draft, path) == 0 else {
             throw failure("write")
         }
-        let place = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard place >= 0 else { throw failure("write") }
-        defer { close(place) }
-        guard fsync(place) == 0 else { throw failure("write") }
+        let directoryDescriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard directoryDescriptor >= 0 else { throw failure("write") }
+        defer { close(directoryDescriptor) }
+        guard fsync(directoryDescriptor) == 0 else { throw failure("write") }
     }
 
     private func failure(_ what: String) -> OSDError {

@@ -83,9 +83,10 @@ final class OSDShell {
             let endpoint = configuration.announced.map {
                 Endpoint(host: $0.host, port: $0.port == 0 ? bound.port : $0.port)
             }
-            if let place = [endpoint ?? bound, cluster].compactMap({ $0 }).first(where: \.isEverywhere) {
+            if let wildcard = [endpoint ?? bound, cluster].compactMap({ $0 }).first(where: \.isEverywhere) {
                 throw OSDError(
-                    "\(place) is not an address that others can connect to: give one with --public-addr", status: EINVAL
+                    "\(wildcard) is not an address that others can connect to: give one with --public-addr",
+                    status: EINVAL
                 )
             }
             core = OSDCore(
@@ -156,11 +157,11 @@ extension OSDShell: OSDEnvironment {
         return UInt64(max(0, time.tv_sec)) * 1_000_000_000 + UInt64(time.tv_nsec)
     }
 
-    var imageUse: Bytes { ceph?.guests.imageUse ?? .empty }
+    var imageUse: Bytes { ceph?.clients.imageUse ?? .empty }
 
     func send(_ message: Message, to session: SessionID) {
         if CephListener.owns(session) {
-            ceph?.guests.send(message, to: session)
+            ceph?.clients.send(message, to: session)
         } else {
             messenger.send(message, to: session)
         }
@@ -177,7 +178,7 @@ extension OSDShell: OSDEnvironment {
     }
 
     func close(_ session: SessionID) {
-        if CephListener.owns(session) { ceph?.guests.close(session) } else { messenger.close(session) }
+        if CephListener.owns(session) { ceph?.clients.close(session) } else { messenger.close(session) }
     }
 
     func setReading(_ isReading: Bool, from session: SessionID) {
@@ -211,10 +212,10 @@ extension OSDShell: OSDEnvironment {
 
     var times: FailureTimeouts { FailureTimeouts() }
 
-    func endPause(_ number: UInt32, for group: PGSlot, afterMilliseconds milliseconds: UInt64) {
+    func endPause(_ number: UInt32, for pg: PGSlot, afterMilliseconds milliseconds: UInt64) {
         loop.assumeIsolated().scheduleTask(in: .milliseconds(Int64(milliseconds))) { [self] in
             guard !isStopped else { return }
-            core.pauseEnded(number, for: group)
+            core.pauseEnded(number, for: pg)
             messenger.requestTurnEnd()
         }
     }
@@ -290,7 +291,7 @@ extension OSDShell: MonitorClientEnvironment {
 
     func newMap(_ map: OSDMap, increments: [OSDMap.Increment]) {
         core.mapsReceived(map, increments: increments)
-        ceph?.guests.mapsReceived(map, increments)
+        ceph?.clients.mapsReceived(map, increments)
     }
 
     func monitorReachable(_ isReachable: Bool) {
@@ -301,7 +302,7 @@ extension OSDShell: MonitorClientEnvironment {
 
     func settingsChanged(_ settings: DaemonSettings) {
         logger.logLevel = settings.logLevel
-        core.follow(settings)
+        core.apply(settings)
         let letsCephIn = settings.given(.cephClients) == "true"
         if letsCephIn, ceph == nil, !isStopped {
             ceph = CephFront(core, messenger, gatekeeper: gatekeeper, lookups: lookups, logger: logger)

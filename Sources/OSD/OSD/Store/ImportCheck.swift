@@ -7,7 +7,7 @@ import Wire
 struct ImportCheck {
     let identity: StoreIdentity
     let path: String
-    private(set) var groups: [PGID] = []
+    private(set) var pgs: [PGID] = []
     /// The object range of each PG.
     private var ranges: [ObjectRange] = []
     /// The disk space that the objects' data takes, in bytes.
@@ -32,7 +32,7 @@ struct ImportCheck {
                 .otherCluster,
                 "the export is of cluster \(stream.cluster), the store in \(path) belongs to \(identity.cluster)")
         }
-        var group: PGID?
+        var pg: PGID?
         var object: ObjectID?
         // The versions of that object so far, and the base of the next one.
         var versions: Set<ObjectID> = []
@@ -50,9 +50,9 @@ struct ImportCheck {
             switch frame {
             case .base(let found): base = found
             case .group(let found):
-                guard group == nil, !groups.contains(found) else { throw Self.outOfOrder("group \(found)") }
-                (group, object) = (found, nil)
-                groups.append(found)
+                guard pg == nil, !pgs.contains(found) else { throw Self.outOfOrder("group \(found)") }
+                (pg, object) = (found, nil)
+                pgs.append(found)
                 sharedBits = UInt32.bitWidth
             case .object(let found, let size, _):
                 small = size <= UInt64(StoreLimits.maxSmallObjectBytes) ? size : nil
@@ -61,11 +61,11 @@ struct ImportCheck {
                 object = found
                 lastUnit = nil
                 objects += 1
-                if groups.isEmpty, let shard = ShardID(stored: found), !shard.isPartial, shard.stored == found {
+                if pgs.isEmpty, let shard = ShardID(stored: found), !shard.isPartial, shard.stored == found {
                     continue
                 }
-                guard let group, PGOwnership.mayHold(group, found) else { throw Self.outOfOrder("object \(found)") }
-                sharedBits = min(sharedBits, (found.hash ^ group.seed).trailingZeroBitCount)
+                guard let pg, PGOwnership.mayHold(pg, found) else { throw Self.outOfOrder("object \(found)") }
+                sharedBits = min(sharedBits, (found.hash ^ pg.seed).trailingZeroBitCount)
             case .data(let offset, let bytes):
                 guard object != nil else { throw Self.outOfOrder("data") }
                 measure(offset..<offset + UInt64(bytes.count))
@@ -75,10 +75,10 @@ struct ImportCheck {
             case .hole:
                 guard object != nil else { throw Self.outOfOrder("a hole") }
             case .omap(let entries):
-                guard object != nil, group != nil else { throw Self.outOfOrder("omap keys") }
+                guard object != nil, pg != nil else { throw Self.outOfOrder("omap keys") }
                 measure(entries)
             case .keys(let entries):
-                guard let found = group else { throw Self.outOfOrder("keys") }
+                guard let found = pg else { throw Self.outOfOrder("keys") }
                 measure(entries)
                 // Exports by earlier versions do not contain the range. The PG covers at least what its objects
                 // need.
@@ -86,10 +86,10 @@ struct ImportCheck {
                 ranges.append(
                     try said.map { entry throws(StoreError) in try Self.range(of: found, entry.value) }
                         ?? ObjectRange(pool: found.pool, seed: found.seed, bits: sharedBits))
-                group = nil
+                pg = nil
                 object = nil
-            case .end(let countedGroups, let countedObjects):
-                guard group == nil, countedGroups == UInt64(groups.count), countedObjects == objects else {
+            case .end(let countedPGs, let countedObjects):
+                guard pg == nil, countedPGs == UInt64(pgs.count), countedObjects == objects else {
                     throw Self.outOfOrder("the end")
                 }
                 return
@@ -120,9 +120,9 @@ struct ImportCheck {
         StoreError(.foreign, "the export is invalid: \(what) is out of order")
     }
 
-    static func range(of group: PGID, _ value: Bytes) throws(StoreError) -> ObjectRange {
+    static func range(of pg: PGID, _ value: Bytes) throws(StoreError) -> ObjectRange {
         do throws(WireError) {
-            return try ObjectRange(of: group, decoding: value)
+            return try ObjectRange(of: pg, decoding: value)
         } catch {
             throw StoreError(.foreign, "\(error)")
         }
@@ -139,8 +139,8 @@ struct ImportCheck {
             guard let index = ranges.firstIndex(where: { $0.overlaps(covered) }) else { continue }
             let reason =
                 said == nil
-                ? "which may cover objects of PG \(groups[index]) of the export: start its OSD once, to find out"
-                : "which covers objects of PG \(groups[index]) of the export: pg_num was changed between the two"
+                ? "which may cover objects of PG \(pgs[index]) of the export: start its OSD once, to find out"
+                : "which covers objects of PG \(pgs[index]) of the export: pg_num was changed between the two"
             throw StoreError(.exists, "the store in \(path) has group \(other), \(reason)")
         }
     }
@@ -148,8 +148,8 @@ struct ImportCheck {
     /// Throws when the store cannot take the PGs.
     func compare(with store: DiskStore, _ path: String) throws(StoreError) {
         let present = try store.groups()
-        if let group = groups.first(where: { present.contains($0) }) {
-            throw StoreError(.exists, "the store in \(path) has group \(group) already")
+        if let pg = pgs.first(where: { present.contains($0) }) {
+            throw StoreError(.exists, "the store in \(path) has group \(pg) already")
         }
         try compareRanges(with: store, present, path)
         let limit = StoreLimits.largestTransaction(journal: store.journalLength)

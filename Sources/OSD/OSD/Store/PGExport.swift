@@ -28,13 +28,13 @@ struct PGExport {
         self.writer = writer
     }
 
-    mutating func write(_ group: PGID, _ progress: (UInt64) -> Void) throws(StoreError) {
-        try writer.append(.group(group))
+    mutating func write(_ pg: PGID, _ progress: (UInt64) -> Void) throws(StoreError) {
+        try writer.append(.group(pg))
         summary.groups += 1
         var after: ObjectID?
         while true {
-            let found = try owner.store.list(PGOwnership.range(of: group), after: after, limit: Self.listed)
-            for object in found where ownership.group(of: object) == group {
+            let found = try owner.store.list(PGOwnership.range(of: pg), after: after, limit: Self.listed)
+            for object in found where ownership.group(of: object) == pg {
                 try write(object)
                 summary.objects += 1
                 progress(summary.objects)
@@ -45,7 +45,7 @@ struct PGExport {
         var keys: [KeyValue] = []
         while true {
             let from = keys.last.map { Bytes($0.key.array + [0]) } ?? .empty
-            let found = try owner.store.groupKeys(group, from: from, limit: Self.groupKeys)
+            let found = try owner.store.groupKeys(pg, from: from, limit: Self.groupKeys)
             keys += found
             if found.count < Self.groupKeys { break }
         }

@@ -16,7 +16,7 @@ struct PGImport {
     mutating func run(_ stream: ExportStream.Reader, _ progress: (UInt64) -> Void) throws(StoreError) -> TransferSummary
     {
         var stream = stream
-        var group: PGID?
+        var pg: PGID?
         var object: ObjectID?
         var shard: ShardID?
         var base: ObjectID?
@@ -28,7 +28,7 @@ struct PGImport {
             }
             switch frame {
             case .base(let found): base = found
-            case .group(let found): group = found
+            case .group(let found): pg = found
             case .object(let named, let size, let attributes):
                 shard = ShardID(stored: named)
                 let id = shard.map(Self.partialName) ?? named
@@ -61,11 +61,11 @@ struct PGImport {
                 try owner.submit(Transaction([.setOmap(object, entries: entries)]))
                 summary.keys += UInt64(entries.count)
             case .keys(let entries):
-                guard let found = group else { throw Self.changed }
+                guard let found = pg else { throw Self.changed }
                 try owner.submit(Transaction([.setGroupKeys(found, entries: entries)]))
                 summary.keys += UInt64(entries.count)
                 summary.groups += 1
-                group = nil
+                pg = nil
             case .end:
                 try owner.finish()
                 return summary

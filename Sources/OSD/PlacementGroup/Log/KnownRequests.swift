@@ -36,7 +36,7 @@ struct KnownRequests: Sendable {
     }
 
     /// Records the result of a request, and replaces any earlier one.
-    mutating func note(_ outcome: PGLog.Outcome, of request: RequestID) {
+    mutating func record(_ outcome: PGLog.Outcome, of request: RequestID) {
         clients[request.client, default: []].put(Known(request.number, outcome))
     }
 

@@ -45,7 +45,7 @@ public struct LogMerge: Sendable {
         resolve(
             divergent: memberLog.filter { $0.version > common && $0.kind != .error && position.covers($0.object) },
             settled: &settled)
-        follow(settled: settled)
+        addMissingObjects(settled: settled)
         // A copy that was absent several times may lack more objects than a message can name.
         if missing.count > PGLimits.missingObjects { resetForBackfill(authority) }
     }
@@ -81,8 +81,8 @@ public struct LogMerge: Sendable {
             } else if first.prior == .zero {
                 removals.append(object)
                 missing[object] = nil
-            } else if let lacking = missing[object] {
-                if lacking.have == first.prior {
+            } else if let missingItem = missing[object] {
+                if missingItem.have == first.prior {
                     missing[object] = nil
                 } else {
                     missing[object]?.need = first.prior
@@ -95,7 +95,7 @@ public struct LogMerge: Sendable {
     }
 
     /// Adds the objects of the authoritative entries that the member lacks to its missing set.
-    private mutating func follow(settled: Set<ObjectID>) {
+    private mutating func addMissingObjects(settled: Set<ObjectID>) {
         var removed = Set<ObjectID>()
         for entry in entries
         where entry.kind != .error && position.covers(entry.object) && !settled.contains(entry.object) {

@@ -64,7 +64,7 @@ public struct PGLog: Sendable {
         entries.append(entry)
         head = entry.version
         if entry.request != .none {
-            requests.note(Outcome(version: entry.version, errno: entry.errno), of: entry.request)
+            requests.record(Outcome(version: entry.version, errno: entry.errno), of: entry.request)
         }
     }
 
@@ -73,7 +73,7 @@ public struct PGLog: Sendable {
         trimmed.append(batch)
         trimmedCount += batch.requests.count
         for record in batch.requests where requests.outcome(of: record.request) == nil {
-            requests.note(Outcome(version: record.version, errno: record.errno), of: record.request)
+            requests.record(Outcome(version: record.version, errno: record.errno), of: record.request)
         }
     }
 

@@ -20,9 +20,9 @@ public struct Interval: Hashable, Sendable {
     public var primary: OSDID?
     /// The newest epoch in which, according to the maps of this interval, its primary was alive (`up_thru`).
     public var upThru: Epoch
-    /// In an erasure-coded pool, the OSD for the shards of each position, with holes. `up`, `acting`, `size` and `minSize`
-    /// then describe the copies.
-    public var keepers: [OSDID] = []
+    /// In an erasure-coded pool, the OSD for the shards of each position, with holes. `up`, `acting`, `size` and
+    /// `minSize` then describe the copies.
+    public var shardHolders: [OSDID] = []
 
     /// True when the PG serves in this interval once it has peered: there are `min_size` members. The `min_size` is
     /// the pool's at the time of the interval, not today's.
@@ -35,7 +35,7 @@ public struct Interval: Hashable, Sendable {
     func isSame(as other: Interval) -> Bool {
         up == other.up && acting == other.acting && size == other.size && minSize == other.minSize
             && bits == other.bits && isPausedForMerge == other.isPausedForMerge && primary == other.primary
-            && keepers == other.keepers
+            && shardHolders == other.shardHolders
     }
 }
 
@@ -45,8 +45,8 @@ public struct PastInterval: Hashable, Sendable {
     public var last: Epoch
     public var acting: [OSDID]
     public var primary: OSDID?
-    /// See `Interval.keepers`.
-    public var keepers: [OSDID] = []
+    /// See `Interval.shardHolders`.
+    public var shardHolders: [OSDID] = []
     /// Former members of the acting set whose disks are permanently gone.
     public var lost: [OSDID] = []
     /// Members whose disks were restored from older copies since. They may have forgotten writes.
@@ -74,16 +74,16 @@ public struct IntervalHistory: Sendable {
     public private(set) var past: [PastInterval] = []
     /// Every OSD that was in the up or acting set, with its last epoch as a member.
     private var members: [OSDID: Epoch] = [:]
-    /// Every OSD that was a keeper in a past interval, with its last epoch as one.
-    public private(set) var formerKeepers: [OSDID: Epoch] = [:]
+    /// Every OSD that was a shard holder in a past interval, with its last epoch as one.
+    public private(set) var formerShardHolders: [OSDID: Epoch] = [:]
     /// True when the PG no longer exists.
     private(set) var isOver = false
 
     /// The history of a PG at the epoch that created its pool.
     ///
     /// - Parameter upThru: `up_thru` of the placement's primary in that epoch's map.
-    public init(group: PGID, pool: Pool, placement: OSDMap.Placement, upThru: Epoch = .none) {
-        current = Self.interval(at: pool.created, group, pool, placement, upThru)
+    public init(group pg: PGID, pool: Pool, placement: OSDMap.Placement, upThru: Epoch = .none) {
+        current = Self.interval(at: pool.created, pg, pool, placement, upThru)
     }
 
     /// Every OSD that was in the up or acting set, with its last epoch as a member. This includes intervals in which
@@ -96,14 +96,14 @@ public struct IntervalHistory: Sendable {
     }
 
     private static func interval(
-        at epoch: Epoch, _ group: PGID, _ pool: Pool, _ placement: OSDMap.Placement, _ upThru: Epoch
+        at epoch: Epoch, _ pg: PGID, _ pool: Pool, _ placement: OSDMap.Placement, _ upThru: Epoch
     ) -> Interval {
         if let scheme = pool.erasure, let copies = placement.copies {
             return Interval(
                 first: epoch, up: copies.up, acting: copies.acting, size: UInt8(scheme.copies),
-                minSize: UInt8(scheme.minCopies(minSize: pool.minSize)), bits: UInt8(pool.bits(ofGroup: group.seed)),
-                isPausedForMerge: pool.isPausedForMerge(group.seed), primary: copies.acting.first, upThru: upThru,
-                keepers: placement.up + repeatElement(.none, count: max(0, scheme.positions - placement.up.count)))
+                minSize: UInt8(scheme.minCopies(minSize: pool.minSize)), bits: UInt8(pool.bits(ofGroup: pg.seed)),
+                isPausedForMerge: pool.isPausedForMerge(pg.seed), primary: copies.acting.first, upThru: upThru,
+                shardHolders: placement.up + repeatElement(.none, count: max(0, scheme.positions - placement.up.count)))
         }
         let up = placement.up.filter { $0 != .none }
         // The two sets are usually equal, and then share their memory.
@@ -111,8 +111,8 @@ public struct IntervalHistory: Sendable {
         let primary = placement.primary.flatMap { acting.contains($0) ? $0 : nil } ?? acting.first
         return Interval(
             first: epoch, up: up, acting: acting, size: pool.size,
-            minSize: pool.minSize, bits: UInt8(pool.bits(ofGroup: group.seed)),
-            isPausedForMerge: pool.isPausedForMerge(group.seed),
+            minSize: pool.minSize, bits: UInt8(pool.bits(ofGroup: pg.seed)),
+            isPausedForMerge: pool.isPausedForMerge(pg.seed),
             primary: primary, upThru: upThru)
     }
 
@@ -120,10 +120,10 @@ public struct IntervalHistory: Sendable {
     ///
     /// - Parameter upThru: `up_thru` of the placement's primary in that epoch's map.
     public mutating func advance(
-        to epoch: Epoch, of group: PGID, pool: Pool, placement: OSDMap.Placement, upThru: Epoch
+        to epoch: Epoch, of pg: PGID, pool: Pool, placement: OSDMap.Placement, upThru: Epoch
     ) -> Bool {
         precondition(epoch > current.first, "epoch \(epoch) is not after \(current.first)")
-        let next = Self.interval(at: epoch, group, pool, placement, upThru)
+        let next = Self.interval(at: epoch, pg, pool, placement, upThru)
         guard !next.isSame(as: current) else {
             extend(upThru: upThru)
             return false
@@ -134,10 +134,10 @@ public struct IntervalHistory: Sendable {
             past.append(
                 PastInterval(
                     first: current.first, last: epoch.previous, acting: current.acting, primary: current.primary,
-                    keepers: current.keepers))
+                    shardHolders: current.shardHolders))
         }
         for osd in current.up + current.acting { members[osd] = epoch.previous }
-        for osd in current.keepers where osd != .none { formerKeepers[osd] = epoch.previous }
+        for osd in current.shardHolders where osd != .none { formerShardHolders[osd] = epoch.previous }
         current = next
         return true
     }
@@ -150,8 +150,8 @@ public struct IntervalHistory: Sendable {
         isOver = true
         past.removeAll()
         members.removeAll()
-        formerKeepers.removeAll()
-        (current.up, current.acting, current.keepers, current.primary) = ([], [], [], nil)
+        formerShardHolders.removeAll()
+        (current.up, current.acting, current.shardHolders, current.primary) = ([], [], [], nil)
     }
 
     /// Records that the history of these epochs is lost. Any of `osds` may have been a member during them.
@@ -169,10 +169,10 @@ public struct IntervalHistory: Sendable {
             past[index].acting.removeAll { $0 == osd }
             past[index].lost.append(osd)
         }
-        for index in past.indices { past[index].keepers.replace([osd], with: [.none]) }
+        for index in past.indices { past[index].shardHolders.replace([osd], with: [.none]) }
         past.removeAll { $0.acting.isEmpty }
         members[osd] = nil
-        formerKeepers[osd] = nil
+        formerShardHolders[osd] = nil
     }
 
     /// An OSD has returned with an older copy of its disk. Its data is still valid, but it is no longer a witness.
@@ -186,6 +186,6 @@ public struct IntervalHistory: Sendable {
     public mutating func forget(before epoch: Epoch) {
         past.removeAll { $0.last < epoch }
         members = members.filter { $1 >= epoch }
-        formerKeepers = formerKeepers.filter { $1 >= epoch }
+        formerShardHolders = formerShardHolders.filter { $1 >= epoch }
     }
 }

@@ -40,16 +40,16 @@ struct Peering {
 
     /// Records an OSD's info. False if it is unchanged.
     @discardableResult
-    mutating func note(_ info: PGInfo, of osd: OSDID) -> Bool { infos.updateValue(info, forKey: osd) != info }
+    mutating func record(_ info: PGInfo, of osd: OSDID) -> Bool { infos.updateValue(info, forKey: osd) != info }
 
     /// Forgets the info of an OSD whose copy is removed.
     mutating func forget(_ osd: OSDID) { infos[osd] = nil }
 
     /// Records a lease that a member granted to an OSD of an older interval, and when it expires.
-    mutating func noteLease(of osd: OSDID, until end: UInt64) { leases[osd] = max(leases[osd] ?? 0, end) }
+    mutating func recordLease(of osd: OSDID, until end: UInt64) { leases[osd] = max(leases[osd] ?? 0, end) }
 
     /// The OSD's disk is permanently gone.
-    mutating func noteLostOSD(_ osd: OSDID) { lostOSDs.insert(osd) }
+    mutating func recordLostOSD(_ osd: OSDID) { lostOSDs.insert(osd) }
 
     // MARK: The history
 
@@ -66,7 +66,7 @@ struct Peering {
     mutating func adopt(_ log: PGLog) { authorityLog = log }
 
     /// A member has sent its log.
-    mutating func note(_ history: History, of osd: OSDID) {
+    mutating func record(_ history: History, of osd: OSDID) {
         awaiting.remove(osd)
         logs[osd] = history
     }

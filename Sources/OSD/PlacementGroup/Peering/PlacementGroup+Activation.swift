@@ -30,12 +30,12 @@ extension PlacementGroup {
     private func findHolders(among merges: [OSDID: LogMerge]) {
         let past = intervals.past.filter { $0.last >= peering.started && !unreportedMembers(in: $0).isEmpty }
         guard !past.isEmpty, let missing = merges[me]?.missing else { return }
-        for (object, lacking) in missing
+        for (object, missingItem) in missing
         where !merges.values.contains(where: { $0.position.covers(object) && $0.missing[object] == nil }) {
-            for past in past where past.last >= lacking.need.epoch {
+            for past in past where past.last >= missingItem.need.epoch {
                 let away = unreportedMembers(in: past)
                 let unreliable = past.acting.count {
-                    mayHaveLost(lacking, $0, merges) || (past.rolledBack.contains($0) && peering.infos[$0] != nil)
+                    mayHaveLost(missingItem, $0, merges) || (past.rolledBack.contains($0) && peering.infos[$0] != nil)
                 }
                 guard past.lost.count + away.count + unreliable >= min(2, past.members.count) else { continue }
                 peering.seek(object, on: away)
@@ -47,9 +47,9 @@ extension PlacementGroup {
     /// True if an OSD that has replied may once have had the needed version, and may have lost it. A bad copy keeps its
     /// version, and other members do not report that version. Whether a stray's copy is usable shows only when the
     /// object is pulled from it.
-    private func mayHaveLost(_ lacking: MissingObject, _ osd: OSDID, _ merges: [OSDID: LogMerge]) -> Bool {
-        let object = lacking.object
-        if osd == me { return version(of: object) == lacking.need }
+    private func mayHaveLost(_ missingItem: MissingObject, _ osd: OSDID, _ merges: [OSDID: LogMerge]) -> Bool {
+        let object = missingItem.object
+        if osd == me { return store.version(of: object) == missingItem.need }
         guard let merge = merges[osd] else { return peering.infos[osd] != nil }
         return !merge.position.covers(object) || merge.missing[object]?.have == .zero
     }
@@ -69,10 +69,11 @@ extension PlacementGroup {
     }
 
     private func logMerge(of osd: OSDID) -> LogMerge {
-        guard let theirs = peering.infos[osd] else { preconditionFailure("group \(id): no info of \(osd)") }
-        let (entries, lacking): ([LogEntry], MissingSet) =
+        guard let remote = peering.infos[osd] else { preconditionFailure("group \(id): no info of \(osd)") }
+        let (entries, missingItems): ([LogEntry], MissingSet) =
             osd == me ? (Array(log.entries), missing) : peering.logs[osd] ?? ([], [:])
-        return LogMerge(member: theirs, memberLog: entries, memberMissing: lacking, authority: peering.authorityLog)
+        return LogMerge(
+            member: remote, memberLog: entries, memberMissing: missingItems, authority: peering.authorityLog)
     }
 
     private func activation(for osd: OSDID, _ merge: LogMerge) -> Activation {
@@ -137,8 +138,8 @@ extension PlacementGroup {
     /// it.
     func activationStored(by osd: OSDID, isFull: Bool) {
         guard phase == .activating, peering.answered(osd) else { return }
-        // Recorded before the first write, because a member without space could only stop when it gets data.
-        if let index = members.index(of: osd) { _ = members[index].note(isFull: isFull) }
+        // Record fullness before the first write, because data sent to a full member could stop its OSD.
+        if let index = members.index(of: osd) { _ = members[index].record(isFull: isFull) }
         guard peering.awaiting.isEmpty else { return }
         if peering.mustRechooseActingSet { return startPeering() }
         peering.dropLogs()
@@ -147,15 +148,15 @@ extension PlacementGroup {
         others = members.map(\.osd).filter { $0 != me }
         enter(serves ? .leasing : .peered)
         startRecovery()
-        if isErasureCoded { beginAudit() }
+        erasure?.activated()
         if serves { beginServiceWhenAllowed() }
     }
 
     private func actingRank(_ osd: OSDID) -> Int { acting.firstIndex(of: osd) ?? acting.count + Int(osd.rawValue) }
 
     /// All members have stored this interval's activation.
-    func noteStarted() {
-        if let step = copy.noteStarted(interval) { commit(Transaction([step]), .note) }
+    func markStarted() {
+        if let step = copy.markStarted(interval) { commit(Transaction([step]), .unawaited) }
     }
 
     func serveWaitingRequests() {
@@ -170,18 +171,18 @@ extension PlacementGroup {
 
     /// Marks the PG clean: every copy is complete and on the right OSD, so nothing from older intervals is needed.
     func becomeClean() {
-        noteClean()
+        markClean()
         if isPausedForMerge { host.reportSoon() }
         for osd in others { send(.clean(interval), to: osd) }
-        shareDamage()
+        scrubber.shareDamage()
         for osd in peering.infos.keys.sorted() where !acting.contains(osd) { strayAppeared(osd) }
-        continueTrimming()
+        trimmer.continueTrimming()
     }
 
-    func noteClean() {
-        guard let step = copy.noteClean(interval) else { return }
+    func markClean() {
+        guard let step = copy.markClean(interval) else { return }
         intervals.forget(before: interval)
-        commit(Transaction([step]), .note)
+        commit(Transaction([step]), .unawaited)
     }
 
     /// Handles a stray's notify. The stray is removed once the PG is clean; until then it may have objects that others
@@ -217,7 +218,8 @@ extension PlacementGroup {
         commit(Transaction(copy.beginRemoval()), .removal)
     }
 
-    /// A copy that was activated in an interval without writes has keys, but nothing that a primary would have it remove.
+    /// A copy that was activated in an interval without writes has keys, but nothing that a primary would have it
+    /// remove.
     private func removeKeysOfEmptyStray() {
         // The keys under the ID of a PG that was merged away belong to a newer PG.
         guard isEmptyStray, !intervals.isOver,
@@ -225,7 +227,7 @@ extension PlacementGroup {
         else {
             return
         }
-        commit(Transaction([.removeGroup(id)]), .note)
+        commit(Transaction([.removeGroup(id)]), .unawaited)
     }
 
     /// Continues after one removal step has been committed.
@@ -247,9 +249,8 @@ extension PlacementGroup {
         if objects.isEmpty {
             endRemoval()
             copy = LocalCopy(of: id, cutAt: interval)
-            scrub = Scrub()
-            damage = KnownDamage(of: id)
-            commit(Transaction([.removeGroup(id)]), .note)
+            scrubber.reset(to: KnownDamage(of: id))
+            commit(Transaction([.removeGroup(id)]), .unawaited)
         } else {
             // Clones leave the index together with their data: if the removal is interrupted, the rest may become a
             // valid copy again.
@@ -267,16 +268,16 @@ extension PlacementGroup {
         if isClean, info.historyLastEpochClean < interval { becomeClean() }
         if isPrimary {
             reconsiderHolders()
-            scrubTick()
+            scrubber.tick()
             sampleLogHead()
-            if isErasureCoded { erasureTick() }
-            salvageTick()
+            erasure?.tick()
+            salvager.tick()
             if recovery.isWorking {
                 retryFullMembers()
                 recovery.searchForNextUnfound()
                 continueRecovery()
             }
         }
-        continueTrimming()
+        trimmer.continueTrimming()
     }
 }

@@ -35,10 +35,10 @@ extension PlacementGroup {
             .map { LeasePromise(primary: $0, remaining: host.promise(to: $0)) }.filter { $0.remaining > 0 }
     }
 
-    func noteLeases(_ leases: [LeasePromise]) {
+    func recordLeases(_ leases: [LeasePromise]) {
         let now = host.nowMilliseconds
         for lease in leases where lease.primary != me {
-            peering.noteLease(of: lease.primary, until: now + UInt64(lease.remaining))
+            peering.recordLease(of: lease.primary, until: now + UInt64(lease.remaining))
         }
     }
 
@@ -71,9 +71,9 @@ extension PlacementGroup {
     private func beginService() {
         enter(.active)
         // Not before older leases have expired: until then, peering must still hear from a member of their intervals.
-        noteStarted()
+        markStarted()
         for osd in others { send(.started(interval), to: osd) }
-        if isErasureCoded, !recovery.isWorking { audit.objectsSettled() }
+        if !recovery.isWorking { erasure?.copiesRecovered() }
         if !recovery.isWorking, isClean { becomeClean() }
         serveWaitingRequests()
     }

@@ -52,15 +52,14 @@ extension PlacementGroup {
         copy.join(isWhole ? parts.map(\.copy) : nil, at: version)
         remember(requests, of: version.epoch)
         endRemoval()
-        scrub.reset()
-        damage.join(isWhole ? parts.map(\.damage) : [])
-        let trimmed = parts.map(\.trimming.trimmed)
-        trimming.trimmed = isWhole ? trimmed.dropFirst().reduce(trimmed[0]) { $0.intersection($1) } : SnapIntervals()
+        scrubber.merge(isWhole ? parts.map(\.damage) : [])
+        let trimmed = parts.map { $0.trimmer.trimmed }
+        trimmer.reset(to: isWhole ? trimmed.dropFirst().reduce(trimmed[0]) { $0.intersection($1) } : SnapIntervals())
 
         var keys = [PGKeys.entry(info), PGKeys.entry(damage.record)]
         keys.append(PGKeys.entry(ObjectRange(of: id, in: pool)))
         keys += missing.values.map { PGKeys.entry($0) } + damage.entries
-        keys += trimming.trimmed.runs.map { PGKeys.trimmed($0) }
+        keys += trimmer.trimmed.runs.map { PGKeys.trimmed($0) }
         let older = isWhole ? PGKeys.requests(Version(epoch: version.epoch, counter: 0)) : PGKeys.requestsEnd
         let ended = parts.filter { $0 !== self }.map { Transaction.Operation.removeGroup($0.id) }
         commit(
@@ -70,7 +69,7 @@ extension PlacementGroup {
                     .removeGroupKeys(id, from: PGKeys.requestsStart, to: older),
                     .removeGroupKeys(id, from: PGKeys.trimmedStart, to: PGKeys.inconsistentEnd),
                     .setGroupKeys(id, entries: keys),
-                ] + ended), .note)
+                ] + ended), .unawaited)
     }
 
     /// Adds the dups of the merged PGs, in pieces that fit a transaction. Storing them before the merge itself is
@@ -81,7 +80,7 @@ extension PlacementGroup {
             number += 1
             let upTo = Version(epoch: epoch, counter: number)
             let batch = PGLog.Batch(upTo: upTo, requests: Array(rest.prefix(PGLimits.requestsPerBatch)))
-            commit(Transaction([copy.remember(batch)]), .note)
+            commit(Transaction([copy.remember(batch)]), .unawaited)
             rest = rest.dropFirst(PGLimits.requestsPerBatch)
         }
     }
@@ -104,11 +103,10 @@ extension PlacementGroup {
         intervals.end()
         copy = LocalCopy(of: id, cutAt: interval)
         endRemoval()
-        trimming.trimmed = SnapIntervals()
+        trimmer.reset(to: SnapIntervals())
         if hasStarted { enterInterval() }
-        scrub = Scrub()
-        damage = KnownDamage(of: id)
+        scrubber.reset(to: KnownDamage(of: id))
         // Pending transactions now belong to the merged PG, so their completions trigger nothing.
-        commits = Deque(repeating: .note, count: commits.count)
+        commits = Deque(repeating: .unawaited, count: commits.count)
     }
 }

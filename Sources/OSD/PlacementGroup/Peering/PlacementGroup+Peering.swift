@@ -12,8 +12,8 @@ extension PlacementGroup {
         }
         enter(.gettingInfo)
         if mayServe, !intervals.current.mayHaveServed { host.requestUpThru(interval) }
-        peering.note(info, of: me)
-        noteLeases(promises(before: me))
+        peering.record(info, of: me)
+        recordLeases(promises(before: me))
         var asked = Set(acting).union(up)
         for past in intervals.past { asked.formUnion(past.acting) }
         asked = asked.filter { $0 != me && host.isUp($0) }
@@ -40,12 +40,12 @@ extension PlacementGroup {
     var targets: [OSDID] { up.filter { !acting.contains($0) } }
 
     /// Answers a peering query once everything this member has written is durable.
-    func answerQuery(_ question: PGMessage, to osd: OSDID) {
+    func replyToQuery(_ query: PGMessage, to osd: OSDID) {
         guard commits.isEmpty else {
-            deferred.append((osd, question))
+            deferred.append((osd, query))
             return
         }
-        if case .queryLog(let since) = question.body {
+        if case .queryLog(let since) = query.body {
             let missing = missing.values.sorted { $0.object < $1.object }
             send(.log(info, entries: log.entries(after: since), missing: missing), to: osd)
         } else {
@@ -58,13 +58,13 @@ extension PlacementGroup {
             info.historyLastEpochStarted <= interval, info.historyLastEpochClean <= interval
         else { return }
         if phase == .gettingInfo, peering.answered(osd) {
-            peering.note(info, of: osd)
-            noteLeases(leases)
+            peering.record(info, of: osd)
+            recordLeases(leases)
             if peering.awaiting.isEmpty { infosComplete() }
         } else if isActivated, !acting.contains(osd), !up.contains(osd) {
             // A stray repeats its notify every second, so only a change matters. If it has nothing, unfound objects no
             // longer wait for it.
-            if peering.note(info, of: osd) { retryUnfound() }
+            if peering.record(info, of: osd) { retryUnfound() }
             strayAppeared(osd)
         }
     }
@@ -125,8 +125,8 @@ extension PlacementGroup {
 
     /// True if a member's copy is complete, has no missing objects, and has the authoritative history.
     private func matchesAuthority(_ osd: OSDID, _ authority: OSDID) -> Bool {
-        guard let theirs = peering.infos[osd], let best = peering.infos[authority] else { return false }
-        return theirs.isComplete && theirs.missingCount == 0 && theirs.lastUpdate == best.lastUpdate
+        guard let remote = peering.infos[osd], let best = peering.infos[authority] else { return false }
+        return remote.isComplete && remote.missingCount == 0 && remote.lastUpdate == best.lastUpdate
     }
 
     func receivedLog(_ info: PGInfo, _ entries: [LogEntry], _ missing: [MissingObject], from osd: OSDID) {
@@ -135,13 +135,13 @@ extension PlacementGroup {
         guard ordered, entries.first.map({ $0.version > info.logTail }) ?? true,
             (entries.last?.version ?? info.logTail) == info.lastUpdate
         else { return }
-        let lacking = Dictionary(missing.map { ($0.object, $0) }, uniquingKeysWith: { $1 })
+        let missingItems = Dictionary(missing.map { ($0.object, $0) }, uniquingKeysWith: { $1 })
         switch phase {
         case .gettingAuthority(let authority) where authority == osd:
-            peering.note((entries, lacking), of: osd)
+            peering.record((entries, missingItems), of: osd)
             authorityKnown(PGLog(tail: info.logTail, entries: entries))
         case .gettingLogs:
-            peering.note((entries, lacking), of: osd)
+            peering.record((entries, missingItems), of: osd)
             if peering.awaiting.isEmpty { membersKnown() }
         default:
             break

@@ -29,24 +29,23 @@ extension PlacementGroup {
         for part in parts where part.info.isEmpty || part.info.cutAt < epoch {
             part.initializeAsChild(of: self, pool, at: epoch)
         }
-        cut(to: pool, at: epoch)
+        shrink(to: pool, at: epoch)
     }
 
     /// Initializes this child PG from its part of the parent, `whole`.
     private func initializeAsChild(of whole: PlacementGroup, _ pool: Pool, at epoch: Epoch) {
         func isOwn(_ object: ObjectID) -> Bool { pool.group(ofHash: object.hash) == id }
         copy = whole.copy.part(of: id, at: epoch, where: isOwn)
-        scrub = Scrub()
-        damage = whole.damage.part(of: id, where: isOwn)
-        trimming.trimmed = whole.trimming.trimmed
+        scrubber.reset(to: whole.damage.part(of: id, where: isOwn))
+        trimmer.reset(to: whole.trimmer.trimmed)
         var keys = [PGKeys.entry(info), PGKeys.entry(range), PGKeys.entry(damage.record)]
-        keys += trimming.trimmed.runs.map { PGKeys.trimmed($0) }
+        keys += trimmer.trimmed.runs.map { PGKeys.trimmed($0) }
         keys += log.trimmed.map { PGKeys.entry($0) } + log.entries.map { PGKeys.entry($0) }
         keys += missing.values.map { PGKeys.entry($0) } + damage.entries
         // What an interrupted attempt left behind must not be mixed with the new keys.
-        commit(Transaction([.removeGroupKeys(id, from: PGKeys.info, to: PGKeys.inconsistentEnd)]), .note)
+        commit(Transaction([.removeGroupKeys(id, from: PGKeys.info, to: PGKeys.inconsistentEnd)]), .unawaited)
         addToIndex(whole.index.lazy.filter { isOwn($0.clone) }.map(\.key))
-        commit(Transaction([.setGroupKeys(id, entries: keys)]), .note)
+        commit(Transaction([.setGroupKeys(id, entries: keys)]), .unawaited)
     }
 
     /// Adds a part of another PG's snapshot index, in pieces that fit a transaction. These keys have no meaning
@@ -54,7 +53,8 @@ extension PlacementGroup {
     func addToIndex(_ keys: some Sequence<Bytes>) {
         var rest = keys.map { KeyValue($0, .empty) }[...]
         while !rest.isEmpty {
-            commit(Transaction([.setGroupKeys(id, entries: Array(rest.prefix(PGLimits.keysPerTransaction)))]), .note)
+            commit(
+                Transaction([.setGroupKeys(id, entries: Array(rest.prefix(PGLimits.keysPerTransaction)))]), .unawaited)
             rest = rest.dropFirst(PGLimits.keysPerTransaction)
         }
     }
@@ -75,7 +75,7 @@ extension PlacementGroup {
     }
 
     /// Drops everything that the child PGs have taken over.
-    private func cut(to pool: Pool, at epoch: Epoch) {
+    private func shrink(to pool: Pool, at epoch: Epoch) {
         func isOwn(_ object: ObjectID) -> Bool { pool.group(ofHash: object.hash) == id }
         var steps: [Transaction.Operation] = []
         func remove(_ key: Bytes) { steps.append(PGKeys.removal(of: key, in: id)) }
@@ -83,11 +83,11 @@ extension PlacementGroup {
         for object in damage.objects.keys.sorted() where !isOwn(object) { remove(PGKeys.inconsistent(object)) }
         steps += removals(fromIndex: index.map { ($0.key, isOwn($0.clone)) })
         let foreign = log.entries.filter { !isOwn($0.object) }
-        copy.cut(at: epoch, where: isOwn)
-        damage.cut(where: isOwn)
+        copy.shrink(at: epoch, where: isOwn)
+        scrubber.split(keeping: isOwn)
         var keys = foreign.map { PGKeys.entry($0.asNoOp) }
         keys += [PGKeys.entry(info), PGKeys.entry(ObjectRange(of: id, in: pool))]
         steps.append(.setGroupKeys(id, entries: keys))
-        commit(Transaction(steps), .note)
+        commit(Transaction(steps), .unawaited)
     }
 }

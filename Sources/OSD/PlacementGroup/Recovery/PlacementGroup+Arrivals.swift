@@ -58,9 +58,9 @@ extension PlacementGroup {
         part.attributes.allSatisfy { attribute in
             switch attribute.name {
             case ObjectInfo.attribute: (try? ObjectInfo(decoding: attribute.value)) != nil
-            case Self.snapshotsAttribute where part.object.snap == .head:
+            case Name.snapshotsAttribute where part.object.snap == .head:
                 (try? SnapSet(decoding: attribute.value)) != nil
-            case Self.snapshotsAttribute: (try? CloneRecord(decoding: attribute.value)) != nil
+            case Name.snapshotsAttribute: (try? CloneRecord(decoding: attribute.value)) != nil
             case ObjectLayout.attribute where isErasureCoded:
                 (try? ObjectLayout.Summary(decoding: attribute.value)) != nil
             default: true
@@ -100,11 +100,11 @@ extension PlacementGroup {
         return host.spaceNeeded(toWrite: plan.units, of: replacedHead(by: part) ?? part.object)
     }
 
-    /// An incomplete copy takes nothing from the reserve, and accepts objects beyond its backfill position only while it
-    /// may be backfilled.
+    /// An incomplete copy takes nothing from the reserve, and accepts objects beyond its backfill position only while
+    /// it may be backfilled.
     private func mayTake(_ space: Int, for part: ObjectPart) -> Bool {
         let usesReserve = part.plan?.rights.contains(.reserve) ?? true
-        if space > 0, !usesReserve, declinesOverlay(of: part.object) { return false }
+        if space > 0, !usesReserve, erasure?.declinesOverlay(of: part.object) == true { return false }
         guard !info.isComplete, space > 0 else {
             return host.mayRecover(space, usingReserve: usesReserve)
         }

@@ -9,33 +9,33 @@ extension PlacementGroup {
         var cursor: ObjectID?
         if case .upTo(let object)? = members[target]?.position { cursor = object }
         backfills.begin(after: cursor)
-        host.requestReservation(.filling, for: slot)
+        host.requestReservation(.backfilling, for: slot)
     }
 
     /// The OSD grants this PG a reservation of this kind.
     public func reservationGranted(_ kind: ReservationKind) {
         switch kind {
-        case .scrubbing, .beingScrubbed: scrubReservationGranted(kind)
+        case .scrubbing, .beingScrubbed: scrubber.scrubReservationGranted(kind)
         case .removing: continueRemoval()
-        case .filling:
+        case .backfilling:
             guard isActivated, let backfill = backfills.current, backfill.stage == .waitingHere else {
-                return host.releaseReservation(.filling, for: slot)
+                return host.releaseReservation(.backfilling, for: slot)
             }
             guard mayBeginBackfill else {
                 // Release the reservation for other PGs. This PG requests another when backfill is allowed again.
                 backfills.withdraw()
-                return host.releaseReservation(.filling, for: slot)
+                return host.releaseReservation(.backfilling, for: slot)
             }
             backfills.reservationGranted()
             send(.reserve, to: backfill.target)
-        case .beingFilled:
+        case .beingBackfilled:
             guard case .replica = phase, let primary else {
-                return host.releaseReservation(.beingFilled, for: slot)
+                return host.releaseReservation(.beingBackfilled, for: slot)
             }
-            let hasRoom = mayBeBackfilled
-            if !hasRoom { backfills.refuse() }
-            send(.reserved(hasRoom), to: primary)
-            if !hasRoom { host.releaseReservation(.beingFilled, for: slot) }
+            let canAccept = mayBeBackfilled
+            if !canAccept { backfills.refuse() }
+            send(.reserved(canAccept), to: primary)
+            if !canAccept { host.releaseReservation(.beingBackfilled, for: slot) }
         }
     }
 
@@ -57,12 +57,12 @@ extension PlacementGroup {
     }
 
     /// Removes the objects that the backfill would remove or replace. They may be why the member has no space for it.
-    private func prune(_ theirs: [ObjectVersion], more: Bool, after: ObjectID?, on osd: OSDID) {
-        if let first = theirs.first, let after, first.object <= after { return }
-        let outdated = theirs.filter { entry in
+    private func prune(_ remote: [ObjectVersion], more: Bool, after: ObjectID?, on osd: OSDID) {
+        if let first = remote.first, let after, first.object <= after { return }
+        let outdated = remote.filter { entry in
             guard !isMissingOnAnyMember(entry.object), !isWritten(entry.object) else { return false }
-            let present = version(of: entry.object)
-            // An older version is the last resort while the present one has a single copy.
+            let present = store.version(of: entry.object)
+            // Keep an outdated version while the current one has only one copy.
             return present == .zero
                 || present != entry.version && copyCount(of: entry.object) >= 2 && damage.objects[entry.object] == nil
         }
@@ -70,7 +70,7 @@ extension PlacementGroup {
             host.occurred(.prunedOutdated)
             send(.push(ObjectPart(object: entry.object, version: .zero, exists: false, size: 0)), to: osd)
         }
-        backfills.pruned(through: theirs.last?.object, keeping: theirs.count - outdated.count)
+        backfills.pruned(through: remote.last?.object, keeping: remote.count - outdated.count)
         more ? scanForPruning() : postponeBackfill()
     }
 
@@ -78,7 +78,7 @@ extension PlacementGroup {
     /// OSD's other PGs wait for it.
     private func postponeBackfill() {
         backfills.deferUntilSpace()
-        host.releaseReservation(.filling, for: slot)
+        host.releaseReservation(.backfilling, for: slot)
         // If only full targets are left, the members that are already backfilled start serving without them.
         if backfills.areAllFull,
             members.contains(where: { $0.isComplete && !acting.contains($0.osd) })
@@ -94,7 +94,7 @@ extension PlacementGroup {
         guard let backfill = backfills.current(of: osd, at: .running),
             backfill.pending.contains(where: { recovery.lacksSpace(for: $0, on: osd) }), !recovery.sends(to: osd)
         else { return }
-        recovery.forget(unlessLacking: backfill.pending)
+        recovery.forget(unlessMissing: backfill.pending)
         // When backfill resumes, it rescans the current window.
         backfills.pause()
         send(.reserve, to: osd)
@@ -145,33 +145,33 @@ extension PlacementGroup {
             objects += clones
             if clones.count < rest.count || rest.count < Int(limit) { break }
         }
-        return (objects.map { ObjectVersion($0, version(of: $0)) }, more)
+        return (objects.map { ObjectVersion($0, store.version(of: $0)) }, more)
     }
 
-    func answerScan(after: ObjectID?, limit: UInt32, to osd: OSDID) {
+    func replyToScan(after: ObjectID?, limit: UInt32, to osd: OSDID) {
         guard phase == .replica(activated: true) else { return }
         let (objects, more) = localObjects(after: after, limit: max(1, limit))
         send(.scanned(objects, more: more), to: osd)
     }
 
-    func receivedScan(_ theirs: [ObjectVersion], more: Bool, from osd: OSDID) {
+    func receivedScan(_ remote: [ObjectVersion], more: Bool, from osd: OSDID) {
         if let backfill = backfills.current, backfill.target == osd, case .pruning(let after) = backfill.stage {
-            return prune(theirs, more: more, after: after, on: osd)
+            return prune(remote, more: more, after: after, on: osd)
         }
         guard isActivated, let before = backfills.current(of: osd, at: .running), !before.isOpen,
             // Ignore a reply to the scan of an older window.
-            theirs.first.map({ first in before.cursor.map { first.object > $0 } ?? true }) ?? true
+            remote.first.map({ first in before.cursor.map { first.object > $0 } ?? true }) ?? true
         else { return }
-        let (mine, mineMore) = localObjects(after: before.cursor, limit: host.tuning.scan)
+        let (local, hasMoreLocal) = localObjects(after: before.cursor, limit: host.tuning.scan)
         // An object's absence from a list is meaningful only within the range that both lists cover.
-        let ends = [more ? theirs.last?.object : nil, mineMore ? mine.last?.object : nil].compactMap { $0 }
+        let ends = [more ? remote.last?.object : nil, hasMoreLocal ? local.last?.object : nil].compactMap { $0 }
         let boundary = ends.min()?.head
         backfills.openWindow(through: boundary)
         func window(_ list: [ObjectVersion]) -> [ObjectID: Version] {
             let within = list.filter { entry in boundary.map { entry.object <= $0 } ?? true }
             return Dictionary(within.map { ($0.object, $0.version) }, uniquingKeysWith: { $1 })
         }
-        let (right, old) = (window(mine), window(theirs))
+        let (right, old) = (window(local), window(remote))
         // If this copy lacks an object, its version on disk is wrong, so a member with the same version may be wrong
         // too.
         let lacked = missing.keys.filter { backfills.current?.reaches($0) == true }
@@ -203,16 +203,16 @@ extension PlacementGroup {
             // data of its log-only writes.
             if writes.contains(where: { $0.loggedOnly.contains(target) }) { return }
         }
-        let lacking = missingObjects(in: backfill)
-        for missing in lacking { members[index].markMissing(missing) }
-        recovery.markMissing(unavailable: lacking.map(\.object))
+        let missingItems = missingObjects(in: backfill)
+        for missing in missingItems { members[index].markMissing(missing) }
+        recovery.markMissing(unavailable: missingItems.map(\.object))
         backfills.closeWindow()
         if let boundary = backfill.boundary {
             setPosition(of: target, .upTo(boundary))
-            send(.backfillProgress(boundary, lacking: lacking), to: target)
+            send(.backfillProgress(boundary, lacking: missingItems), to: target)
             scanForBackfill()
         } else {
-            send(.backfilled(lacking: lacking), to: target)
+            send(.backfilled(lacking: missingItems), to: target)
         }
     }
 
@@ -235,12 +235,12 @@ extension PlacementGroup {
     /// Resumes writes that waited because a member lacks their objects: its backfill is no longer about to end, or it
     /// is full.
     func wakeWriters(without osd: OSDID) {
-        let lacking = members[osd]?.missing.keys.sorted() ?? []
-        for object in lacking { wake(object.head) }
+        let missingItems = members[osd]?.missing.keys.sorted() ?? []
+        for object in missingItems { wake(object.head) }
     }
 
     private func setPosition(of osd: OSDID, _ position: BackfillPosition) {
-        if let index = members.index(of: osd) { members[index].fill(to: position) }
+        if let index = members.index(of: osd) { members[index].advanceBackfill(to: position) }
     }
 
     func backfillStored(by osd: OSDID) {
@@ -248,7 +248,7 @@ extension PlacementGroup {
         host.occurred(.backfillFinished)
         setPosition(of: osd, .complete)
         backfills.finish()
-        host.releaseReservation(.filling, for: slot)
+        host.releaseReservation(.backfilling, for: slot)
         wakeWriters(without: osd)
         // Unfound objects or full members can keep recovery from ending, and only its end would choose the acting set
         // again.
@@ -264,20 +264,22 @@ extension PlacementGroup {
     /// have had space.
     var mayBeBackfilled: Bool { host.acceptsBackfill || (!mayServe && backfills.wasRefused && !host.isFull) }
 
-    /// Records that this copy is valid up to an object, except for the objects in `lacking`.
-    func recordBackfillProgress(_ object: ObjectID, lacking: [MissingObject]) {
-        guard phase == .replica(activated: true), !info.isComplete, lacking.allSatisfy(mayBeMissing) else { return }
-        guard !lacking.isEmpty || !info.lastBackfill.covers(object) else { return }
+    /// Records that this copy is valid up to an object, except for the objects in `missingItems`.
+    func recordBackfillProgress(_ object: ObjectID, except missingItems: [MissingObject]) {
+        guard phase == .replica(activated: true), !info.isComplete, missingItems.allSatisfy(mayBeMissing) else {
+            return
+        }
+        guard !missingItems.isEmpty || !info.lastBackfill.covers(object) else { return }
         let position = info.lastBackfill.covers(object) ? info.lastBackfill : .upTo(object)
-        commit(Transaction([copy.fill(to: position, lacking: lacking)]), .note)
+        commit(Transaction([copy.advanceBackfill(to: position, except: missingItems)]), .unawaited)
     }
 
-    /// Marks this copy complete: it has every object except those in `lacking`.
-    func completeBackfill(lacking: [MissingObject], primary: OSDID) {
-        guard phase == .replica(activated: true), lacking.allSatisfy(mayBeMissing) else { return }
-        host.releaseReservation(.beingFilled, for: slot)
+    /// Marks this copy complete: it has every object except those in `missingItems`.
+    func completeBackfill(except missingItems: [MissingObject], primary: OSDID) {
+        guard phase == .replica(activated: true), missingItems.allSatisfy(mayBeMissing) else { return }
+        host.releaseReservation(.beingBackfilled, for: slot)
         commit(
-            Transaction([copy.fill(to: .complete, lacking: lacking)]),
+            Transaction([copy.advanceBackfill(to: .complete, except: missingItems)]),
             .backfillStored(interval: interval, primary: primary))
     }
 }

@@ -4,9 +4,6 @@ import Wire
 
 /// Members that have no space for the objects that they lack.
 extension PlacementGroup {
-    /// Bytes for the overlay of one object, and for the shard whose refusal has stopped a rebuild.
-    private static var overlayMargin: Int { 8 << 20 }
-
     /// A member has no space for an object that it lacks. The others get the object; this member is asked again from
     /// time to time.
     func pushRefused(_ key: PushKey) {
@@ -42,28 +39,14 @@ extension PlacementGroup {
         guard host.flags.level.supports(.primaryHandover) else { return nil }
         return members.first {
             $0.osd != me && acting.contains($0.osd) && $0.isComplete && $0.missing.isEmpty
-                && !keeperState.awaitingSpace.contains($0.osd)
+                && erasure?.isAwaitingSpace($0.osd) != true
         }?.osd
     }
 
-    /// True while the primary of an erasure-coded PG must not hand over to the first keeper. That keeper may get no space
-    /// for its shards, and only a replica can be left without the overlays of these objects.
+    /// True while the primary of an erasure-coded PG must not hand over to the first shard holder. That OSD may run out
+    /// of space for its shards. It must then refuse overlays, which only a replica can do.
     var awaitsShardsToHandOver: Bool {
-        isErasureCoded && !audit.isComplete && host.flags.level.supports(.primaryHandover)
-    }
-
-    /// True if this replica should be left without new data of the object. It lacks its shard, and has no space for a rebuild.
-    /// No fold could free the overlay here, so it would grow until this OSD stops the writes of all its PGs.
-    func declinesOverlay(of object: ObjectID) -> Bool {
-        guard isErasureCoded, !isPrimary, isAlmostFull, acting.count(where: { $0 != me }) >= copiesNeeded,
-            let position = keepers.firstIndex(of: me), let base = summary(of: object.head)?.base
-        else { return false }
-        return host.size(of: ShardID(object.head, base, position: position).stored) == nil
-    }
-
-    /// True from a little before rebuilds stop. On a small OSD, they stop only a few MiB before it is full.
-    private var isAlmostFull: Bool {
-        !host.acceptsBackfill || !host.mayRecover(Self.overlayMargin, usingReserve: false)
+        erasure?.hasAllShards == false && host.flags.level.supports(.primaryHandover)
     }
 
     /// True if too few members have the object, and no other has space for it.
@@ -77,7 +60,7 @@ extension PlacementGroup {
         guard recovery.lacksSpace, host.flags.level.supports(.deltaTransfers), hasEnoughCopies(object),
             missing[object.head] == nil, host.size(of: object) ?? 0 > 0
         else { return false }
-        return snapSet(of: object.head).clones.contains {
+        return store.snapSet(of: object.head).clones.contains {
             $0 < object.snap && recovery.lacksSpace(for: object.at($0), on: osd)
         }
     }

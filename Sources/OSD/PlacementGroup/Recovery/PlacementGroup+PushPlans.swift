@@ -19,14 +19,14 @@ extension PlacementGroup {
         guard recovery.mayUseBase(for: object) else { return options }
         let head = object.head
         let clones =
-            missing[head] == nil ? snapSet(of: head).clones : host.versions(of: head, in: range).map(\.snap)
+            missing[head] == nil ? store.snapSet(of: head).clones : host.versions(of: head, in: range).map(\.snap)
         // A member has newer clones if only this one has changed, as when a snapshot is removed.
         let nearest = clones.filter { $0 < object.snap }.reversed() + clones.filter { $0 > object.snap && $0 != .head }
         let usable = nearest.lazy.map(head.at).filter { [self] clone in
             missing[clone] == nil && has(clone, on: osd) && damage.objects[clone] == nil
         }
         options.clones = usable.prefix(PGLimits.baseCandidates).map {
-            PushBase(snap: $0.snap, version: version(of: $0))
+            PushBase(snap: $0.snap, version: store.version(of: $0))
         }
         options.outdated = outdatedBase(for: object, on: osd)
         return options
@@ -36,12 +36,12 @@ extension PlacementGroup {
         members[osd].map { !$0.isMissing(object) && isBackfilled($0, upTo: object) } ?? false
     }
 
-    /// The member's outdated copy of the object. For a new clone, its outdated head, which the clone then replaces. That
-    /// head may be the last resort unless two members have the present one. But on a full member, the new head would
-    /// replace it, and the clone would find no space.
+    /// The member's outdated copy of the object. For a new clone, its outdated head, which the clone then replaces. The
+    /// outdated head is used only if two members have the current one, or if the member is too full to store the clone
+    /// otherwise.
     private func outdatedBase(for object: ObjectID, on osd: OSDID) -> (base: PushBase, changed: [Range<UInt64>])? {
-        let lacking = osd == me ? missing : members[osd]?.missing ?? [:]
-        guard let outdated = [object, object.head].compactMap({ lacking[$0] }).first(where: { $0.have != .zero }),
+        let missingItems = osd == me ? missing : members[osd]?.missing ?? [:]
+        guard let outdated = [object, object.head].compactMap({ missingItems[$0] }).first(where: { $0.have != .zero }),
             outdated.object == object || copyCount(of: object.head) >= 2
                 || (osd == me ? host.isFull : members[osd]?.isFull == true)
         else { return nil }
@@ -56,10 +56,11 @@ extension PlacementGroup {
             return
         }
         host.occurred(.baseRefused)
-        if let index = members.index(of: osd), var lacking = members[index].missing[base], lacking.have != .zero {
+        if let index = members.index(of: osd), var missingItem = members[index].missing[base], missingItem.have != .zero
+        {
             // An earlier push has begun to replace that copy.
-            lacking.have = .zero
-            members[index].markMissing(lacking)
+            missingItem.have = .zero
+            members[index].markMissing(missingItem)
         } else {
             recovery.avoidBases(for: object)
         }
@@ -75,7 +76,7 @@ extension PlacementGroup {
         func cost(_ ranges: RangeSet<UInt64>) -> Int { ranges.intersection(stored).ranges.reduce(0) { $0 + $1.count } }
         var best: (base: PushBase?, ranges: RangeSet<UInt64>) = (nil, stored)
         let clones = options.clones.filter { clone in
-            missing[object.at(clone.snap)] == nil && version(of: object.at(clone.snap)) == clone.version
+            missing[object.at(clone.snap)] == nil && store.version(of: object.at(clone.snap)) == clone.version
         }
         if let delta = host.delta(of: object, fromClosestOf: clones.map { object.at($0.snap) }) {
             best = (clones.first { $0.snap == delta.base.snap }, RangeSet(delta.differences))

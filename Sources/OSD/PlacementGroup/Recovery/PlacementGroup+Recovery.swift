@@ -5,9 +5,9 @@ import Wire
 
 extension PlacementGroup {
     func startRecovery() {
-        var lacking = Set(copy.missing.keys)
-        for member in members where member.osd != me { lacking.formUnion(member.missing.keys) }
-        recovery = Recovery(of: lacking)
+        var missingItems = Set(copy.missing.keys)
+        for member in members where member.osd != me { missingItems.formUnion(member.missing.keys) }
+        recovery = Recovery(of: missingItems)
         backfills = Backfills(of: members.filter { !$0.isComplete }.map(\.osd))
         for member in members where !member.isComplete {
             host.occurred(member.position == .nothing ? .backfillStarted : .backfillResumed)
@@ -19,20 +19,20 @@ extension PlacementGroup {
     /// Ends all recovery in progress, because the interval ends.
     func cancelRecovery() {
         for _ in 0..<recovery.counted { host.endRecovery() }
-        host.releaseReservation(.filling, for: slot)
+        host.releaseReservation(.backfilling, for: slot)
         recovery = Recovery()
         backfills = Backfills()
         transfers = Transfers()
         missedChanges = MissedChanges()
         unfoundResolution = nil
-        if isErasureCoded { cancelShardWork() }
+        erasure?.cancel()
     }
 
     /// Continues recovery when the OSD has a free recovery slot.
     public func recoveryMayResume() {
         continueRecovery()
-        if isErasureCoded { continueShardJobs() }
-        continueTrimming()
+        erasure?.recoveryMayResume()
+        trimmer.continueTrimming()
     }
 
     func continueRecovery() {
@@ -108,7 +108,8 @@ extension PlacementGroup {
             || members.contains { $0.isMissing(object) && !$0.mayMissAnotherWrite }
     }
 
-    /// True when a request only writes data to an existing object: such data can be sent again. Writes to a layout do more.
+    /// True when a request only writes data to an existing object: such data can be sent again. Never true in an
+    /// erasure-coded pool, where a write also changes the layout.
     private func isPlainDataWrite(_ request: OperationRequest) -> Bool {
         let isData = request.steps.allSatisfy { step in
             switch step {
@@ -117,7 +118,7 @@ extension PlacementGroup {
             }
         }
         return isData && !isErasureCoded
-            && (request.context.isNone || request.context.sequence <= snapSet(of: request.object).sequence)
+            && (request.context.isNone || request.context.sequence <= store.snapSet(of: request.object).sequence)
     }
 
     /// How many members of the acting set must have the data of a write: as many as the PG needs to serve, and at least
@@ -141,20 +142,20 @@ extension PlacementGroup {
     }
 
     /// True while requests may have to wait for objects that are being recovered or compared.
-    var mayBlock: Bool { recovery.isWorking || scrub.isBlocking }
+    var mayBlock: Bool { recovery.isWorking || scrubber.isBlocking }
 
     /// True when a request must wait until its object, or the version of it that it needs, is recovered or compared.
     func isBlocked(_ request: OperationRequest) -> Bool {
-        if scrub.isBlocking, isBlockedByScrub(request) { return true }
+        if scrubber.isBlocking, isBlockedByScrub(request) { return true }
         return recovery.isWorking && blockingObject(request) != nil
     }
 
     private func isBlockedByScrub(_ request: OperationRequest) -> Bool {
-        if request.isWrite { return scrub.isBeingCompared(request.object) }
+        if request.isWrite { return scrubber.isBeingCompared(request.object) }
         // Finding the clone may wait for the disk.
-        guard !scrub.readErrorChecks.isEmpty else { return false }
-        if scrub.readErrorChecks[request.object] != nil { return true }
-        return clone(neededBy: request).map { scrub.readErrorChecks[$0] != nil } ?? false
+        guard scrubber.hasReadErrorChecks else { return false }
+        if scrubber.hasReadErrorCheck(of: request.object) { return true }
+        return clone(neededBy: request).map { scrubber.hasReadErrorCheck(of: $0) } ?? false
     }
 
     private func blockingObject(_ request: OperationRequest) -> ObjectID? {
@@ -203,33 +204,33 @@ extension PlacementGroup {
 
     /// Pulls an object that this member lacks, or pushes it to the members that lack it.
     private func recover(_ object: ObjectID, isCounted: Bool) {
-        recovery.noteStarted(object)
+        recovery.markStarted(object)
         if copy.missing[object] != nil, isWritten(object) {
             if recovery.delay(object, isCounted: isCounted) { host.endRecovery() }
             return
         }
-        if let lacking = copy.missing[object] {
+        if let missingItem = copy.missing[object] {
             guard let source = source(of: object) else {
                 host.occurred(.unfound)
                 if isCounted { host.endRecovery() }
                 notFound(object)
                 finishWindow()
                 queryPriorOSDs()
-                handOverToDamagedCopy(of: object)
-                guard !hasUnreportedWitness(lacking), restoreOwnCopy(of: object) else { return }
+                salvager.handOverToDamagedCopy(of: object)
+                guard !hasUnreportedWitness(missingItem), restoreOwnCopy(of: object) else { return }
                 if !needsPush(object) {
                     // This is the only copy, or what is left of it.
                     recovery.acceptOwnCopy(of: object)
                     // Inspect it now: otherwise it might not be read for months, while the health status reports no
                     // problem.
-                    _ = beginReadErrorCheck(object)
+                    _ = scrubber.beginReadErrorCheck(object)
                 }
                 return wake(object.head)
             }
             recovery.fetch(object, from: source, isCounted: isCounted, now: host.nowMilliseconds)
-            let isOnlyCopy = lacking.have != .zero && !isHeld(object, besides: source)
+            let isOnlyCopy = missingItem.have != .zero && !isHeld(object, besides: source)
             let options = pushOptions(for: object, to: me)
-            return send(.pull(object, need: lacking.need, isOnlyCopy: isOnlyCopy, options: options), to: source)
+            return send(.pull(object, need: missingItem.need, isOnlyCopy: isOnlyCopy, options: options), to: source)
         }
         let targets = members.filter { member in
             member.osd != me && (member.isMissing(object) || backfills.isPending(object, on: member.osd))
@@ -277,8 +278,8 @@ extension PlacementGroup {
     }
 
     /// True while a member of an interval that may have written this version has not answered.
-    private func hasUnreportedWitness(_ lacking: MissingObject) -> Bool {
-        intervals.past.contains { $0.last >= lacking.need.epoch && !unreportedMembers(in: $0).isEmpty }
+    private func hasUnreportedWitness(_ missingItem: MissingObject) -> Bool {
+        intervals.past.contains { $0.last >= missingItem.need.epoch && !unreportedMembers(in: $0).isEmpty }
     }
 
     /// True when another member does not have the object, but should.
@@ -314,7 +315,7 @@ extension PlacementGroup {
     func pullStored(_ object: ObjectID, _ version: Version) {
         guard isActivated, recovery.inProgress[object]?.source != nil, copy.missing[object] == nil else { return }
         host.recovered(bytes: host.size(of: object) ?? 0)
-        copyReplaced(object, on: me)
+        scrubber.copyReplaced(object, on: me)
         recovery.spaceFound(on: me)
         wake(object.head)
         objectDone(object)
@@ -340,12 +341,12 @@ extension PlacementGroup {
     func pushStored(_ object: ObjectID, _ version: Version, by osd: OSDID) {
         // The ack may belong to a push from before the session was lost, while another push is in progress.
         guard isActivated, transfers[PushKey(target: osd, object: object)] == nil,
-            version == self.version(of: object), recovery.endSending(object, to: osd)
+            version == self.store.version(of: object), recovery.endSending(object, to: osd)
         else { return }
         if let index = members.index(of: osd) { members[index].have(object) }
         let size = host.size(of: object) ?? 0
         host.recovered(bytes: size)
-        copyReplaced(object, on: osd)
+        scrubber.copyReplaced(object, on: osd)
         backfills.have(object, on: osd)
         // Members accept an object without data even if they are full.
         if size > 0 { recovery.spaceFound(on: osd) }
@@ -365,7 +366,7 @@ extension PlacementGroup {
             return continueRecovery()
         }
         if work.isCounted { host.endRecovery() }
-        if !beginReadErrorCheck(object) {
+        if !scrubber.beginReadErrorCheck(object) {
             host.occurred(.unfound)
             notFound(object)
             finishWindow()
@@ -422,7 +423,7 @@ extension PlacementGroup {
             members.allSatisfy { $0.withheld == nil }, "PG \(id) withholds writes from whole members: \(summary)")
         recovery.finish()
         missedChanges = MissedChanges()
-        if isErasureCoded { audit.objectsSettled() }
+        erasure?.copiesRecovered()
         startCounting()
         rechooseActingSet()
         if isClean { becomeClean() }
@@ -433,10 +434,10 @@ extension PlacementGroup {
         var infos = peering.infos.filter { osd, _ in host.isUp(osd) && !acting.contains(osd) && !up.contains(osd)
         }
         for member in members {
-            var theirs = info
-            theirs.lastBackfill = member.position
-            if member.osd != me { theirs.missingCount = UInt32(member.missing.count) }
-            infos[member.osd] = theirs
+            var remote = info
+            remote.lastBackfill = member.position
+            if member.osd != me { remote.missingCount = UInt32(member.missing.count) }
+            infos[member.osd] = remote
         }
         var interval = intervals.current
         interval.primary = leader ?? me

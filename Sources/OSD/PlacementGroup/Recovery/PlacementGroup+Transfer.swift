@@ -25,7 +25,7 @@ extension PlacementGroup {
     /// exist. With `isOnlyCopy`, it sends nothing before it has read all that it sends, because the target's older
     /// version may be all that is left.
     func startPush(of object: ObjectID, at need: Version?, isOnlyCopy: Bool, options: PushOptions?, to target: OSDID) {
-        let version = version(of: object)
+        let version = store.version(of: object)
         if let need, need != version || missing[object] != nil {
             send(.cannotPush(object, need: need), to: target)
             return
@@ -99,7 +99,7 @@ extension PlacementGroup {
             awaitWrites(key, push)
             return false
         }
-        push.lock(at: version(of: key.object))
+        push.lock(at: store.version(of: key.object))
         if push.version == .zero {
             transfers.end(key)
             send(.push(ObjectPart(object: key.object, version: .zero, exists: false, size: 0)), to: key.target)
@@ -231,7 +231,7 @@ extension PlacementGroup {
 
     /// A pause is over.
     public func pauseEnded(_ number: UInt32) {
-        if let resume = audit.pauses.removeValue(forKey: number) { return resume() }
+        if let erasure, erasure.pauseEnded(number) { return }
         guard let work = transfers.endPause(number) else { return }
         switch work {
         case .scrub: scrubMayResume()

@@ -58,7 +58,8 @@ extension PlacementGroup {
 
     /// Unfound objects after `after`, in storage order.
     func listUnfound(after: ObjectID?) -> UnfoundListing {
-        let listed = recovery.unfound.all.union(versionsWithoutBase + salvage.partlyReadable).filter { object in
+        let listed = recovery.unfound.all.union((erasure?.versionsWithoutBase ?? []) + salvager.partlyReadable).filter {
+            object in
             after.map { object > $0 } ?? true
         }
         var (objects, spans) = ([UnfoundObject](), 0)
@@ -71,16 +72,17 @@ extension PlacementGroup {
 
     private func describeUnfound(_ object: ObjectID) -> UnfoundObject {
         let need = needed(object)
-        if let loss = salvage.losses[object], !loss.isTotal {
+        if let loss = salvager.loss(of: object), !loss.isTotal {
             var found = UnfoundObject(
-                object: object, need: need, have: need, holder: me, holders: absentHolders(ofBlocksOf: object))
+                object: object, need: need, have: need, holder: me, holders: salvager.absentHolders(ofBlocksOf: object))
             found.unreadable = loss.ranges.ranges.map { BlockSpan(touching: $0) }
             return found
         }
         guard recovery.unfound.all.contains(object) else {
-            // Without a holder, the client knows that the result is still to come.
-            let holder = salvage.awaitsSearch(object) ? OSDID.none : me
-            return UnfoundObject(object: object, need: need, have: .zero, holder: holder, holders: absentKeepers)
+            // A holder of `.none` tells the client that the search is still running.
+            let holder = erasure?.awaitsSearch(object) == true ? OSDID.none : me
+            return UnfoundObject(
+                object: object, need: need, have: .zero, holder: holder, holders: erasure?.downShardHolders ?? [])
         }
         // A member that has failed to send the needed version may still read a part of it.
         let damaged = members.first { $0.osd != me && $0.isComplete && $0.has(object) }
@@ -90,12 +92,14 @@ extension PlacementGroup {
             object: object, need: need, have: have, holder: holder, holders: absentHolders(since: need.epoch))
     }
 
-    func needed(_ object: ObjectID) -> Version { missing[object]?.need ?? version(of: object) }
+    func needed(_ object: ObjectID) -> Version { missing[object]?.need ?? store.version(of: object) }
 
     /// The version of an unfound object in this copy: an older one, none, or the needed one if it cannot be read.
     private func localVersion(of object: ObjectID) -> Version {
-        let version = version(of: object)
-        guard let lacking = missing[object], version != lacking.need, version != lacking.have else { return version }
+        let version = store.version(of: object)
+        guard let missingItem = missing[object], version != missingItem.need, version != missingItem.have else {
+            return version
+        }
         return .zero
     }
 
@@ -132,7 +136,7 @@ extension PlacementGroup {
             unfoundResolution?.repeated(on: client)
             return
         }
-        func tell(_ answer: UnfoundAnswer) { self.sendUnfoundAnswer(answer, request.id, client) }
+        func tell(_ result: UnfoundAnswer) { self.sendUnfoundReply(result, request.id, client) }
         guard phase == .active, !isPausedForMerge else {
             let statistics = statistics
             return tell(.idle(statistics.state, waitingFor: statistics.waitingFor))
@@ -140,19 +144,19 @@ extension PlacementGroup {
         let lost = decision == .revert ? firstLost(of: recovery.unfound.all) : [:]
         let oldest = recovery.unfound.all.lazy.map { (lost[$0] ?? self.needed($0)).epoch }.min()
         var absent = oldest.map { absentHolders(since: $0) } ?? []
-        if !audit.unfound.isEmpty { absent += absentKeepers }
-        let salvaged = salvageableVersions
-        absent += salvaged.flatMap(absentHolders(ofBlocksOf:))
+        if let erasure, erasure.hasUnfoundBases { absent += erasure.downShardHolders }
+        let salvaged = salvager.salvageableVersions
+        absent += salvaged.flatMap(salvager.absentHolders(ofBlocksOf:))
         guard absent.isEmpty else { return tell(.awaits(Set(absent).sorted())) }
         guard unfoundResolution == nil, writes.count < PGLimits.writesInFlight / 2 else {
             let underway = unfoundResolution?.inProgress ?? 0
             return tell(.done(UnfoundCounts(left: UInt32(recovery.unfound.all.union(salvaged).count + underway))))
         }
         unfoundResolution = UnfoundResolution(decision, for: request.id, from: client)
-        let prepared = salvaged.filter { isPreparedForLoss($0) && !isInUse($0.head) }.sorted().prefix(
+        let prepared = salvaged.filter { salvager.isPreparedForLoss($0) && !isInUse($0.head) }.sorted().prefix(
             UnfoundLimits.batchSize)
         prepared.forEach(markBlocksLost)
-        let confirmed = confirmLosses(of: salvaged.subtracting(prepared))
+        let confirmed = salvager.confirmLosses(of: salvaged.subtracting(prepared))
         unfoundResolution?.add(confirmed)
         // A disk that failed to read an object a while ago may work again: an object is given up only if it was
         // searched for recently.
@@ -173,15 +177,15 @@ extension PlacementGroup {
                 markLost(versions.sorted(), of: head)
             }
         }
-        if isErasureCoded { giveUpVersionsWithoutBase(decision, except: salvaged) }
+        if let counts = erasure?.giveUpUnfound(decision, except: salvaged) { unfoundResolution?.add(counts) }
         endUnfoundResolution()
         continueRecovery()
     }
 
-    private func sendUnfoundAnswer(_ answer: UnfoundAnswer, _ request: RequestID, _ client: SessionID) {
+    private func sendUnfoundReply(_ result: UnfoundAnswer, _ request: RequestID, _ client: SessionID) {
         host.reply(
             OperationReply(
-                number: request.number, outcome: .done(errno: 0), version: info.lastUpdate, outputs: [answer.encoded]),
+                number: request.number, outcome: .done(errno: 0), version: info.lastUpdate, outputs: [result.encoded]),
             to: client)
     }
 
@@ -207,20 +211,22 @@ extension PlacementGroup {
     private func mayRevert(_ object: ObjectID, firstLost: Version?) -> Bool {
         guard let firstLost, newestAvailable(of: object).1 == me else { return false }
         // The base of an older version may have been dropped.
-        guard summary(of: object)?.base == nil else { return false }
+        guard store.summary(of: object)?.base == nil else { return false }
         if !hasOlder(object) {
-            guard version(of: object) == .zero, object.snap != .head || clones(of: object).isEmpty else { return false }
+            guard store.version(of: object) == .zero, object.snap != .head || clones(of: object).isEmpty else {
+                return false
+            }
         }
         // OSDs were asked only for the needed version, and may have one that came before it.
         return firstLost == needed(object)
-            || peering.infos.allSatisfy { osd, theirs in
-                theirs.lastUpdate < firstLost || peering.lostOSDs.contains(osd)
+            || peering.infos.allSatisfy { osd, remote in
+                remote.lastUpdate < firstLost || peering.lostOSDs.contains(osd)
                     || members[osd]?.position.covers(object) == true
             }
     }
 
     private func isInUse(_ head: ObjectID) -> Bool {
-        scrub.isBeingCompared(head) || requests.isInUse(head)
+        scrubber.isBeingCompared(head) || requests.isInUse(head)
     }
 
     /// The clones that this copy has of an object, oldest first.
@@ -239,7 +245,7 @@ extension PlacementGroup {
         var counts = UnfoundCounts(left: UInt32(lost.count - versions.count))
         defer { unfoundResolution?.add(counts) }
         guard !versions.isEmpty else { return }
-        forgetFindings(of: versions)
+        scrubber.forgetFindings(of: versions)
         for object in versions { markMissingOnFailedSources(object) }
         let known = Set(clones(of: head)).union(lost.map(\.snap)).subtracting([.head]).sorted()
         var removed: Set<SnapID> = []
@@ -262,33 +268,20 @@ extension PlacementGroup {
         }
         if versions.last == head {
             let isOlder = decision == .revert && hasOlder(head)
-            let exists = isOlder && !objectInfo(of: head).flags.contains(.isWhiteout)
+            let exists = isOlder && !store.objectInfo(of: head).flags.contains(.isWhiteout)
             // Without clones, no whiteout is needed.
             if exists || !clones(of: head).isEmpty { recreate(head) } else { remove(head) }
-            if !exists { disconnectWatches(of: head, errno: Errno.noEntry) }
+            if !exists { watches.disconnectWatches(of: head, errno: Errno.noEntry) }
             if isOlder { counts.reverted += 1 } else { counts.removed += 1 }
         }
     }
 
     /// Gives up the unreadable blocks of the only copy.
     private func markBlocksLost(of object: ObjectID) {
-        forgetFindings(of: [object])
+        scrubber.forgetFindings(of: [object])
         markMissingOnFailedSources(object)
-        salvage.losses[object] = nil
-        recreate(object, applying: salvage.prepared.removeValue(forKey: object)?.operations)
+        recreate(object, applying: salvager.takePreparedLoss(of: object))
         unfoundResolution?.add(UnfoundCounts(reverted: 1))
-    }
-
-    /// Removes objects that were given up from the list of inconsistent objects.
-    private func forgetFindings(of objects: some Collection<ObjectID>) {
-        for object in objects {
-            scrub.endRepair(of: object)
-            scrub.retryReads(of: object)
-        }
-        let listed = objects.filter { damage.objects[$0] != nil }
-        guard !listed.isEmpty else { return }
-        noteDamage([], forget: listed)
-        shareDamage()
     }
 
     /// Marks the object missing on members that could not send it. So none of them applies the following entries to the
@@ -297,9 +290,9 @@ extension PlacementGroup {
         for index in members.indices where members[index].osd != me && !members[index].isMissing(object) {
             let osd = members[index].osd
             if members[index].position.covers(object) {
-                let lacking = MissingObject(object: object, need: needed(object), have: .zero)
-                members[index].markMissing(lacking)
-                send(.scrub(.spoiled(lacking)), to: osd)
+                let missingItem = MissingObject(object: object, need: needed(object), have: .zero)
+                members[index].markMissing(missingItem)
+                send(.scrub(.spoiled(missingItem)), to: osd)
             } else {
                 backfills.markMissing(object, on: osd)
             }
@@ -336,26 +329,26 @@ extension PlacementGroup {
 
     /// Clears a clone's overlap, because it now follows a different older clone.
     func clearOverlap(_ clone: ObjectID) {
-        guard var record = record(of: clone), !record.overlap.isEmpty else { return }
+        guard var record = store.record(of: clone), !record.overlap.isEmpty else { return }
         record.overlap = .nothing
         var changes = VersionChanges()
-        changes.operations.append(.setAttribute(clone, name: Self.snapshotsAttribute, value: record.encoded))
-        setInfo(of: clone, [.hasSnapshots], &changes, modified: objectInfo(of: clone).modified)
+        changes.operations.append(.setAttribute(clone, name: Name.snapshotsAttribute, value: record.encoded))
+        setInfo(of: clone, [.hasSnapshots], &changes, modified: store.objectInfo(of: clone).modified)
         submitInternalWrite(.modify, clone, changes.operations)
     }
 
     /// Removes clones from their head's record; a whiteout is removed with the last clone.
     func forget(_ clones: Set<SnapID>, of head: ObjectID) {
-        let before = objectInfo(of: head)
+        let before = store.objectInfo(of: head)
         guard before.flags.contains(.hasSnapshots) else { return }
-        var set = snapSet(of: head)
+        var set = store.snapSet(of: head)
         guard set.forget(clones) else { return }
         if set.clones.isEmpty, before.flags.contains(.isWhiteout) {
             submitInternalWrite(.delete, head, [.remove(head)])
             return
         }
         var changes = VersionChanges()
-        changes.operations.append(.setAttribute(head, name: Self.snapshotsAttribute, value: set.encoded))
+        changes.operations.append(.setAttribute(head, name: Name.snapshotsAttribute, value: set.encoded))
         setInfo(of: head, before.flags, &changes, modified: before.modified)
         submitInternalWrite(.modify, head, changes.operations)
     }
@@ -374,14 +367,14 @@ extension PlacementGroup {
     private func endUnfoundResolution() {
         guard let done = unfoundResolution, done.inProgress == 0 else { return }
         unfoundResolution = nil
-        sendUnfoundAnswer(.done(done.counts), done.request, done.client)
+        sendUnfoundReply(.done(done.counts), done.request, done.client)
     }
 
-    /// Turns this copy's object into the version that every member lacks. That is its older or readable data, or a whiteout
-    /// for its clones.
+    /// Turns this copy's object into the version that every member lacks. That is its older or readable data, or a
+    /// whiteout for its clones.
     private func make(_ object: ObjectID, _ version: Version, applying salvage: [Transaction.Operation]?) {
-        guard let lacking = missing[object], lacking.need == version else { return }
-        let before = objectInfo(of: object)
+        guard let missingItem = missing[object], missingItem.need == version else { return }
+        let before = store.objectInfo(of: object)
         var steps = salvage ?? []
         var (flags, modified) = (before.flags, before.modified)
         let isOlder = unfoundResolution?.decision == .revert || salvage != nil
@@ -391,29 +384,62 @@ extension PlacementGroup {
         }
         if object.snap != .head {
             // The next older clone may be a different one than when this record was written.
-            if var record = record(of: object) {
+            if var record = store.record(of: object) {
                 record.overlap = .nothing
-                steps.append(.setAttribute(object, name: Self.snapshotsAttribute, value: record.encoded))
+                steps.append(.setAttribute(object, name: Name.snapshotsAttribute, value: record.encoded))
             }
         } else {
             let clones = clones(of: object)
             if !clones.isEmpty || flags.contains(.hasSnapshots) {
-                let known = isOlder && flags.contains(.hasSnapshots) ? snapSet(of: object).sequence : .none
+                let known = isOlder && flags.contains(.hasSnapshots) ? store.snapSet(of: object).sequence : .none
                 let set = SnapSet(sequence: max(known, clones.last ?? .none), clones: clones)
-                steps.append(.setAttribute(object, name: Self.snapshotsAttribute, value: set.encoded))
+                steps.append(.setAttribute(object, name: Name.snapshotsAttribute, value: set.encoded))
                 flags.insert(.hasSnapshots)
             }
         }
         let info = ObjectInfo(
-            version: version, modified: modified, digests: digests(of: object, before: before, after: steps),
+            version: version, modified: modified, digests: store.digests(of: object, before: before, after: steps),
             flags: flags)
         steps.append(.setAttribute(object, name: ObjectInfo.attribute, value: info.encoded))
         steps += copy.have(object)
-        commit(Transaction(steps), .note)
+        commit(Transaction(steps), .unawaited)
         // No client learns of this before it is on this disk: requests wait for the following entry, which is stored
         // after it.
         submitInternalWrite(.error, object)
         recovery.markedLost(object)
         continueRecovery()
+    }
+
+    // MARK: Versions without data
+
+    /// Removes a version whose metadata the members have, but whose data is lost. False if it is busy, or the batch is
+    /// full.
+    func removeUnfound(_ version: ObjectID) -> Bool {
+        let head = version.head
+        guard !isHeldWithDraft(head), !scrubber.isBeingCompared(head),
+            !store.listedVersions(of: head).contains(where: isMissingOnAnyMember),
+            unfoundResolution?.inProgress ?? 0 < UnfoundLimits.batchSize
+        else { return false }
+        invalidateReads(of: head)
+        version == head ? removeHead(head) : removeClone(version)
+        return true
+    }
+
+    private func removeHead(_ head: ObjectID) {
+        let before = store.objectInfo(of: head)
+        var draft = ObjectDraft(head, exists: true, flags: before.flags)
+        draft.append(.remove(head))
+        unfoundResolution?.ordered(nextVersion())
+        finish(
+            &draft, before: before, OperationRequest(id: .none, epoch: interval, group: id, object: head, steps: []),
+            SessionID(0))
+    }
+
+    private func removeClone(_ clone: ObjectID) {
+        if let newer = store.snapSet(of: clone.head).clones.first(where: { $0 > clone.snap }) {
+            clearOverlap(clone.at(newer))
+        }
+        forget([clone.snap], of: clone.head)
+        submitInternalWrite(.delete, clone, removalFromIndex(of: clone) + [.remove(clone)])
     }
 }

@@ -58,10 +58,10 @@ struct Recovery {
     init() {}
 
     /// Starts recovery of these missing objects. The set may be empty if members only need backfill.
-    init(of lacking: Set<ObjectID>) {
+    init(of missingItems: Set<ObjectID>) {
         isWorking = true
-        self.missing = lacking
-        for object in lacking.sorted() { queue.append(object) }
+        self.missing = missingItems
+        for object in missingItems.sorted() { queue.append(object) }
     }
 
     // MARK: Queries
@@ -116,7 +116,8 @@ struct Recovery {
         let work = inProgress.sorted { $0.key < $1.key }.map { object, work in
             work.source.map { "\(object) from \($0)" } ?? "\(object) to \(work.pushing.sorted())"
         }
-        return "lacking \(missing.count), queue \(queue.count), delayed \(delayed.count), unfound \(unfound.count), "
+        return
+            "missingItems \(missing.count), queue \(queue.count), delayed \(delayed.count), unfound \(unfound.count), "
             + "no room \(noSpace.count), under way \(work)"
     }
 
@@ -145,7 +146,7 @@ struct Recovery {
     mutating func parkNext() { queue.parkFirst() }
 
     /// The recovery of an object begins, perhaps before its turn.
-    mutating func noteStarted(_ object: ObjectID) { queue.noteStarted(object) }
+    mutating func markStarted(_ object: ObjectID) { queue.markStarted(object) }
 
     /// False when the object is being recovered, or cannot be recovered at present.
     func mayStart(_ object: ObjectID) -> Bool {
@@ -206,7 +207,7 @@ struct Recovery {
     }
 
     /// Forgets objects that will be compared again, unless they are in a member's missing set.
-    mutating func forget(unlessLacking objects: Set<ObjectID>) {
+    mutating func forget(unlessMissing objects: Set<ObjectID>) {
         for object in objects where !missing.contains(object) {
             noSpace[object] = nil
             found(object)

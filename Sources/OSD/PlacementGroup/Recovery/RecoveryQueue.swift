@@ -19,7 +19,7 @@ struct RecoveryQueue {
         if object.snap != .head { clones[object.head, default: []].insert(object.snap) }
     }
 
-    mutating func removeFirst() { noteStarted(objects.removeFirst()) }
+    mutating func removeFirst() { markStarted(objects.removeFirst()) }
 
     /// The queued clones that are older than this version, oldest first.
     func clones(before object: ObjectID) -> [ObjectID] {
@@ -28,7 +28,7 @@ struct RecoveryQueue {
     }
 
     /// No newer version has to wait for this one to start.
-    mutating func noteStarted(_ object: ObjectID) { Self.remove(object, from: &clones) }
+    mutating func markStarted(_ object: ObjectID) { Self.remove(object, from: &clones) }
 
     /// Sets the first object aside.
     mutating func parkFirst() {

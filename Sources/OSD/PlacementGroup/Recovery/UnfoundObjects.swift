@@ -78,7 +78,7 @@ struct UnfoundObjects {
 
     // MARK: OSDs that may have a copy
 
-    /// Notes that an OSD is asked whether it has a copy. False if it was asked before.
+    /// Records that an OSD is asked whether it has a copy. False if it was asked before.
     mutating func markQueried(_ osd: OSDID) -> Bool { queried.insert(osd).inserted }
 
     /// Allows all OSDs to be queried again.

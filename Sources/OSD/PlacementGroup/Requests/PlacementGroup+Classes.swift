@@ -13,7 +13,7 @@ extension PlacementGroup {
         guard call.changes || !method.changes, execution.fetched.count <= PGLimits.classReads else {
             return (.failed(errno: Errno.invalid), execution.draft)
         }
-        let context = DraftContext(group: self, execution: execution, method: method)
+        let context = DraftContext(pg: self, execution: execution, method: method)
         do throws(ClassFailure) {
             let output = try method.body(context, call.input)
             guard output.count <= OperationLimits.classData else {
@@ -31,25 +31,25 @@ extension PlacementGroup {
 
 /// A draft, as a method of an object class sees it.
 private final class DraftContext<Host: PGHost>: ObjectContext {
-    let group: PlacementGroup<Host>
+    let pg: PlacementGroup<Host>
     var execution: Execution
     let method: ObjectClasses.Method
 
-    init(group: PlacementGroup<Host>, execution: Execution, method: ObjectClasses.Method) {
-        self.group = group
+    init(pg: PlacementGroup<Host>, execution: Execution, method: ObjectClasses.Method) {
+        self.pg = pg
         self.execution = execution
         self.method = method
     }
 
     var client: UInt64 { execution.request.id.client }
-    var clientName: String { group.host.name(of: execution.client) ?? "unknown" }
-    var wallNanoseconds: UInt64 { group.host.wallNanoseconds }
-    var level: FormatLevel { group.host.flags.level }
+    var clientName: String { pg.host.name(of: execution.client) ?? "unknown" }
+    var wallNanoseconds: UInt64 { pg.host.wallNanoseconds }
+    var level: FormatLevel { pg.host.flags.level }
 
     func anyVersionHas(attribute name: Name) -> Bool {
         let head = execution.draft.object.head
-        let versions = [head] + group.snapSet(of: head).clones.map { head.at($0) }
-        return versions.contains { group.host.attribute(name, of: $0) != nil }
+        let versions = [head] + pg.store.snapSet(of: head).clones.map { head.at($0) }
+        return versions.contains { pg.host.attribute(name, of: $0) != nil }
     }
 
     func perform(_ step: ObjectOperation) throws(ClassFailure) -> Bytes {
@@ -59,7 +59,7 @@ private final class DraftContext<Host: PGHost>: ObjectContext {
         }
         guard method.changes || !step.isWrite else { throw .errno(Errno.invalid) }
         if method.isLoaded, step.isWrite { try charge(step) }
-        switch step.isWrite ? group.applyStep(step, in: &execution) : group.evaluate(step, in: execution) {
+        switch step.isWrite ? pg.applyStep(step, in: &execution) : pg.evaluate(step, in: execution) {
         case .done(let output): return output
         case .failed(let errno): throw .errno(errno)
         case .reads(let offset, let length): throw .reads(offset: offset, length: length)
@@ -80,10 +80,10 @@ private final class DraftContext<Host: PGHost>: ObjectContext {
         let draft = execution.draft
         guard draft.exists else { throw .errno(Errno.noEntry) }
         if draft.operations.isEmpty {
-            return group.extents(of: draft.object, offset: offset, length: length)
+            return pg.store.extents(of: draft.object, offset: offset, length: length)
         }
         // Data that is not stored yet has no holes.
-        let end = min(offset + length, group.size(in: draft))
+        let end = min(offset + length, pg.store.size(in: draft))
         return offset < end ? [offset..<end] : []
     }
 }

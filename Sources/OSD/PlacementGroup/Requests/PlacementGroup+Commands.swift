@@ -6,12 +6,12 @@ import Wire
 extension PlacementGroup {
     /// Executes a command, in any state of the PG.
     func administer(_ command: PGCommand, _ request: OperationRequest, _ client: SessionID) {
-        guard request.steps.count == 1 else { return answer(request, client, errno: Errno.invalid) }
+        guard request.steps.count == 1 else { return sendReply(request, client, errno: Errno.invalid) }
         var output = Bytes.empty
         switch command {
-        case .scrub: requestScrub(.shallow)
-        case .deepScrub: requestScrub(.deep)
-        case .repair: requestScrub(.repair)
+        case .scrub: scrubber.requestScrub(.shallow)
+        case .deepScrub: scrubber.requestScrub(.deep)
+        case .repair: scrubber.requestScrub(.repair)
         case .query: output = report.encoded
         case .listInconsistent(let after): output = inconsistencies(after: after).encoded
         case .listUnfound(let after): output = listUnfound(after: after).encoded

@@ -47,24 +47,24 @@ extension PlacementGroup {
     private func flatWrite(of data: Bytes, at offset: UInt64, size: UInt64, for request: OperationRequest) -> FlatWrite?
     {
         let object = request.object
-        let before = objectInfo(of: object)
+        let before = store.objectInfo(of: object)
         guard before.version != .zero, !before.hasAmbiguousNames else { return nil }
         // Most objects have no attributes, which their digest shows.
-        guard before.digests.attributes == 0 || lostBlocks(of: object) == nil else { return nil }
+        guard before.digests.attributes == 0 || store.lostBlocks(of: object) == nil else { return nil }
         var digests = before.digests
         var changedSet: Bytes?
         if before.flags.isEmpty {
             guard request.context.isNone else { return nil }
         } else {
-            guard before.flags == .hasSnapshots, let stored = host.attribute(Self.snapshotsAttribute, of: object)
+            guard before.flags == .hasSnapshots, let stored = host.attribute(Name.snapshotsAttribute, of: object)
             else { return nil }
-            var set = Self.snapSet(stored, of: object)
+            var set = StoreView<Host>.snapSet(stored, of: object)
             guard request.context.sequence <= set.sequence else { return nil }
             let shared = set.overlap.bytes(upTo: size)
             if set.changed(offset: offset, length: UInt64(data.count)) {
                 let encoded = set.encoded
-                digests.attributes &-= MetadataDigest.of(Self.snapshotsAttribute, stored)
-                digests.attributes &+= MetadataDigest.of(Self.snapshotsAttribute, encoded)
+                digests.attributes &-= MetadataDigest.of(Name.snapshotsAttribute, stored)
+                digests.attributes &+= MetadataDigest.of(Name.snapshotsAttribute, encoded)
                 changedSet = encoded
                 if totals.covers(object) {
                     totals.changed(

@@ -8,12 +8,12 @@ extension PlacementGroup {
     func list(
         _ request: OperationRequest, _ client: SessionID, after: ObjectID?, prefix: Bytes, limit: UInt32
     ) {
-        guard request.steps.count == 1, limit > 0 else { return answer(request, client, errno: Errno.invalid) }
+        guard request.steps.count == 1, limit > 0 else { return sendReply(request, client, errno: Errno.invalid) }
         var objects = host.objects(in: range, after: after, limit: Int(limit))
         if !missing.isEmpty {
             // Missing objects exist too, so they are listed.
-            let lacking = missing.keys.filter { object in after.map { object > $0 } ?? true }
-            objects = Array(Set(objects).union(lacking).sorted().prefix(Int(limit)))
+            let missingItems = missing.keys.filter { object in after.map { object > $0 } ?? true }
+            objects = Array(Set(objects).union(missingItems).sorted().prefix(Int(limit)))
         }
         let names = existing(objects, at: request.snap).map(\.name).filter { $0.bytes.starts(with: prefix.array) }
         let output = Bytes.encoding(capacity: 64 * names.count + 64) { writer in

@@ -5,8 +5,8 @@ import Wire
 /// Reads and writes that need something from the disk before they can be applied. The OSD's event loop does not wait
 /// for that, so other objects and PGs go on.
 ///
-/// On the primary, such a request holds its object, and begins again when the store has loaded what it needs. On another
-/// member, the write and all later messages of the PG wait in the backlog.
+/// On the primary, such a request holds its object, and begins again when the store has loaded what it needs. On
+/// another member, the write and all later messages of the PG wait in the backlog.
 extension PlacementGroup {
     /// True if what `need` names is in memory. Otherwise `loadCompleted` follows.
     func load(_ need: StoreNeed, for purpose: @autoclosure () -> PendingRead.Purpose) -> Bool {
@@ -65,7 +65,9 @@ extension PlacementGroup {
             }
         }
         // A plain object that grows gets a layout of its extents.
-        if isErasureCoded, request.isWrite, summary(of: version) == nil, let size = host.size(of: version), size > 0 {
+        if isErasureCoded, request.isWrite, store.summary(of: version) == nil, let size = host.size(of: version),
+            size > 0
+        {
             guard isLoaded(.extents(version, offset: 0, length: size), for: request, client) else { return false }
         }
         // A full PG accepts only writes over existing data.
@@ -82,7 +84,7 @@ extension PlacementGroup {
     /// read again.
     func isLoaded(changesOf execution: Execution) -> Bool {
         let (head, context) = (execution.draft.object, execution.request.context)
-        let mayClone = !context.isNone && context.sequence > snapSet(of: head).sequence
+        let mayClone = !context.isNone && context.sequence > store.snapSet(of: head).sequence
         let operations = (mayClone ? [.clone(head, to: head.at(context.sequence))] : []) + execution.draft.operations
         if load(.operations(operations), for: .changes(execution)) { return true }
         hold(head)

@@ -7,18 +7,18 @@ import Wire
 extension PlacementGroup {
     func write(_ request: OperationRequest, _ client: SessionID) {
         guard request.metadataSize <= OperationLimits.metadataSize else {
-            answer(request, client, errno: Errno.tooLarge)
+            sendReply(request, client, errno: Errno.tooLarge)
             return wakeAfterNoOpWrite(request.object)
         }
         if let errno = postponed.blockingErrno(to: request) {
-            answer(request, client, errno: errno)
+            sendReply(request, client, errno: errno)
             return wakeAfterNoOpWrite(request.object)
         }
         if recovery.isWorking, isStarved(request.object), !leavesNothing(request) {
             return refuseForSpace(request, client)
         }
         if case .rollback(let snap)? = request.steps.first { return rollBack(to: snap, request, client) }
-        let before = objectInfo(of: request.object)
+        let before = store.objectInfo(of: request.object)
         let exists = before.version != .zero && !before.flags.contains(.isWhiteout)
         let draft = ObjectDraft(request.object, exists: exists, flags: before.flags)
         var execution = Execution(request: request, client: client, draft: draft, before: before)
@@ -36,7 +36,7 @@ extension PlacementGroup {
             return restartRequest(request, client)
         }
         if isFenced(request) {
-            answer(request, client, errno: Errno.blocklisted)
+            sendReply(request, client, errno: Errno.blocklisted)
             return unhold(request.object)
         }
         if let need = run(&execution) {
@@ -49,7 +49,7 @@ extension PlacementGroup {
     private func provide(_ need: DraftNeed, for execution: Execution) {
         switch need {
         case .read(let offset, let length): fetch(offset: offset, length: length, for: execution)
-        case .base(let plan, let data): storeDirectBase(plan, data: data, for: execution)
+        case .base(let plan, let data): erasure?.provideBase(plan, data: data, for: execution)
         }
     }
 
@@ -75,15 +75,13 @@ extension PlacementGroup {
                 return .read(offset: offset, length: length)
             }
         }
-        guard before.digests.attributes == 0 || replaceLostBlocks(in: &execution.draft) else {
+        guard before.digests.attributes == 0 || store.replaceLostBlocks(in: &execution.draft) else {
             order(
                 [], kind: .error, prior: before.version, outputs: [], errno: Errno.inputOutput, for: request,
                 from: client)
             return nil
         }
-        if isErasureCoded {
-            do { try translate(&execution) } catch { return error }
-        }
+        do { try erasure?.prepareWrite(&execution) } catch { return error }
         if !execution.hasRead || isLoaded(changesOf: execution) {
             finish(&execution.draft, before: before, request, client)
         }
@@ -93,7 +91,7 @@ extension PlacementGroup {
     /// Refuses a write without a log entry, because it will be tried again.
     func postpone(_ request: OperationRequest, _ client: SessionID, errno: Int32) {
         if request.dialect != nil { postponed.add(request, errno: errno, now: host.nowMilliseconds) }
-        answer(request, client, errno: errno)
+        sendReply(request, client, errno: errno)
         wakeAfterNoOpWrite(request.object)
     }
 
@@ -113,12 +111,12 @@ extension PlacementGroup {
             return order(
                 [], kind: .error, prior: prior, outputs: [], errno: Errno.tooLarge, for: request, from: client)
         }
-        if draft.isRemoved { disconnectWatches(of: draft.object, errno: Errno.noEntry) }
+        if draft.isRemoved { watches.disconnectWatches(of: draft.object, errno: Errno.noEntry) }
         guard draft.isChanged else {
             if request.onlyWatches, mayRead() {
                 // A resend would have the same result, and the request has waited for the writes that it has seen. So
                 // it can be answered like a read.
-                answer(request, client, outputs: draft.outputs)
+                sendReply(request, client, outputs: draft.outputs)
                 return wakeAfterNoOpWrite(draft.object)
             }
             // There may be nothing to change because of writes that are not durable yet, and a resend must not find
@@ -130,7 +128,7 @@ extension PlacementGroup {
             return finishWriteWithSnapshots(draft, prior: prior, request, client)
         }
         if draft.exists {
-            let digests = digests(of: draft.object, before: before, after: draft.operations)
+            let digests = store.digests(of: draft.object, before: before, after: draft.operations)
             let modified = request.dialect?.modified ?? host.wallNanoseconds
             let info = ObjectInfo(version: nextVersion(), modified: modified, digests: digests)
             draft.append(.setAttribute(draft.object, name: ObjectInfo.attribute, value: info.encoded))
@@ -146,7 +144,7 @@ extension PlacementGroup {
         guard name.utf8.count <= StorageLimits.attributeName, value.count <= StorageLimits.attributeValue else {
             return false
         }
-        var attributes = attributes(in: draft).filter { !isLayoutAttribute($0.key) }
+        var attributes = store.attributes(in: draft).filter { !store.isLayoutAttribute($0.key) }
         attributes[name] = value
         return attributes.count <= OperationLimits.attributes
             && attributes.reduce(0) { $0 + $1.key.utf8.count + $1.value.count } <= OperationLimits.attributesSize
@@ -184,11 +182,11 @@ extension PlacementGroup {
             guard execution.draft.exists else { return .failed(errno: Errno.noEntry) }
             execution.draft.append(.remove(object))
         case .setAttribute(let name, let value):
-            guard isClientAttribute(name) else { return .failed(errno: Errno.invalid) }
+            guard store.isClientAttribute(name) else { return .failed(errno: Errno.invalid) }
             guard fits(name, value, in: execution.draft) else { return .failed(errno: Errno.tooLarge) }
             execution.draft.append(.setAttribute(object, name: name, value: value))
         case .removeAttribute(let name):
-            guard isClientAttribute(name) else { return .failed(errno: Errno.invalid) }
+            guard store.isClientAttribute(name) else { return .failed(errno: Errno.invalid) }
             if execution.draft.exists { execution.draft.append(.removeAttribute(object, name: name)) }
         case .setOmap(let entries):
             execution.draft.append(.setOmap(object, entries: entries))
@@ -199,7 +197,7 @@ extension PlacementGroup {
         case .clearOmap:
             if execution.draft.exists { execution.draft.append(.clearOmap(object)) }
         case .watch, .unwatch:
-            return watch(step, in: &execution)
+            return watches.watch(step, in: &execution)
         case .call(let call):
             let (outcome, draft) = self.call(call, in: execution)
             if case .done = outcome { execution.draft = draft }
@@ -220,22 +218,23 @@ extension PlacementGroup {
         switch step {
         case .write(let offset, let data): range = offset..<offset + UInt64(data.count)
         case .writeSame(let offset, let length, _): range = offset..<offset + length
-        case .writeFull(let data) where size(in: draft) == UInt64(data.count): range = 0..<UInt64(data.count)
+        case .writeFull(let data) where store.size(in: draft) == UInt64(data.count): range = 0..<UInt64(data.count)
         default: return false
         }
         // Each refusal adds to what a member lacks, which must fit into a message.
         guard !members.contains(where: { $0.isFull && $0.missing.count >= PGLimits.missingObjects / 2 }) else {
             return false
         }
-        guard !range.isEmpty, summary(of: draft.object) == nil || !isFull, draft.keepsBlocks, host.takesOverwrites,
+        guard !range.isEmpty, store.summary(of: draft.object) == nil || !isFull, draft.keepsBlocks,
+            host.takesOverwrites,
             !isShared(range, of: draft.object, under: execution.request.context)
         else { return false }
-        return extents(of: draft.object, offset: range.lowerBound, length: UInt64(range.count)) == [range]
+        return store.extents(of: draft.object, offset: range.lowerBound, length: UInt64(range.count)) == [range]
     }
 
     /// True if a clone shares blocks of the head's range, or will after a write with this context.
     private func isShared(_ range: Range<UInt64>, of head: ObjectID, under context: SnapContext) -> Bool {
-        var set = snapSet(of: head)
+        var set = store.snapSet(of: head)
         if context.snaps.contains(where: { $0 > set.sequence && !isRemoved($0) }) { return true }
         guard !set.clones.isEmpty else { return false }
         // After a rollback, the head shares blocks with a clone that is not the newest.
@@ -248,7 +247,7 @@ extension PlacementGroup {
         let object = execution.draft.object
         switch step {
         case .append(let data):
-            let end = size(in: execution.draft)
+            let end = store.size(in: execution.draft)
             guard UInt64(data.count) <= StorageLimits.objectSize - end else { return .failed(errno: Errno.tooLarge) }
             execution.draft.append(.write(object, offset: end, data: data))
         case .writeSame(let offset, let length, let pattern):
@@ -301,7 +300,8 @@ extension ObjectOperation {
 
     fileprivate var isCreation: Bool { if case .create = self { true } else { false } }
 
-    /// True if the step zeroes part of a block. If snapshots share the block, or it is coded, the rest of it must be written again.
+    /// True if the step zeroes part of a block. If snapshots share the block, or it is coded, the rest of it must be
+    /// written again.
     fileprivate var clearsPartialBlock: Bool {
         let block = PGLimits.blockSize
         return switch self {

@@ -103,6 +103,12 @@ extension PlacementGroup {
         return number
     }
 
+    /// A new number for a pause, a scrub map or a request to another OSD.
+    func nextSerial() -> UInt32 {
+        nextRead &+= 1
+        return nextRead
+    }
+
     func freeReadNumber() -> UInt32 {
         repeat { nextRead &+= 1 } while !reads.isEmpty && reads[nextRead] != nil
         return nextRead
@@ -121,7 +127,7 @@ extension PlacementGroup {
         case .push(let key, let serial):
             pushRead(key, serial: serial, outcome)
         case .scrub(let number):
-            scrubRead(number, outcome)
+            scrubber.readCompleted(number, outcome)
         case .blocks(let completion):
             completion(outcome)
         case .load, .changes, .backlog, .resume:
@@ -129,13 +135,10 @@ extension PlacementGroup {
         case .request(let request, let client, var outputs, let step):
             switch outcome {
             case .data(let data):
-                // An earlier comparison found nothing, perhaps for a replica. The next failure must begin a new one.
-                if scrub.isUnreadable(request.object), damage.objects[request.object] == nil {
-                    scrub.retryReads(of: request.object)
-                }
+                scrubber.readSucceeded(of: request.object)
                 outputs.append(data)
                 self.read(request, client, outputs: outputs, step: step + 1)
-            case .failed: readFailed(of: draft(of: request).object, request, client)
+            case .failed: readFailed(of: store.draft(of: request).object, request, client)
             }
         case .execution(var execution, let offset, let length):
             switch outcome {
@@ -151,12 +154,12 @@ extension PlacementGroup {
     /// Handles a failed read of an object or one of its clones. The request is restarted after the members' copies were
     /// compared, or it fails.
     private func readFailed(of version: ObjectID, _ request: OperationRequest, _ client: SessionID) {
-        beginReadErrorCheck(version) ? readAgain(request, client) : failRead(request, client)
+        scrubber.beginReadErrorCheck(version) ? readAgain(request, client) : failRead(request, client)
     }
 
     /// Ends a request whose data cannot be read.
     func failRead(_ request: OperationRequest, _ client: SessionID) {
-        answer(request, client, errno: Errno.inputOutput)
+        sendReply(request, client, errno: Errno.inputOutput)
         request.isWrite ? unhold(request.object) : endRead(request)
     }
 
@@ -169,7 +172,7 @@ extension PlacementGroup {
 
     /// Discards the results of client reads in progress on an object, because this copy of it is about to change.
     func invalidateReads(of object: ObjectID) {
-        if isErasureCoded { folds.cancel(object) }
+        erasure?.readsInvalidated(of: object)
         for (number, read) in reads where read.purpose.request?.request.object.isSameObject(as: object) == true {
             reads[number]?.isInvalidated = true
         }
@@ -178,16 +181,16 @@ extension PlacementGroup {
     /// Continues a reading request at `step`; it then ends, or waits for data.
     func read(_ request: OperationRequest, _ client: SessionID, outputs: [Bytes], step: Int) {
         guard step < request.steps.count else { return finishRead(request, client, outputs) }
-        var draft = draft(of: request)
+        var draft = store.draft(of: request)
         if case .read(let offset, let length) = request.steps[step], request.dialect?.optionalRange(of: step) == nil {
             // Ordinary reads take the fast path.
             guard draft.exists else {
-                answer(request, client, errno: Errno.noEntry, outputs: request.dialect == nil ? [] : outputs)
+                sendReply(request, client, errno: Errno.noEntry, outputs: request.dialect == nil ? [] : outputs)
                 return endRead(request)
             }
             let pending = PendingRead(purpose: .request(request, client, outputs: outputs, step: step))
             // A write may extend the object before the read ends.
-            let size = size(of: draft.object) ?? 0
+            let size = store.size(of: draft.object) ?? 0
             let length = min(UInt64(length), size - min(size, offset))
             return readData(of: draft.object, offset: offset, length: Int(length), number: newRead(pending))
         }
@@ -205,13 +208,13 @@ extension PlacementGroup {
                 return read(request, client, outputs: execution.draft.outputs, step: execution.step)
             }
             if case .notify(let payload, let timeout) = step {
-                return notify(request, client, payload, timeoutMilliseconds: timeout, in: execution.draft)
+                return watches.notify(request, client, payload, timeoutMilliseconds: timeout, in: execution.draft)
             }
             switch evaluate(step, in: execution) {
             case .done(let output): execution.completeStep(output)
             case .failed(let errno):
                 if execution.toleratesFailure(errno) { continue }
-                answer(request, client, errno: errno, outputs: execution.outputsAfterFailure)
+                sendReply(request, client, errno: errno, outputs: execution.outputsAfterFailure)
                 return endRead(request)
             case .reads(let offset, let length):
                 return fetch(offset: offset, length: length, for: execution)
@@ -221,7 +224,7 @@ extension PlacementGroup {
     }
 
     private func finishRead(_ request: OperationRequest, _ client: SessionID, _ outputs: [Bytes]) {
-        answer(request, client, outputs: outputs)
+        sendReply(request, client, outputs: outputs)
         endRead(request)
     }
 
@@ -236,11 +239,11 @@ extension PlacementGroup {
         let draft = execution.draft
         switch step {
         case .compareOmap(let key, let expected):
-            return omapValue(in: draft, key) == expected ? .done(.empty) : .failed(errno: Errno.canceled)
+            return store.omapValue(in: draft, key) == expected ? .done(.empty) : .failed(errno: Errno.canceled)
         case .listSnaps:
-            return versions(of: draft.object.head).map { .done($0) } ?? .failed(errno: Errno.noEntry)
+            return store.versions(of: draft.object.head).map { .done($0) } ?? .failed(errno: Errno.noEntry)
         case .assertUnwatched:
-            return draft.exists && !liveWatchers(in: draft).isEmpty ? .failed(errno: Errno.busy) : .done(.empty)
+            return draft.exists && !watches.liveWatchers(in: draft).isEmpty ? .failed(errno: Errno.busy) : .done(.empty)
         case .tryWhenFull:
             return .done(.empty)
         case .call(let call):
@@ -259,30 +262,34 @@ extension PlacementGroup {
         case .assertExists:
             return .done(.empty)
         case .listWatchers:
-            return .done(Self.encode(liveWatchers(in: draft)))
+            return .done(WatchRegistry<Host>.encode(watches.liveWatchers(in: draft)))
         case .stat:
-            let (version, modified) = (clientVersion(of: draft.object), objectInfo(of: draft.object).modified)
-            return .done(ObjectStatus(size: size(in: draft), version: version, modified: modified).encoded)
+            let (version, modified) = (
+                store.clientVersion(of: draft.object), store.objectInfo(of: draft.object).modified
+            )
+            return .done(ObjectStatus(size: store.size(in: draft), version: version, modified: modified).encoded)
         case .getAttribute(let name):
-            guard isClientAttribute(name), let value = attribute(name, in: draft) else {
+            guard store.isClientAttribute(name), let value = store.attribute(name, in: draft) else {
                 return .failed(errno: Errno.noData)
             }
             return .done(value)
         case .getAttributes:
-            let entries = attributes(in: draft).filter { isClientAttribute($0.key) }.sorted { $0.key < $1.key }
+            let entries = store.attributes(in: draft).filter { store.isClientAttribute($0.key) }.sorted {
+                $0.key < $1.key
+            }
             return .done(.encoding { $0.writeArray(entries) { Attribute($1.key, $1.value).encode(into: &$0) } })
         case .compareAttribute(let name, let comparison, let operand):
-            let value = isClientAttribute(name) ? attribute(name, in: draft) ?? .empty : .empty
+            let value = store.isClientAttribute(name) ? store.attribute(name, in: draft) ?? .empty : .empty
             return Self.compare(operand, comparison, value) ? .done(.empty) : .failed(errno: Errno.canceled)
         case .assertVersion(let expected):
-            let version = clientVersion(of: draft.object)
+            let version = store.clientVersion(of: draft.object)
             return version == expected
                 ? .done(.empty) : .failed(errno: version > expected ? Errno.range : Errno.overflow)
         case .getOmap(let keys):
             return omapValues(keys, in: execution)
         case .listOmap(let after, let prefix, let limit):
             guard omapBudget(in: execution) > 0 else { return .failed(errno: Errno.tooLarge) }
-            var page = omap(in: draft, after: after, prefix: prefix, limit: Int(limit) + 1)
+            var page = store.omap(in: draft, after: after, prefix: prefix, limit: Int(limit) + 1)
             if page.entries.count > Int(limit) { page.entries.removeLast() }
             return .done(
                 .encoding { writer in
@@ -295,11 +302,11 @@ extension PlacementGroup {
     }
 
     private func omapValues(_ keys: [Bytes], in execution: Execution) -> StepOutcome {
-        var (entries, room): ([KeyValue], Int) = ([], omapBudget(in: execution))
+        var (entries, budget): ([KeyValue], Int) = ([], omapBudget(in: execution))
         for key in keys {
-            guard let value = omapValue(in: execution.draft, key) else { continue }
-            room -= key.count + value.count
-            guard room >= 0 else { return .failed(errno: Errno.tooLarge) }
+            guard let value = store.omapValue(in: execution.draft, key) else { continue }
+            budget -= key.count + value.count
+            guard budget >= 0 else { return .failed(errno: Errno.tooLarge) }
             entries.append(KeyValue(key, value))
         }
         return .done(.encoding { $0.writeArray(entries) { $1.encode(into: &$0) } })
@@ -307,10 +314,10 @@ extension PlacementGroup {
 
     /// How many bytes of omap entries the request may still get after the earlier steps.
     private func omapBudget(in execution: Execution) -> Int {
-        zip(execution.request.steps, execution.draft.outputs).reduce(OperationLimits.omapSize) { room, given in
+        zip(execution.request.steps, execution.draft.outputs).reduce(OperationLimits.omapSize) { budget, given in
             switch given.0 {
-            case .getOmap, .listOmap: room - given.1.count
-            default: room
+            case .getOmap, .listOmap: budget - given.1.count
+            default: budget
             }
         }
     }
@@ -319,12 +326,12 @@ extension PlacementGroup {
     private func evaluateData(_ step: ObjectOperation, in execution: Execution) -> StepOutcome {
         switch step {
         case .read(let offset, let length):
-            return data(offset: offset, length: UInt64(length), in: execution).map { .done($0) }
+            return store.data(offset: offset, length: UInt64(length), in: execution).map { .done($0) }
                 ?? .reads(offset: offset, length: UInt64(length))
         case .sparseRead(let offset, let length):
             return sparseRead(offset, UInt64(length), in: execution)
         case .compareExtent(let offset, let expected):
-            guard let data = data(offset: offset, length: UInt64(expected.count), in: execution) else {
+            guard let data = store.data(offset: offset, length: UInt64(expected.count), in: execution) else {
                 return .reads(offset: offset, length: UInt64(expected.count))
             }
             guard let mismatch = Self.mismatch(data, expected) else { return .done(.empty) }
@@ -338,15 +345,17 @@ extension PlacementGroup {
         let draft = execution.draft
         guard draft.operations.isEmpty else {
             // Extents are known only once the data is stored, so blocks of zeros count as holes.
-            return data(offset: offset, length: length, in: execution).map { .done(SparseData($0, at: offset).encoded) }
+            return store.data(offset: offset, length: length, in: execution).map {
+                .done(SparseData($0, at: offset).encoded)
+            }
                 ?? .reads(offset: offset, length: length)
         }
-        let extents = extents(of: draft.object, offset: offset, length: length)
+        let extents = store.extents(of: draft.object, offset: offset, length: length)
         guard let first = extents.first, let last = extents.last else {
             return .done(SparseData(extents: [], data: .empty).encoded)
         }
         let (start, span) = (first.lowerBound, last.upperBound - first.lowerBound)
-        guard let data = data(offset: start, length: span, in: execution) else {
+        guard let data = store.data(offset: start, length: span, in: execution) else {
             return .reads(offset: start, length: span)
         }
         return .done(SparseData(data, at: start, extents).encoded)
@@ -368,9 +377,36 @@ extension PlacementGroup {
         }
     }
 
-    /// True for attributes that clients may access. The others are internal to the PG.
-    func isClientAttribute(_ name: Name) -> Bool {
-        name != ObjectInfo.attribute && name != Self.watchersAttribute && name != Self.snapshotsAttribute
-            && name != Self.lostBlocksAttribute && !isLayoutAttribute(name)
+    /// Reads an object's data at the client's offsets. The result goes to `readCompleted`.
+    func readData(of object: ObjectID, offset: UInt64, length: Int, number: UInt32) {
+        if store.isLost(offset: offset, length: UInt64(length), of: object),
+            let (request, client) = reads[number]?.purpose.request
+        {
+            reads[number] = nil
+            return failRead(request, client)
+        }
+        guard let erasure, let layout = store.layout(of: object) else {
+            return host.read(object, offset: offset, length: length, number: number, for: slot)
+        }
+        erasure.read(object, layout, offset: offset, length: length, number: number)
+    }
+
+    /// Completes a read whose data is in several buffers. A native client's plain read gets them without a copy; for
+    /// other requests they are joined.
+    func readCompleted(_ number: UInt32, pieces: [Bytes]) {
+        guard pieces.count > 1, let read = reads[number], !read.isInvalidated,
+            case .request(let request, let client, _, _) = read.purpose, request.steps.count == 1,
+            request.dialect == nil, !scrubber.isUnreadable(request.object)
+        else { return readCompleted(number, .data(Bytes(joining: pieces))) }
+        reads[number] = nil
+        let reply = OperationReply(number: request.id.number, outcome: .done(errno: 0), version: info.lastUpdate)
+        host.reply(reply, output: pieces, to: client)
+        endRead(request)
+    }
+
+    /// Begins a client's request again.
+    func restartRead(_ number: UInt32) {
+        reads[number]?.isInvalidated = true
+        readCompleted(number, .data(.empty))
     }
 }

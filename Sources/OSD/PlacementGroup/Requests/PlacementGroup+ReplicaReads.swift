@@ -30,7 +30,7 @@ extension PlacementGroup {
         }
         guard load(.record(object), for: .replica(request, client)) else { return true }
         // A whiteout has no size. The primary answers for it, and for an object with lost blocks.
-        guard let size = host.size(of: object), size > 0, lostBlocks(of: object) == nil else { return false }
+        guard let size = host.size(of: object), size > 0, store.lostBlocks(of: object) == nil else { return false }
         let number = newRead(PendingRead(purpose: .replica(request, client)))
         host.read(
             object, offset: offset, length: Int(min(UInt64(length), size - min(size, offset))), number: number,
@@ -46,7 +46,7 @@ extension PlacementGroup {
         switch outcome {
         case .data(let data):
             host.occurred(.readFromReplica)
-            answer(request, client, outputs: [data])
+            sendReply(request, client, outputs: [data])
         case .failed:
             if let primary { send(.readFailed(request.object), to: primary) }
             refuse(request, client)
@@ -55,7 +55,7 @@ extension PlacementGroup {
 
     private func refuse(_ request: OperationRequest, _ client: SessionID) {
         host.occurred(.refusedByReplica)
-        answer(request, client, errno: Errno.tryAgain)
+        sendReply(request, client, errno: Errno.tryAgain)
     }
 
     // MARK: The primary
@@ -68,7 +68,9 @@ extension PlacementGroup {
     /// Handles a replica's read error: the copies are compared, and the bad one is replaced. An object that members
     /// lack is left to recovery.
     func replicaFailedToRead(_ object: ObjectID) {
-        if phase == .active, range.contains(object), !isMissingOnAnyMember(object) { _ = beginReadErrorCheck(object) }
+        if phase == .active, range.contains(object), !isMissingOnAnyMember(object) {
+            _ = scrubber.beginReadErrorCheck(object)
+        }
     }
 
     func omits(_ rule: ReplicaReadRule) -> Bool { host.tuning.omittedRule == rule }

@@ -69,7 +69,8 @@ extension PlacementGroup {
         writes.append(
             PendingWrite(
                 version: version, object: request.object, span: span,
-                prior: isErasureCoded ? clientVersion(of: request.object) : prior, client: client, request: request.id,
+                prior: isErasureCoded ? store.clientVersion(of: request.object) : prior, client: client,
+                request: request.id,
                 outputs: outputs, errno: errno, watch: request.watch, message: message))
         requests.begin(.write(span), of: request.object)
         if recovery.isWorking {
@@ -77,20 +78,24 @@ extension PlacementGroup {
         } else {
             host.send(message, to: others)
         }
-        let layouts = isErasureCoded ? (earlier + [entry]).map { ($0.object, summary(of: $0.object)) } : nil
+        let layouts = erasure?.layouts(before: earlier + [entry])
         if earlier.isEmpty {
             let isCounted = totals.covers(entry.object)
-            let bytes = isCounted ? versionBytes(of: entry.object, changedBy: operations) : nil
+            let bytes = isCounted ? store.versionBytes(of: entry.object, changedBy: operations) : nil
             apply(transaction, CollectionOfOne(entry), trimTo: trimTo, .write(version, interval: interval))
-            if isCounted { totals.changed(from: bytes, to: versionBytes(of: entry.object, changedBy: operations)) }
+            if isCounted {
+                totals.changed(from: bytes, to: store.versionBytes(of: entry.object, changedBy: operations))
+            }
         } else {
             let entries = earlier + [entry]
             let counted = Set(entries.map(\.object)).filter { totals.covers($0) }
-            let bytes = counted.map { versionBytes(of: $0) }
+            let bytes = counted.map { store.versionBytes(of: $0) }
             apply(transaction, entries, trimTo: trimTo, .write(version, interval: interval))
-            for (object, before) in zip(counted, bytes) { totals.changed(from: before, to: versionBytes(of: object)) }
+            for (object, before) in zip(counted, bytes) {
+                totals.changed(from: before, to: store.versionBytes(of: object))
+            }
         }
-        if let layouts { layoutsChanged(from: layouts, by: operations) }
+        if let layouts { erasure?.layoutsChanged(from: layouts, by: operations) }
     }
 
     /// The blocks in which reads would notice a write that is about to be applied.
@@ -98,7 +103,7 @@ extension PlacementGroup {
         let span = request.span
         guard span != .whole, case .write(let offset, let data) = request.steps[0] else { return .whole }
         // An object that is missing or removed has no size, so a write that creates it covers all of it.
-        let size = size(of: request.object) ?? 0
+        let size = store.size(of: request.object) ?? 0
         return offset + UInt64(data.count) <= size ? span : span.including(from: size)
     }
 
@@ -121,7 +126,7 @@ extension PlacementGroup {
             if !takesData {
                 host.occurred(.loggedOnly)
                 writes[last].loggedOnly.append(osd)
-                for entry in entries where entry.kind != .error { noteMissing(entry, by: index) }
+                for entry in entries where entry.kind != .error { markMissing(entry, by: index) }
             }
             if members[index].withheld != nil {
                 host.occurred(.withheldInOrder)
@@ -168,11 +173,11 @@ extension PlacementGroup {
 
     /// A member did not get the data of a write, so the object has to be sent to it: by recovery, or with the window of
     /// its backfill.
-    func noteMissing(_ entry: LogEntry, by index: Int) {
+    func markMissing(_ entry: LogEntry, by index: Int) {
         let object = entry.object
         recovery.changed(object)
-        let isFilled = backfills.current(of: members[index].osd, at: .storing) != nil
-        if members[index].position.covers(object) || members[index].isMissing(object) || isFilled {
+        let isBackfillDone = backfills.current(of: members[index].osd, at: .storing) != nil
+        if members[index].position.covers(object) || members[index].isMissing(object) || isBackfillDone {
             if entry.kind == .delete {
                 members[index].have(object)
                 recovery.removed(object)
@@ -186,9 +191,9 @@ extension PlacementGroup {
         }
     }
 
-    /// True when a full member or keeper would have to store the data that a write adds.
+    /// True when a full member or shard holder would have to store the data that a write adds.
     var hasFullMember: Bool {
-        members.contains { $0.isFull && !getsLogOnly($0) } || isErasureCoded && !keeperState.full.isEmpty
+        members.contains { $0.isFull && !getsLogOnly($0) } || erasure?.hasFullShardHolder == true
     }
 
     /// True for a full member that gets only log entries: it is still being backfilled, so the PG does not depend on
@@ -323,7 +328,7 @@ extension PlacementGroup {
     /// A member has committed everything up to `version`; requests that all members have committed are answered.
     func memberCommitted(_ osd: OSDID, _ version: Version, isFull: Bool) {
         guard let index = members.index(of: osd) else { return }
-        noteFullness(of: index, isFull: isFull)
+        recordFullness(of: index, isFull: isFull)
         // A version that was never ordered cannot have been committed, so such a message is ignored.
         guard version <= copy.info.lastUpdate, members[index].commit(through: version) else { return }
         if isWithholding {
@@ -339,13 +344,13 @@ extension PlacementGroup {
     /// Handles an OSD's unsolicited report of whether it is full. A removal in another PG may have freed space. Without
     /// this report, a write here would have to be refused first to find that out.
     public func handleFullness(from osd: OSDID, isFull: Bool) {
-        if let index = members.index(of: osd) { noteFullness(of: index, isFull: isFull) }
-        if isErasureCoded { noteFullness(ofKeeper: osd, isFull: isFull) }
+        if let index = members.index(of: osd) { recordFullness(of: index, isFull: isFull) }
+        erasure?.fullnessReported(by: osd, isFull: isFull)
     }
 
     /// Records whether a member is full. Writes no longer wait for a member that gets only log entries from now on.
-    private func noteFullness(of index: Int, isFull: Bool) {
-        guard members[index].note(isFull: isFull) else { return }
+    private func recordFullness(of index: Int, isFull: Bool) {
+        guard members[index].record(isFull: isFull) else { return }
         if getsLogOnly(members[index]) { wakeWriters(without: members[index].osd) }
     }
 
@@ -369,15 +374,15 @@ extension PlacementGroup {
             }
             for listing in write.listings { host.reply(listing.reply, to: listing.client) }
             if write.request == .none { lostEntryCommitted(write.version) }
-            if write.watch != nil { renewed(by: write) }
+            if write.watch != nil { watches.renewed(by: write) }
             if !heldReplies.isEmpty, !writes.contains(where: { $0.object == write.object }) {
                 sendHeldReplies(for: write.object)
             }
             release(.write(write.span), of: write.object)
-            if write.request == .none { trimCompleted(write.version) }
+            if write.request == .none { trimmer.trimCompleted(write.version) }
         }
-        if isErasureCoded { dropReleasedBases() }
-        if scrub.awaitsCommits { beginComparisons() }
+        erasure?.writesCommitted()
+        if scrubber.awaitsCommits { scrubber.beginComparisons() }
         // Admits requests that waited for the number of writes in progress to drop.
         while !requests.early.isEmpty, writes.count < PGLimits.writesInFlight / 2, phase == .active,
             !isPausedForMerge,
@@ -398,6 +403,32 @@ extension PlacementGroup {
                 host.send(write.message, to: osd)
             }
         }
+    }
+
+    /// True if an internal write to this version reaches all copies now.
+    func mayChange(_ version: ObjectID) -> Bool {
+        let head = version.head
+        return phase == .active && !isPausedForMerge && writes.count < PGLimits.writesInFlight
+            && !isMissingOnAnyMember(version) && !isMissingOnAnyMember(head) && !recovery.awaitsWrites(of: head)
+            && !scrubber.isBeingCompared(head) && damage.objects[version]?.isOfShards != false
+    }
+
+    /// True if enough members have every version of the object, so that peering cannot bring back an older layout. It
+    /// does not wait for all members, because some may need the space that dropping old shards frees.
+    func isSettled(_ head: ObjectID) -> Bool {
+        guard phase == .active,
+            !damage.objects.contains(where: { $0.key.isSameObject(as: head) && !$0.value.isOfShards })
+        else { return false }
+        guard recovery.isWorking else { return true }
+        return !recovery.missing.contains {
+            $0.isSameObject(as: head)
+                && (missing[$0] != nil || recovery.unfound.all.contains($0) || !hasEnoughCopies($0))
+        }
+    }
+
+    /// The newest write in progress to the window.
+    func newestWrite(to window: ScrubWindow) -> Version {
+        writes.last { window.touches($0.object) }?.version ?? .zero
     }
 }
 

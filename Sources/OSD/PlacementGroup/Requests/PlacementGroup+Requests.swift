@@ -19,24 +19,24 @@ extension PlacementGroup {
             requests.waitForService(request, client)
             host.waits(request, from: client, for: phase == .active && !isPausedForMerge ? .writes : .group)
         } else {
-            answer(request, client, errno: Errno.tryAgain)
+            sendReply(request, client, errno: Errno.tryAgain)
         }
     }
 
     /// Begins a request, or queues it at its object.
     func admit(_ request: OperationRequest, _ client: SessionID) {
-        if isFenced(request) { return answer(request, client, errno: Errno.blocklisted) }
-        guard range.contains(request.object) else { return answer(request, client, errno: Errno.invalid) }
+        if isFenced(request) { return sendReply(request, client, errno: Errno.blocklisted) }
+        guard range.contains(request.object) else { return sendReply(request, client, errno: Errno.invalid) }
         switch request.steps.first {
         case .listObjects(let after, let prefix, let limit)?:
             // Without a lease, the client repeats its request after some time.
-            guard request.isWrite || mayRead() else { return answer(request, client, errno: Errno.tryAgain) }
+            guard request.isWrite || mayRead() else { return sendReply(request, client, errno: Errno.tryAgain) }
             return list(request, client, after: after, prefix: prefix, limit: limit)
         case .acknowledge?:
-            return acknowledge(request, client)
+            return watches.acknowledge(request, client)
         default: break
         }
-        if isOfRemovedSnapshot(request) { return answer(request, client, errno: Errno.stale) }
+        if isOfRemovedSnapshot(request) { return sendReply(request, client, errno: Errno.stale) }
         guard requests.mayBegin(request), mayProceed(request) else { return wait(request, client) }
         perform(request, client)
     }
@@ -60,12 +60,12 @@ extension PlacementGroup {
         }
         host.waits(request, from: client, for: cause(of: request))
         if mayBlock, isBlocked(request) { expedite(request) }
-        if isErasureCoded { storeBasesAhead(of: request.object) }
+        erasure?.requestQueued(for: request.object)
     }
 
     /// Why a request has to wait, for diagnostics.
     private func cause(of request: OperationRequest) -> RequestTimes.Cause {
-        if mayBlock, isBlocked(request) { return scrub.isBlocking ? .scrub : .recovery }
+        if mayBlock, isBlocked(request) { return scrubber.isBlocking ? .scrub : .recovery }
         return request.isWrite || mayRead() ? .object : .lease
     }
 
@@ -90,7 +90,7 @@ extension PlacementGroup {
     /// True unless the request needs an object that is missing or being compared, a fold, or a lease that has expired.
     private func mayProceed(_ request: OperationRequest) -> Bool {
         if mayBlock, isBlocked(request) { return false }
-        if isErasureCoded, awaitsFolds(request) { return false }
+        if let erasure, erasure.delays(request) { return false }
         if request.isWrite || mayRead() { return true }
         requests.waitForLease(request.object)
         return false
@@ -99,7 +99,7 @@ extension PlacementGroup {
     /// An operation on the object has ended: requests that waited for it continue, in their order of arrival.
     func release(_ use: ObjectQueue.Use, of object: ObjectID) {
         if requests.end(use, of: object), recovery.awaitsWrites { resumeRecovery(of: object) }
-        if isErasureCoded { continueShardWork(on: object) }
+        erasure?.objectReleased(object)
         wake(object)
     }
 
@@ -116,9 +116,9 @@ extension PlacementGroup {
         {
             defer { requests.endWaking(object) }
             if isFenced(next.request) {
-                answer(next.request, next.client, errno: Errno.blocklisted)
+                sendReply(next.request, next.client, errno: Errno.blocklisted)
             } else if isOfRemovedSnapshot(next.request) {
-                answer(next.request, next.client, errno: Errno.stale)
+                sendReply(next.request, next.client, errno: Errno.stale)
             } else {
                 host.begins(next.request, from: next.client)
                 perform(next.request, next.client)
@@ -139,14 +139,14 @@ extension PlacementGroup {
             if handleIfDuplicate(request, client) { return wakeAfterNoOpWrite(request.object) }
             write(request, client)
         } else if let errno = postponed.blockingErrno(to: request) {
-            answer(request, client, errno: errno)
+            sendReply(request, client, errno: errno)
         } else {
             requests.begin(.read(request.span), of: request.object)
             read(request, client, outputs: [], step: 0)
         }
     }
 
-    func answer(
+    func sendReply(
         _ request: OperationRequest, _ client: SessionID, errno: Int32 = 0, outputs: [Bytes] = []
     ) {
         let version = request.dialect == nil ? copy.info.lastUpdate : versionSeen(by: request, errno: errno)
@@ -158,9 +158,9 @@ extension PlacementGroup {
     /// The object's version for a reply. A read of a clone gets the clone's, which is what a guard compares. A read
     /// that has overtaken writes gets the version before them, because they may still be lost.
     private func versionSeen(by request: OperationRequest, errno: Int32) -> Version {
-        let object = errno == 0 && request.snap != .head ? draft(of: request).object : request.object
+        let object = errno == 0 && request.snap != .head ? store.draft(of: request).object : request.object
         guard !request.isWrite, requests.isWritten(object), let passed = writes.first(where: { $0.object == object })
-        else { return clientVersion(of: object) }
+        else { return store.clientVersion(of: object) }
         return passed.prior
     }
 
@@ -169,8 +169,8 @@ extension PlacementGroup {
 
     func unhold(_ object: ObjectID) { release(.hold, of: object) }
 
-    /// True if the object's holder would miss a change to it. A write that waits for data begins again instead, once its
-    /// read is invalidated.
+    /// True if the object's holder would miss a change to it. A write that waits for data begins again instead, once
+    /// its read is invalidated.
     func isHeldWithDraft(_ head: ObjectID) -> Bool {
         requests.isHeld(head)
             && !reads.values.contains {

@@ -6,13 +6,14 @@ import Wire
 /// the primary learns that a member is full, and an overwrite on one copy may need new space on another.
 ///
 /// The member refuses the write. It then gets only the log entry, like any member that lacks the object. If that leaves
-/// too few copies, the reply waits until the object has been recovered. Further writes to it fail, except for its removal.
+/// too few copies, the reply waits until the object has been recovered. Further writes to it fail, except for its
+/// removal.
 extension PlacementGroup {
     /// Refuses a request that the primary, or too many members, have no space for. Nothing of it is applied.
     func refuseForSpace(_ request: OperationRequest, _ client: SessionID) {
         guard request.dialect?.waitsForSpace != true else { return postpone(request, client, errno: Errno.awaitsSpace) }
         order(
-            [], kind: .error, prior: version(of: request.object), outputs: [], errno: Errno.noSpace, for: request,
+            [], kind: .error, prior: store.version(of: request.object), outputs: [], errno: Errno.noSpace, for: request,
             from: client)
     }
 
@@ -20,13 +21,14 @@ extension PlacementGroup {
     @inline(__always)
     func takes(_ transaction: Transaction, of object: ObjectID?) -> Bool {
         guard host.hasSpace(for: transaction) else { return false }
-        return !isErasureCoded || transaction.spaceNeeded.bytes == 0 || object.map(declinesOverlay) != true
+        guard let erasure, let object else { return true }
+        return transaction.spaceNeeded.bytes == 0 || !erasure.declinesOverlay(of: object)
     }
 
     /// True if the request removes its object, and leaves no clone. That needs no copy of the data.
     func leavesNothing(_ request: OperationRequest) -> Bool {
         guard request.steps.filter(\.mayWrite) == [.remove] else { return false }
-        let set = snapSet(of: request.object)
+        let set = store.snapSet(of: request.object)
         return set.clones.isEmpty && !request.context.snaps.contains { $0 > set.sequence && !isRemoved($0) }
     }
 
@@ -43,7 +45,7 @@ extension PlacementGroup {
             let first = writes.firstIndex(where: { $0.version == version }), !writes[first].loggedOnly.contains(osd)
         else { return }
         host.occurred(.writeRefused)
-        _ = members[index].note(isFull: true)
+        _ = members[index].record(isFull: true)
         let wasIdle = !recovery.isWorking
         if wasIdle { recovery = Recovery(of: []) }
         missedChanges = MissedChanges()
@@ -54,11 +56,11 @@ extension PlacementGroup {
                 guard needsSpace || !takesData(members[index], of: body.entries) else { continue }
                 writes[position].loggedOnly.append(osd)
             }
-            for entry in body.entries where entry.kind != .error { noteMissing(entry, by: index) }
+            for entry in body.entries where entry.kind != .error { markMissing(entry, by: index) }
         }
         members[index].withhold(from: version)
         sendWithheld()
-        if wasIdle { pauseScrub() }
+        if wasIdle { scrubber.pauseScrub() }
         continueRecovery()
     }
 

@@ -7,18 +7,18 @@ import Wire
 /// A method that changes it returns the operations that have to be stored with the change, and has no other side
 /// effects.
 struct KnownDamage {
-    private let group: PGID
+    private let pg: PGID
     private(set) var record = ScrubRecord()
     private(set) var objects: [ObjectID: InconsistentObject] = [:]
 
     /// A PG that was never scrubbed.
-    init(of group: PGID) { self.group = group }
+    init(of pg: PGID) { self.pg = pg }
 
     /// The record as it is stored.
     ///
     /// - Parameter keys: the PG's keys in a range, in order.
-    init(of group: PGID, stored keys: (_ from: Bytes, _ to: Bytes) -> [KeyValue]) throws(WireError) {
-        self.group = group
+    init(of pg: PGID, stored keys: (_ from: Bytes, _ to: Bytes) -> [KeyValue]) throws(WireError) {
+        self.pg = pg
         for pair in keys(PGKeys.scrub, PGKeys.scrubEnd) {
             var reader = ByteReader(pair.value)
             record = try ScrubRecord(from: &reader)
@@ -41,8 +41,8 @@ struct KnownDamage {
         for finding in findings { objects[finding.object] = finding }
         record.serial += 1
         let entries = findings.map { PGKeys.entry($0) } + [PGKeys.entry(record)]
-        return gone.map { PGKeys.removal(of: PGKeys.inconsistent($0), in: group) }
-            + [.setGroupKeys(group, entries: entries)]
+        return gone.map { PGKeys.removal(of: PGKeys.inconsistent($0), in: pg) }
+            + [.setGroupKeys(pg, entries: entries)]
     }
 
     /// Adopts the newer record of another member.
@@ -50,8 +50,8 @@ struct KnownDamage {
         self.record = record
         objects = Dictionary(listed.map { ($0.object, $0) }, uniquingKeysWith: { $1 })
         return [
-            .removeGroupKeys(group, from: PGKeys.inconsistentStart, to: PGKeys.inconsistentEnd),
-            .setGroupKeys(group, entries: listed.map { PGKeys.entry($0) } + [PGKeys.entry(record)]),
+            .removeGroupKeys(pg, from: PGKeys.inconsistentStart, to: PGKeys.inconsistentEnd),
+            .setGroupKeys(pg, entries: listed.map { PGKeys.entry($0) } + [PGKeys.entry(record)]),
         ]
     }
 
@@ -92,26 +92,26 @@ struct KnownDamage {
 
     private mutating func recordUpdate() -> Transaction.Operation {
         record.serial += 1
-        return .setGroupKeys(group, entries: [PGKeys.entry(record)])
+        return .setGroupKeys(pg, entries: [PGKeys.entry(record)])
     }
 
     // MARK: Splits and merges
 
     /// The part that belongs to a PG that splits off.
-    func part(of group: PGID, where isOwn: (ObjectID) -> Bool) -> KnownDamage {
-        var part = KnownDamage(of: group)
+    func part(of pg: PGID, where isOwn: (ObjectID) -> Bool) -> KnownDamage {
+        var part = KnownDamage(of: pg)
         part.record = record
         part.objects = objects.filter { isOwn($0.key) }
         return part
     }
 
     /// After a PG split, drops the entries of objects that moved to other PGs.
-    mutating func cut(where isOwn: (ObjectID) -> Bool) { objects = objects.filter { isOwn($0.key) } }
+    mutating func shrink(where isOwn: (ObjectID) -> Bool) { objects = objects.filter { isOwn($0.key) } }
 
     /// Combines the damage of all parts of a merged PG. The scrub times are those of the part that was scrubbed longest
     /// ago.
     mutating func join(_ parts: [KnownDamage]) {
-        self = KnownDamage(of: group)
+        self = KnownDamage(of: pg)
         if let first = parts.first {
             record = parts.dropFirst().reduce(first.record) { $0.joined(with: $1.record) }
             record.serial += 1

@@ -174,17 +174,17 @@ struct Scrub {
         return readErrorChecks.contains { $0.value.window.touches(object) }
     }
 
-    /// Begins the examinations whose writes are on every member, and returns them. The PG then has to name the OSDs
+    /// Begins the comparisons whose writes are on every member, and returns them. The PG then has to name the OSDs
     /// that are asked.
     ///
     /// - Parameter committed: the version up to which every member has everything on disk.
     mutating func beginComparisons(committed: Version) -> [Comparison] {
         var begun: [Comparison] = []
         awaitsCommits = false
-        func begin(_ examination: inout Comparison, _ awaitsCommits: inout Bool) {
-            guard examination.version <= committed else { return awaitsCommits = true }
-            examination.hasStarted = true
-            begun.append(examination)
+        func begin(_ comparison: inout Comparison, _ awaitsCommits: inout Bool) {
+            guard comparison.version <= committed else { return awaitsCommits = true }
+            comparison.hasStarted = true
+            begun.append(comparison)
         }
         if window?.hasStarted == false { begin(&window!, &awaitsCommits) }
         var underway = readErrorChecks.values.count(where: \.hasStarted)
@@ -197,21 +197,21 @@ struct Scrub {
     }
 
     /// Sets the OSDs whose scrub maps are awaited.
-    mutating func awaitScrubMaps(to examination: Comparison, from osds: Set<OSDID>) {
-        if window?.serial == examination.serial {
+    mutating func awaitScrubMaps(to comparison: Comparison, from osds: Set<OSDID>) {
+        if window?.serial == comparison.serial {
             window?.awaiting = osds
-        } else if case .object(let object) = examination.window {
+        } else if case .object(let object) = comparison.window {
             readErrorChecks[object]?.awaiting = osds
         }
     }
 
-    // MARK: Answers
+    // MARK: Replies
 
     /// What is ready to compare, once all members have replied.
     enum Compared { case window, object(ObjectID) }
 
     /// Adds a member's scrub map. Returns what can be compared now.
-    mutating func answer(
+    mutating func addScrubMap(
         _ serial: UInt32, _ entries: [ScrubEntry], through: ObjectID?, from osd: OSDID
     ) -> Compared? {
         if window?.serial == serial {
@@ -240,11 +240,11 @@ struct Scrub {
     /// The whole PG is compared.
     mutating func finish() { pass = nil }
 
-    /// Ends the comparison of an unreadable object. Another failed read is an error until the next `scrubTick`.
+    /// Ends the comparison of an unreadable object. Another failed read is an error until the next `tick`.
     mutating func endReadErrorCheck(of object: ObjectID) -> Comparison? {
-        guard let examination = readErrorChecks.removeValue(forKey: object) else { return nil }
+        guard let comparison = readErrorChecks.removeValue(forKey: object) else { return nil }
         unreadable.insert(object)
-        return examination
+        return comparison
     }
 
     /// Writes to what has been compared may continue.

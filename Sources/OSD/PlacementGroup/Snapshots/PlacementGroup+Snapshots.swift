@@ -6,83 +6,24 @@ import Wire
 /// Objects and their snapshots. Clones are separate objects, next to their head in storage order. A write that changes
 /// both is one transaction, with a log entry for each. An object without snapshots has none of this.
 extension PlacementGroup {
-    /// The attribute of a head's `SnapSet`, and of a clone's `CloneRecord`.
-    static var snapshotsAttribute: Name { FlatWrite.snapshotsAttribute }
-
-    /// The head's record of its clones. If it cannot be read, the store is broken and the OSD stops.
-    func snapSet(of head: ObjectID) -> SnapSet {
-        host.attribute(Self.snapshotsAttribute, of: head).map { Self.snapSet($0, of: head) } ?? SnapSet()
-    }
-
-    static func snapSet(_ value: Bytes, of head: ObjectID) -> SnapSet {
-        do {
-            return try SnapSet(decoding: value)
-        } catch {
-            preconditionFailure("the snap set of \(head) cannot be read: \(error)")
-        }
-    }
-
-    /// The record that is kept with a clone; nil when the clone does not exist.
-    func record(of clone: ObjectID) -> CloneRecord? {
-        host.attribute(Self.snapshotsAttribute, of: clone).map { Self.record($0, of: clone) }
-    }
-
-    private static func record(_ value: Bytes, of clone: ObjectID) -> CloneRecord {
-        do {
-            return try CloneRecord(decoding: value)
-        } catch {
-            preconditionFailure("the record of clone \(clone) cannot be read: \(error)")
-        }
-    }
-
     func isRemoved(_ snap: SnapID) -> Bool { snapshots?.removed.contains(snap) ?? false }
 
     // MARK: Reading
-
-    /// The version of the object that a request refers to.
-    func draft(of request: OperationRequest) -> ObjectDraft {
-        let head = request.object
-        let size = host.size(of: head)
-        let headExists = size.map { $0 > 0 || !objectInfo(of: head).flags.contains(.isWhiteout) } ?? false
-        guard request.snap != .head else { return ObjectDraft(head, exists: headExists) }
-        let version = snapSet(of: head).version(
-            at: request.snap, headExists: headExists, records: { record(of: head.at($0)) })
-        return switch version {
-        case .head: ObjectDraft(head, exists: true)
-        case .clone(let clone): ObjectDraft(head.at(clone), exists: true)
-        case .none: ObjectDraft(head, exists: false)
-        }
-    }
 
     /// The clone that a request needs besides the head, if any. The head must exist.
     func clone(neededBy request: OperationRequest) -> ObjectID? {
         // A request that lists the versions needs all of them, so it waits for each absent one in turn.
         if !copy.missing.isEmpty, request.steps.contains(.listSnaps),
-            let lacked = snapSet(of: request.object).clones.first(where: { copy.missing[request.object.at($0)] != nil })
+            let lacked = store.snapSet(of: request.object).clones.first(where: {
+                copy.missing[request.object.at($0)] != nil
+            })
         {
             return request.object.at(lacked)
         }
         var snap = request.snap
         if case .rollback(let target)? = request.steps.first { snap = target }
         guard snap != .head else { return nil }
-        return snapSet(of: request.object).candidate(for: snap).map { request.object.at($0) }
-    }
-
-    /// The encoded list of an object's versions; nil if it has none.
-    func versions(of head: ObjectID) -> Bytes? {
-        let info = objectInfo(of: head)
-        let flags = info.flags
-        guard info.version != .zero else { return nil }
-        let set = flags.contains(.hasSnapshots) ? snapSet(of: head) : SnapSet()
-        let overlaps = set.clones.dropFirst().map { record(of: head.at($0))?.overlap ?? .nothing } + [set.overlap]
-        let clones = zip(set.clones, overlaps).map { id, overlap in
-            let size = self.size(of: head.at(id)) ?? 0
-            return ObjectSnapshots.Clone(
-                id: id, snaps: record(of: head.at(id))?.snaps ?? [], size: size, overlap: overlap.ranges(upTo: size))
-        }
-        let size = flags.contains(.isWhiteout) ? nil : self.size(of: head)
-        let result = ObjectSnapshots(sequence: set.sequence, clones: clones, headSize: size)
-        return .encoding { result.encode(into: &$0) }
+        return store.snapSet(of: request.object).candidate(for: snap).map { request.object.at($0) }
     }
 
     /// Selects the heads of the objects that exist now, or existed at a snapshot. For `.none`, selects all that have
@@ -100,7 +41,7 @@ extension PlacementGroup {
                 id: .none, epoch: interval, group: id, object: object, steps: [], snap: snap)
             // Wait for a missing clone: the head alone does not tell whether that clone serves the snapshot.
             if let clone = clone(neededBy: request), copy.missing[clone] != nil { return true }
-            return draft(of: request).exists
+            return store.draft(of: request).exists
         }
     }
 
@@ -112,9 +53,9 @@ extension PlacementGroup {
         _ draft: ObjectDraft, prior: Version, _ request: OperationRequest, _ client: SessionID
     ) {
         let head = draft.object
-        let before = draft.flags.contains(.hasSnapshots) ? snapSet(of: head) : SnapSet()
+        let before = draft.flags.contains(.hasSnapshots) ? store.snapSet(of: head) : SnapSet()
         var set = before
-        let size = draft.isStored ? size(of: head) ?? 0 : 0
+        let size = draft.isStored ? store.size(of: head) ?? 0 : 0
         // The clone that this write may create.
         let clone = head.at(request.context.sequence)
         guard request.context.sequence <= set.sequence || isLoaded(.record(clone), for: request, client) else { return }
@@ -122,7 +63,7 @@ extension PlacementGroup {
         if let errno = keep(head, size, exists: draft.isStored, for: request, in: &set, &versions) {
             return refuse(request, client, errno: errno, prior: prior)
         }
-        let hasRemoved = Self.note(draft.clientOperations ?? draft.operations, size, in: &set)
+        let hasRemoved = Self.recordChanges(draft.clientOperations ?? draft.operations, size, in: &set)
         versions.operations += draft.operations
         let isKept = draft.exists || !set.clones.isEmpty
         if isKept {
@@ -131,7 +72,7 @@ extension PlacementGroup {
                 versions.operations.append(.touch(head))
             }
             if set != before || hasRemoved || !draft.isStored {
-                versions.operations.append(.setAttribute(head, name: Self.snapshotsAttribute, value: set.encoded))
+                versions.operations.append(.setAttribute(head, name: Name.snapshotsAttribute, value: set.encoded))
             }
             let flags: ObjectFlags = draft.exists ? [.hasSnapshots] : [.hasSnapshots, .isWhiteout]
             setInfo(of: head, flags, &versions, modified: request.dialect?.modified)
@@ -139,14 +80,6 @@ extension PlacementGroup {
         order(
             versions.operations, kind: isKept ? .modify : .delete, prior: prior, outputs: draft.outputs, errno: 0,
             for: request, from: client, after: versions.entries)
-    }
-
-    /// Changes to the versions of an object in one transaction, and the log entries before the last one.
-    struct VersionChanges {
-        var operations: [Transaction.Operation] = []
-        var entries: [LogEntry] = []
-        /// The clone that is created.
-        var newClone: SnapSet.NewClone?
     }
 
     /// Sets an object's info, with the version of the next log entry.
@@ -157,7 +90,8 @@ extension PlacementGroup {
     ) {
         let info = ObjectInfo(
             version: nextVersion(after: changes.entries.count), modified: modified ?? host.wallNanoseconds,
-            digests: digests(of: object, before: objectInfo(of: object), after: changes.operations), flags: flags)
+            digests: store.digests(of: object, before: store.objectInfo(of: object), after: changes.operations),
+            flags: flags)
         changes.operations.append(.setAttribute(object, name: ObjectInfo.attribute, value: info.encoded))
     }
 
@@ -177,14 +111,14 @@ extension PlacementGroup {
         changes.newClone = made
         changes.operations += [
             .clone(head, to: clone),
-            .setAttribute(clone, name: Self.snapshotsAttribute, value: made.record.encoded),
-            .removeAttribute(clone, name: Self.watchersAttribute),
+            .setAttribute(clone, name: Name.snapshotsAttribute, value: made.record.encoded),
+            .removeAttribute(clone, name: Name.watchersAttribute),
             .setGroupKeys(id, entries: made.record.snaps.map { KeyValue(PGKeys.snap($0, clone), .empty) }),
         ]
-        setInfo(of: clone, [.hasSnapshots], &changes, modified: objectInfo(of: head).modified)
+        setInfo(of: clone, [.hasSnapshots], &changes, modified: store.objectInfo(of: head).modified)
         changes.entries.append(
             LogEntry(
-                kind: .clone, object: clone, version: nextVersion(), prior: version(of: clone), request: .none))
+                kind: .clone, object: clone, version: nextVersion(), prior: store.version(of: clone), request: .none))
         return nil
     }
 
@@ -198,7 +132,9 @@ extension PlacementGroup {
 
     /// Records which parts of the head no longer match its newest clone. True if one of the operations removes the
     /// head.
-    private static func note(_ operations: [Transaction.Operation], _ size: UInt64, in set: inout SnapSet) -> Bool {
+    private static func recordChanges(_ operations: [Transaction.Operation], _ size: UInt64, in set: inout SnapSet)
+        -> Bool
+    {
         var size = size
         var isRemoved = false
         for operation in operations {
@@ -209,9 +145,9 @@ extension PlacementGroup {
                 size = max(size, offset + UInt64(data.count))
             case .zero(_, let offset, let length):
                 _ = set.changed(offset: offset, length: length)
-            case .truncate(_, let cut):
-                _ = set.changed(from: min(size, cut))
-                size = cut
+            case .truncate(_, let newSize):
+                _ = set.changed(from: min(size, newSize))
+                size = newSize
             case .remove:
                 _ = set.changed(from: 0)
                 size = 0
@@ -226,7 +162,7 @@ extension PlacementGroup {
     /// snapshot needs it.
     func rollBack(to snap: SnapID, _ request: OperationRequest, _ client: SessionID) {
         let head = request.object
-        let info = objectInfo(of: head)
+        let info = store.objectInfo(of: head)
         let (prior, flags) = (info.version, info.flags)
         func nothing(errno: Int32) {
             order([], kind: .error, prior: prior, outputs: [.empty], errno: errno, for: request, from: client)
@@ -234,8 +170,8 @@ extension PlacementGroup {
         guard request.steps.count == 1 else { return nothing(errno: Errno.invalid) }
         guard !self.isRemoved(snap) else { return nothing(errno: Errno.stale) }
         let exists = prior != .zero && !flags.contains(.isWhiteout)
-        var set = flags.contains(.hasSnapshots) ? snapSet(of: head) : SnapSet()
-        let records = { [self] (clone: SnapID) in record(of: head.at(clone)) }
+        var set = flags.contains(.hasSnapshots) ? store.snapSet(of: head) : SnapSet()
+        let records = { [self] (clone: SnapID) in store.record(of: head.at(clone)) }
         switch set.version(at: snap, headExists: exists, records: records) {
         case .head:
             nothing(errno: 0)
@@ -248,13 +184,13 @@ extension PlacementGroup {
         case .clone(let id):
             let clone = head.at(id)
             var changes = VersionChanges()
-            let size = size(of: head) ?? 0
+            let size = store.size(of: head) ?? 0
             if let errno = keep(head, size, exists: exists, for: request, in: &set, &changes) {
                 return refuse(request, client, errno: errno, prior: prior)
             }
             host.occurred(.rolledBack)
             let made = changes.newClone
-            set.rolledBack(to: id, size: self.size(of: clone) ?? 0) { version in
+            set.rolledBack(to: id, size: self.store.size(of: clone) ?? 0) { version in
                 if version == made?.id { return made?.record }
                 // Ignore the local record of a missing clone. It may predate the trimming of the next older clone, and
                 // claim too much overlap.
@@ -262,9 +198,9 @@ extension PlacementGroup {
             }
             changes.operations.append(.clone(clone, to: head))
             changes.operations.append(
-                .setAttribute(head, name: Self.snapshotsAttribute, value: set.encoded))
-            if let watchers = host.attribute(Self.watchersAttribute, of: head), exists {
-                changes.operations.append(.setAttribute(head, name: Self.watchersAttribute, value: watchers))
+                .setAttribute(head, name: Name.snapshotsAttribute, value: set.encoded))
+            if let watchers = host.attribute(Name.watchersAttribute, of: head), exists {
+                changes.operations.append(.setAttribute(head, name: Name.watchersAttribute, value: watchers))
             }
             setInfo(of: head, [.hasSnapshots], &changes)
             order(
@@ -277,7 +213,7 @@ extension PlacementGroup {
     /// that were written again keep their own space, even if they have the same content.
     func restoreSharing(of version: ObjectID) {
         // A scrub also calls this for objects with damaged attributes.
-        func attribute(_ object: ObjectID) -> Bytes { host.attribute(Self.snapshotsAttribute, of: object) ?? .empty }
+        func attribute(_ object: ObjectID) -> Bytes { host.attribute(Name.snapshotsAttribute, of: object) ?? .empty }
         guard let set = try? SnapSet(decoding: attribute(version.head)), let size = host.size(of: version),
             let older = set.clones.last(where: { $0 < version.snap }),
             let overlap = version.snap == .head ? set.overlap : try? CloneRecord(decoding: attribute(version)).overlap
@@ -293,7 +229,7 @@ extension PlacementGroup {
 
     /// Removes a clone that this copy has, or is about to replace, from the index.
     func removalFromIndex(of object: ObjectID) -> [Transaction.Operation] {
-        guard object.snap != .head, let record = record(of: object) else { return [] }
+        guard object.snap != .head, let record = store.record(of: object) else { return [] }
         return record.snaps.map { removalFromIndex(of: object, $0) }
     }
 
@@ -304,7 +240,7 @@ extension PlacementGroup {
     /// Indexes a clone that another member sends.
     func additionToIndex(of part: ObjectPart) -> [Transaction.Operation] {
         guard part.object.snap != .head, part.exists,
-            let value = part.attributes.first(where: { $0.name == Self.snapshotsAttribute })?.value,
+            let value = part.attributes.first(where: { $0.name == Name.snapshotsAttribute })?.value,
             // Data from a peer may be malformed.
             let record = try? CloneRecord(decoding: value), !record.snaps.isEmpty
         else { return [] }
@@ -313,4 +249,50 @@ extension PlacementGroup {
                 id, entries: record.snaps.map { KeyValue(PGKeys.snap($0, part.object), .empty) })
         ]
     }
+
+    /// The snapshot and the clone of a key of the snapshot index. A key that cannot be read means a broken store.
+    func indexed(by key: Bytes) -> (snap: SnapID, clone: ObjectID) {
+        do {
+            return try PGKeys.clone(ofIndex: key)
+        } catch {
+            preconditionFailure("group \(id): a key of the snapshots' index cannot be read: \(error)")
+        }
+    }
+
+    // MARK: When clones may be trimmed
+
+    /// Trimming waits for recovery, but not for OSDs that are down: they may stay away for days. If space is short, it
+    /// waits only until this copy has all objects.
+    var mayTrimSnapshots: Bool {
+        guard phase == .active else { return false }
+        return !recovery.isWorking || missing.isEmpty && (!hasSpace || recovery.lacksSpace || !backfills.full.isEmpty)
+    }
+
+    /// True if no request, scrub or recovery stands in the way of trimming the clone.
+    func mayTrim(_ clone: ObjectID) -> Bool {
+        guard !scrubber.isBeingCompared(clone.head) else { return false }
+        guard !requests.isInUse(clone.head), !requests.isAwaited(clone.head) else { return false }
+        return !recovery.isWorking || mayTrimDuringRecovery(clone.head)
+    }
+
+    /// A member that lacks one of the versions that a trim changes gets only the log entries. Enough others must
+    /// remain.
+    private func mayTrimDuringRecovery(_ head: ObjectID) -> Bool {
+        guard recovery.busyVersions(of: head).isEmpty, backfills.current?.isEnding != true,
+            members.allSatisfy(\.mayMissAnotherWrite)
+        else { return false }
+        let versions = store.listedVersions(of: head)
+        let whole = members.count { member in
+            member.isComplete && acting.contains(member.osd) && !versions.contains(where: member.isMissing)
+        }
+        return whole >= copiesNeeded
+    }
+}
+
+/// Changes to the versions of an object in one transaction, and the log entries before the last one.
+struct VersionChanges {
+    var operations: [Transaction.Operation] = []
+    var entries: [LogEntry] = []
+    /// The clone that is created.
+    var newClone: SnapSet.NewClone?
 }

@@ -22,7 +22,7 @@ import Wire
         #expect(script.shards(on: 3).count == 4 && script.primary.info.lastUpdate == before)
         script.held = []
         script.drain()
-        #expect(writes.map { script.answers[$0]?.version.counter } == (1...3).map { before.counter + $0 })
+        #expect(writes.map { script.replies[$0]?.version.counter } == (1...3).map { before.counter + $0 })
         #expect(script.count(.baseStoredAhead) == 2)
         script.expectShardsInPlace()
         script.destroy([0, 1])
@@ -39,7 +39,7 @@ import Wire
     }
 
     /// The later bases descend from a base that is never named.
-    @Test func refusedBaseIsNoSourceOfLaterWrites() {
+    @Test func laterWritesDoNotBuildOnARefusedBase() {
         let script = Script.erasureCoded(with: Self.old)
         (script.hasHeartbeats, script.host(3).isFull) = (false, true)
         let writes = beginWrites(script)
@@ -48,12 +48,13 @@ import Wire
         script.beat()
         script.tick()
         #expect(script.count(.baseStoredAhead) == 0 && script.count(.shardRebuilt) == 0)
-        #expect(script.answers[writes[1]]?.outcome == .done(errno: 0) && script.letters() == "yyyyxxxxccccdddd")
+        #expect(script.replies[writes[1]]?.outcome == .done(errno: 0) && script.letters() == "yyyyxxxxccccdddd")
         script.expectShardsInPlace()
     }
 
-    /// The first write is a repetition, so it changes nothing. The base after its own would bring its data back.
-    @Test func baseOfARepeatedWriteIsNoSourceOfLaterWrites() {
+    /// The first write is a resend, so it changes nothing. A later base that built on its base would restore its old
+    /// data.
+    @Test func laterWritesDoNotBuildOnTheBaseOfAResend() {
         let script = Script.erasureCoded(with: Self.old)
         let repeated = script.request([.write(offset: 0, data: Bytes(blocks: "eeee"))])
         _ = script.send(repeated)
@@ -78,7 +79,7 @@ import Wire
     }
 
     /// Each write replaces all data, so its base has no source.
-    @Test func basesAreStoredInVainOnlyOnce() throws {
+    @Test func storingAheadStopsAfterAnUnusedBase() throws {
         let script = Script.erasureCoded(with: "aaaa"), before = try #require(script.base)
         for letters in ["bbbb", "cccc", "dddd", "eeee", "ffff"] { script.beginStoring(letters) }
         script.drain()

@@ -10,7 +10,8 @@ import Wire
     private static let object = ObjectID(pool: PoolID(1), hash: 1, name: ObjectName("o"))
     private static let block = 4096
 
-    /// An object whose bases are not split into shards. Like shards, they keep the bytes of blocks that are no longer coded.
+    /// An object whose bases are not split into shards. Like shards, they keep the bytes of blocks that are no longer
+    /// coded.
     private struct Model {
         /// A fold that has stored its base.
         struct Fold {
@@ -122,8 +123,8 @@ import Wire
             try edit { try $0.truncate(to: UInt64(size)) }
         }
 
-        mutating func beginFold(on occasion: EncodingPolicy.Occasion) {
-            guard let (plan, gain) = policy.fold(of: layout, on: occasion) else { return }
+        mutating func beginFold(on trigger: EncodingPolicy.Trigger) {
+            guard let (plan, gain) = policy.fold(of: layout, on: trigger) else { return }
             #expect(gain > 0 && plan.stripes.count * plan.stripeSize <= policy.tuning.foldSize)
             let encoded = written.filter { plan.stripes.contains($0 * block / plan.stripeSize) }.sorted()
             let base = storeBase(plan, data: read)
@@ -221,7 +222,7 @@ import Wire
         #expect(layout.summary.overlayBlocks == 3 && pieces.allSatisfy { $0.position == nil })
     }
 
-    @Test func storedFormIsPinned() throws {
+    @Test func storedFormatIsPinned() throws {
         let policy = EncodingPolicy(scheme: Model(k: 2).policy.scheme, tuning: .small, newestClone: SnapID(9))
         var edit = LayoutEdit(ObjectLayout(), of: Self.object, isStored: false)
         try edit.truncate(to: 0x8000)

@@ -32,8 +32,8 @@ extension Bytes {
 
 /// Erasure-coded PGs. Data is given as in `Bytes(blocks:)`, so a stripe has four letters.
 extension Script {
-    /// A PG with k = 2, whose first object has these blocks. Position i is on osd.i, and three more OSDs are spare. With
-    /// m = 2, osd.0 to osd.2 have the copies.
+    /// A PG with k = 2, whose first object has these blocks. Position i is on osd.i, and three more OSDs are spare.
+    /// With m = 2, osd.0 to osd.2 have the copies.
     static func erasureCoded(m: Int = 2, with letters: String = "", isNewest: Bool = false) -> Script {
         let script = Script(osds: m + 5, erasure: ErasureScheme(dataShards: 2, parityShards: m, profile: "p"))
         if isNewest {
@@ -45,7 +45,7 @@ extension Script {
         return script
     }
 
-    var keepers: [Int32] { (cluster.epochs[cluster.epochs.count - 1].raw[group] ?? []).map(\.rawValue) }
+    var shardHolders: [Int32] { (cluster.epochs[cluster.epochs.count - 1].raw[pg] ?? []).map(\.rawValue) }
 
     func count(_ branch: RareBranch) -> Int { cluster.branches[branch] ?? 0 }
 
@@ -65,7 +65,7 @@ extension Script {
     ) {
         let number = beginStoring(letters, at: block, context)
         drain()
-        #expect(answers[number]?.outcome == .done(errno: 0), summary, sourceLocation: sourceLocation)
+        #expect(replies[number]?.outcome == .done(errno: 0), summary, sourceLocation: sourceLocation)
     }
 
     /// What a client reads; nil if the read waits or fails.
@@ -74,15 +74,15 @@ extension Script {
         request.snap = snap
         let number = send(request)
         drain()
-        return answers[number]?.outcome == .done(errno: 0) ? answers[number]?.outputs.first?.letters : nil
+        return replies[number]?.outcome == .done(errno: 0) ? replies[number]?.outputs.first?.letters : nil
     }
 
     /// Lets the time pass after which idle objects are folded.
     func idle() { tick(seconds: 20) }
 
-    /// Reports stray shards to the primary, which then audits the PG.
+    /// Reports stray shards to the primary, which then scans the shards.
     func reportStray(_ osd: Int32) {
-        let message = PGMessage(group: group, interval: primary.intervals.current.first, body: .shards(.stray))
+        let message = PGMessage(group: pg, interval: primary.intervals.current.first, body: .shards(.stray))
         primary.received(message, from: OSDID(osd))
         tick()
     }
@@ -122,10 +122,10 @@ extension Script {
     /// Checks that the PG is clean, and that the running OSDs have exactly the shards that layouts name.
     func expectShardsInPlace(sourceLocation: SourceLocation = #_sourceLocation) {
         #expect(isClean, summary, sourceLocation: sourceLocation)
-        let versions = host(keepers[0]).store.durable.objects.keys.filter { $0.pool == group.pool }
+        let versions = host(shardHolders[0]).store.durable.objects.keys.filter { $0.pool == pg.pool }
         for osd in cluster.hosts.filter(\.isRunning).map(\.osd.rawValue) {
             let wanted = versions.compactMap { version in
-                keepers.firstIndex(of: osd).flatMap { position in
+                shardHolders.firstIndex(of: osd).flatMap { position in
                     layout(of: version)?.base.map { ShardID(version, $0, position: position) }
                 }
             }
@@ -145,8 +145,8 @@ extension Script {
     /// Stops OSDs for good, and gives their positions to spare ones.
     func destroy(_ osds: [Int32]) {
         for osd in osds { kill(osd, keeping: 0) }
-        var spares = cluster.hosts.filter(\.isRunning).map(\.osd.rawValue).filter { !keepers.contains($0) }
-        place(keepers.map { osds.contains($0) ? spares.removeLast() : $0 })
+        var spares = cluster.hosts.filter(\.isRunning).map(\.osd.rawValue).filter { !shardHolders.contains($0) }
+        place(shardHolders.map { osds.contains($0) ? spares.removeLast() : $0 })
         drain()
         tick()
     }

@@ -7,7 +7,7 @@ import Wire
 
 /// What clients and administrators see of an erasure-coded PG.
 @Suite struct ShardTests {
-    typealias Setup = SnapshotGroupTests.Setup
+    typealias Setup = PGSnapshotTests.Setup
 
     // MARK: Clients
 
@@ -16,7 +16,7 @@ import Wire
         for round in 1...2 {
             let written = script.beginStoring("x", at: UInt64(round))
             script.drain()
-            let version = try #require(script.answers[written]?.version)
+            let version = try #require(script.replies[written]?.version)
             let status = try #require(script.answer([.stat])?.outputs.first)
             script.idle()
             #expect(script.count(.folded) == round && script.primary.info.lastUpdate > version)
@@ -40,16 +40,16 @@ import Wire
         #expect(script.letters() == "abcd")
     }
 
-    @Test func fullKeeperRefusesWritesButNotDiscards() {
+    @Test func fullShardHolderRefusesWritesButNotDiscards() {
         let script = Script.erasureCoded(with: "abcdefgh")
         script.store("x")
         (script.host(3).isFull, script.host(3).hasReserve) = (true, true)
         script.beat()
         let delayed = script.beginStoring("y", at: 1)
         script.drain()
-        #expect(script.answers[delayed] == nil)
+        #expect(script.replies[delayed] == nil)
         script.tick(seconds: 6)
-        #expect(script.answers[delayed]?.outcome == .done(errno: Errno.noSpace))
+        #expect(script.replies[delayed]?.outcome == .done(errno: Errno.noSpace))
         for letters in ["y", "wxyz"] {
             #expect(script.errno([.write(offset: 4096, data: Bytes(blocks: letters))]) == Errno.noSpace)
         }
@@ -70,11 +70,11 @@ import Wire
         script.beat()
         let write = script.beginStoring("x")
         script.tick()
-        #expect(script.answers[write] == nil)
+        #expect(script.replies[write] == nil)
         script.host(3).isFull = false
         script.beat()
         script.tick()
-        #expect(script.answers[write]?.outcome == .done(errno: 0) && script.letters() == "xbcd")
+        #expect(script.replies[write]?.outcome == .done(errno: 0) && script.letters() == "xbcd")
     }
 
     // MARK: Damage
@@ -144,12 +144,12 @@ import Wire
         request.snap = snap
         let read = script.send(request)
         for _ in 0..<3 { script.tick() }
-        #expect(script.answers[read] == nil && script.unfound.map(\.object) == [head.at(snap)], script.summary)
+        #expect(script.replies[read] == nil && script.unfound.map(\.object) == [head.at(snap)], script.summary)
         #expect(script.primary.statistics.state.contains(.recoveryUnfound) && !script.isClean)
         #expect(script.giveUp(.revert) == .done(UnfoundCounts(kept: 1)))
         #expect(script.giveUp(.delete) == .done(UnfoundCounts(removed: 1)))
         script.tick()
-        #expect(script.answers[read]?.outcome == .done(errno: Errno.noEntry) && script.unfound.isEmpty)
+        #expect(script.replies[read]?.outcome == .done(errno: Errno.noEntry) && script.unfound.isEmpty)
         #expect(script.letters() == (isClone ? "efgh" : nil))
         script.expectShardsInPlace()
         script.administer(.deepScrub)
@@ -164,7 +164,7 @@ import Wire
         #expect(script.unfound.map(\.object) == [script.objects[0]], script.summary)
     }
 
-    @Test func baseIsNotGivenUpBeforeAReturnedKeeperWasAsked() {
+    @Test func unfoundBaseIsKeptUntilRestartedOSDIsScanned() {
         let script = Script.erasureCoded(with: "abcd")
         script.destroy([1, 2, 3])
         script.lose([1, 2])
@@ -180,7 +180,7 @@ import Wire
         script.expectShardsInPlace()
     }
 
-    @Test func baseIsNotUnfoundWhileOnlyFormerKeepersHaveIt() {
+    @Test func baseIsNotUnfoundWhileOnlyFormerShardHoldersHaveIt() {
         let script = Script.erasureCoded(with: "abcdefgh")
         script.host(1).flags = .noRebalance
         script.place([1, 2, 3, 0])
@@ -192,7 +192,7 @@ import Wire
         #expect(script.letters() == "wxyzefgh" && script.unfound.isEmpty)
     }
 
-    // MARK: Audits
+    // MARK: Shard scans
 
     @Test func orphansAreDroppedAfterOlderLeasesHaveEnded() {
         let script = Script.erasureCoded()
@@ -213,7 +213,7 @@ import Wire
     @Test func misplacedShardsAreDroppedIfTheirBaseIsReleasedDuringTheListing() {
         let script = Script.erasureCoded(with: "abcd")
         script.place([0, 1, 3, 2])
-        // osd.2 has no copy now, so only the audit waits for it.
+        // osd.2 has no copy now, so only the shard scan waits for it.
         script.held = [[2, 0]]
         script.drain()
         script.slowDisks = [1]
@@ -242,7 +242,7 @@ import Wire
         script.expectShardsInPlace()
     }
 
-    @Test func keeperWithTwoPositionsIsNotCleanAndReplacesNoShard() {
+    @Test func shardHolderWithTwoPositionsIsNotCleanAndReplacesNoShard() {
         let script = Script.erasureCoded(with: "abcd")
         script.place([0, 1, 2, 2])
         script.drain()
@@ -259,18 +259,18 @@ import Wire
     @Test func basesWithEqualNumbersAreRebuiltAfterAMerge() {
         let script = Script.erasureCoded(with: "abcd"), cluster = script.cluster, other = cluster.objects[0]
         var request = script.request([.writeFull(data: Bytes(blocks: "efgh"))], on: other)
-        request.group = cluster.groups[1]
+        request.group = cluster.pgs[1]
         script.send(request)
         script.drain()
         #expect(script.base != nil && script.layout(of: other)?.base == script.base)
-        // The audit then has both objects in one window.
+        // The shard scan then has both objects in one window.
         cluster.sendsParts = true
         cluster.newEpoch {
             $0.lowering = Pool.Lowering(target: 1)
             $0.lowering?.pending = 1
         }
         script.drain()
-        let versions = Dictionary(uniqueKeysWithValues: script.host(0).groups.map { ($0.id.seed, $0.info.lastUpdate) })
+        let versions = Dictionary(uniqueKeysWithValues: script.host(0).pgs.map { ($0.id.seed, $0.info.lastUpdate) })
         let merge = Pool.Merge(epoch: Epoch(UInt32(cluster.epochs.count)), versions: versions)
         cluster.newEpoch { ($0.groupCount, $0.lowering, $0.merge) = (1, nil, merge) }
         script.drain()

@@ -7,7 +7,7 @@ import Wire
 
 /// Omissions that lose data in an erasure-coded pool. Each comment begins with the name of a rule.
 @Suite struct ErasureOmissions {
-    typealias Setup = SnapshotGroupTests.Setup
+    typealias Setup = PGSnapshotTests.Setup
 
     // MARK: Writes
 
@@ -31,8 +31,8 @@ import Wire
         #expect(script.member(3).missing[script.objects[0]] != nil)
         for letter in ["y", "z"] {
             let write = script.beginStoring(letter, at: 1)
-            script.drain { script.answers[write] != nil }
-            #expect(script.answers[write]?.outcome == .done(errno: 0))
+            script.drain { script.replies[write] != nil }
+            #expect(script.replies[write]?.outcome == .done(errno: 0))
             let disks = (0..<5).filter { Bytes(script.read($0) ?? "").letters == "x" + letter }
             #expect(disks == [0, 1, 2, 3])
         }
@@ -52,8 +52,8 @@ import Wire
         script.expectShardsInPlace()
     }
 
-    /// [every-keeper] Every keeper that is up must store its shard, although k + 1 others have theirs.
-    @Test func writeGoesToTheOverlayIfOneKeeperRefuses() {
+    /// [every-holder] Every shard holder that is up must store its shard, although k + 1 others have theirs.
+    @Test func writeGoesToTheOverlayIfOneShardHolderRefuses() {
         let script = Script.erasureCoded()
         (script.hasHeartbeats, script.host(3).isFull) = (false, true)
         script.store("abcd")
@@ -65,7 +65,7 @@ import Wire
     }
 
     /// [one-to-spare] A base needs k + 1 shards.
-    @Test func nothingIsEncodedWithOnlyKKeepers() {
+    @Test func nothingIsEncodedWithOnlyKShardHolders() {
         let script = Script.erasureCoded()
         for osd: Int32 in [2, 3] { script.kill(osd) }
         script.drain()
@@ -89,7 +89,8 @@ import Wire
         #expect(script.letters() == "abcdefgh", script.summary)
     }
 
-    /// [new-number] A restarted primary does not use a number again. A keeper may still have a shard with that number.
+    /// [new-number] A restarted primary does not use a number again. A shard holder may still have a shard with that
+    /// number.
     @Test func shardOfAnInterruptedWriteIsNotTakenForALaterOne() {
         let script = Script.erasureCoded()
         script.held = [[3, 0]]
@@ -205,8 +206,8 @@ import Wire
         script.expectShardsInPlace()
     }
 
-    /// [settled] The audit drops no shard of an object that has too few copies.
-    @Test func auditDropsNothingUntilEnoughCopiesHaveTheObject() {
+    /// [settled] The shard scan drops no shard of an object that has too few copies.
+    @Test func shardScanDropsNothingUntilEnoughCopiesHaveTheObject() {
         let script = Script.erasureCoded(with: "abcd"), old = script.base
         script.beginStoring("efgh")
         script.drainUntilSubmitted()
@@ -226,7 +227,7 @@ import Wire
     }
 
     /// [settled] No member has the layout of an unfound object, so none of them names its base.
-    @Test func objectIsReadableAfterItWasUnfoundDuringAnAudit() {
+    @Test func objectIsReadableAfterItWasUnfoundDuringAShardScan() {
         let script = Script.erasureCoded()
         script.kill(2)
         script.drain()
@@ -250,8 +251,8 @@ import Wire
         script.expectShardsInPlace()
     }
 
-    /// [under-way] The audit spares a base that is stored, and waits for the write that names it.
-    @Test func auditSparesTheBaseOfAFold() {
+    /// [under-way] The shard scan spares a base that is stored, and waits for the write that names it.
+    @Test func shardScanKeepsTheBaseOfARunningFold() {
         let script = Script.erasureCoded(with: "abcd")
         script.store("x")
         script.held = [[3, 0]]
@@ -268,8 +269,8 @@ import Wire
         #expect(script.count(.folded) == 1 && script.letters() == "xbcd")
     }
 
-    /// [under-way] The audit spares a base that a write in progress has released.
-    @Test func auditSparesABaseWhoseReleaseIsNotCommitted() {
+    /// [under-way] The shard scan spares a base that a write in progress has released.
+    @Test func shardScanKeepsABaseUntilItsReleaseIsCommitted() {
         let script = Script.erasureCoded(with: "abcd"), old = script.base
         script.beginStoring("efgh")
         script.drainUntilSubmitted()
@@ -283,7 +284,7 @@ import Wire
     }
 
     /// One damaged copy must not delete healthy shards.
-    @Test func auditAsksAllCopiesBeforeItDropsAnOrphan() {
+    @Test func shardScanAsksAllCopiesBeforeItDropsAnOrphan() {
         let script = Script.erasureCoded(with: "abcd"), base = script.base
         script.host(0).store.plant(ObjectLayout.attribute, nil, on: script.objects[0])
         script.reportStray(4)
@@ -296,7 +297,7 @@ import Wire
 
     // MARK: Moving shards
 
-    /// [fence] Keepers ignore messages of older intervals.
+    /// [fence] Shard holders ignore messages of older intervals.
     @Test func lateDropOfADeposedPrimaryIsIgnored() {
         let script = Script.erasureCoded(with: "abcd"), base = script.base
         script.place([0, 1, 2, 4])
@@ -315,7 +316,7 @@ import Wire
         #expect(script.holders(of: base).contains(3))
     }
 
-    /// [durable-lists] Keepers list only durable shards.
+    /// [durable-lists] Shard holders list only durable shards.
     @Test func shardIsNotInPlaceBeforeItIsDurable() {
         let script = Script.erasureCoded(with: "abcd"), base = script.base
         script.slowDisks = [4]
@@ -344,8 +345,8 @@ import Wire
         script.expectShardsInPlace()
     }
 
-    /// [former] Former keepers are asked until the PG is clean.
-    @Test func formerKeepersServeReadsAndRebuilds() {
+    /// [former] Former shard holders are asked until the PG is clean.
+    @Test func formerShardHoldersServeReadsAndRebuilds() {
         let script = Script.erasureCoded(with: "abcd"), base = script.base
         script.host(0).flags = .noRebalance
         script.place([0, 4, 5, 6])

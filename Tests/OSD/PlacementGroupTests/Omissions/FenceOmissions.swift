@@ -35,8 +35,8 @@ import Wire
                 ], client: new))
         #expect(script.host(0).earlyRequests.count == 1, "the fence must be in force before the lock is broken")
         script.drain()
-        #expect(script.answers[broken]?.outcome == .done(errno: 0))
-        #expect(script.answers[late]?.outcome == .done(errno: 108))
+        #expect(script.replies[broken]?.outcome == .done(errno: 0))
+        #expect(script.replies[late]?.outcome == .done(errno: 108))
         for osd in [Int32(0), 1, 2] { #expect(script.read(osd) == "new") }
         // New requests and resends of the old owner are refused alike.
         #expect(script.errno([.writeFull(data: Bytes("later"))], client: old) == 108)
@@ -54,7 +54,7 @@ import Wire
         script.cluster.newEpoch { $0.blocklist = [71] }
         for osd in [Int32(0), 1, 2] { script.host(osd).advance() }
         script.drain()
-        #expect(script.answers[late]?.outcome == .done(errno: 108) && script.read(0) == "start")
+        #expect(script.replies[late]?.outcome == .done(errno: 108) && script.read(0) == "start")
         #expect(script.errno([.append(data: Bytes("!"))], client: new) == 0)
     }
 

@@ -7,9 +7,9 @@ import Wire
 
 /// Omissions that lose data, numbered as in the replication rules: finding the newest history.
 @Suite struct PeeringOmissions {
-    let group = PGID(pool: PoolID(1), seed: 0)
+    let pg = PGID(pool: PoolID(1), seed: 0)
     func info(_ update: UInt64, les: UInt32, _ position: BackfillPosition = .complete) -> PGInfo {
-        var info = PGInfo(group: group, cutAt: Epoch(8))
+        var info = PGInfo(group: pg, cutAt: Epoch(8))
         info.lastUpdate = Version(epoch: Epoch(5), counter: update)
         info.lastEpochStarted = Epoch(les)
         info.lastBackfill = position
@@ -18,16 +18,16 @@ import Wire
 
     @Test func omission01PGDoesNotServeBeforeUpThruIsCommitted() {
         let script = Script()
-        script.monitorsAnswer = false
+        script.monitorsReply = false
         script.kill(2)
         script.drain()
         #expect(script.primary.phase == .waitingUpThru)
         let write = script.write("x")
         script.drain()
-        #expect(script.answers[write] == nil)
-        script.monitorsAnswer = true
+        #expect(script.replies[write] == nil)
+        script.monitorsReply = true
         script.drain()
-        #expect(script.primary.phase == .active && script.answers[write]?.outcome == .done(errno: 0))
+        #expect(script.primary.phase == .active && script.replies[write]?.outcome == .done(errno: 0))
     }
 
     /// {A,B} → {B} → {} → {A}: A continues alone if B's `upThru` was never committed, and waits for B otherwise.
@@ -36,14 +36,14 @@ import Wire
         func placement(_ osds: [Int32]) -> OSDMap.Placement {
             OSDMap.Placement(up: osds.map { OSDID($0) }, acting: osds.map { OSDID($0) })
         }
-        var history = IntervalHistory(group: group, pool: pool, placement: placement([0, 1]), upThru: Epoch(1))
-        _ = history.advance(to: Epoch(2), of: group, pool: pool, placement: placement([1]), upThru: .none)
+        var history = IntervalHistory(group: pg, pool: pool, placement: placement([0, 1]), upThru: Epoch(1))
+        _ = history.advance(to: Epoch(2), of: pg, pool: pool, placement: placement([1]), upThru: .none)
         if isProven {
-            _ = history.advance(to: Epoch(3), of: group, pool: pool, placement: placement([1]), upThru: Epoch(2))
+            _ = history.advance(to: Epoch(3), of: pg, pool: pool, placement: placement([1]), upThru: Epoch(2))
         }
-        _ = history.advance(to: Epoch(4), of: group, pool: pool, placement: placement([]), upThru: .none)
+        _ = history.advance(to: Epoch(4), of: pg, pool: pool, placement: placement([]), upThru: .none)
         pool.minSize = 1
-        _ = history.advance(to: Epoch(5), of: group, pool: pool, placement: placement([0]), upThru: .none)
+        _ = history.advance(to: Epoch(5), of: pg, pool: pool, placement: placement([0]), upThru: .none)
         #expect(history.past.contains { $0.acting == [OSDID(1)] } == isProven)
         #expect(history.past.contains { $0.acting == [OSDID(0), OSDID(1)] })
     }
@@ -77,15 +77,15 @@ import Wire
         var pool = Pool(id: PoolID(1), name: "p", size: 2, minSize: 1, groupCount: 1, rule: 0, created: Epoch(1))
         let alone = OSDMap.Placement(up: [OSDID(1)], acting: [OSDID(1)])
         let both = OSDMap.Placement(up: [OSDID(0), OSDID(1)], acting: [OSDID(0), OSDID(1)])
-        var history = IntervalHistory(group: group, pool: pool, placement: alone, upThru: Epoch(1))
+        var history = IntervalHistory(group: pg, pool: pool, placement: alone, upThru: Epoch(1))
         // `min_size` is now 2. It was 1 in the old interval, which may therefore have accepted writes.
         pool.minSize = 2
-        _ = history.advance(to: Epoch(2), of: group, pool: pool, placement: both, upThru: Epoch(1))
+        _ = history.advance(to: Epoch(2), of: pg, pool: pool, placement: both, upThru: Epoch(1))
         #expect(history.past.map(\.acting) == [[OSDID(1)]])
         // Conversely, an interval below its own `min_size` accepted no writes, whatever `min_size` is now.
-        _ = history.advance(to: Epoch(3), of: group, pool: pool, placement: alone, upThru: Epoch(3))
+        _ = history.advance(to: Epoch(3), of: pg, pool: pool, placement: alone, upThru: Epoch(3))
         pool.minSize = 1
-        _ = history.advance(to: Epoch(4), of: group, pool: pool, placement: both, upThru: Epoch(3))
+        _ = history.advance(to: Epoch(4), of: pg, pool: pool, placement: both, upThru: Epoch(3))
         #expect(!history.past.contains { $0.first == Epoch(3) })
     }
 
@@ -117,7 +117,7 @@ import Wire
         script.drain()
         for osd in [Int32(0), 1, 2] { script.kill(osd) }
         script.place([0, 3, 1])
-        for host in script.cluster.hosts where host.isRunning { host.groups[0].forgetWitness(OSDID(0)) }
+        for host in script.cluster.hosts where host.isRunning { host.pgs[0].forgetWitness(OSDID(0)) }
         script.host(0).store = MemoryStore()
         script.start(0)
         script.member(0).forgetWitness(OSDID(0))
@@ -158,7 +158,7 @@ import Wire
         for osd in [Int32(0), 1, 2] {
             script.host(osd).store = copies[osd == 1 ? 1 : 0]
             script.start(osd)
-            for member in script.cluster.hosts where member.isRunning { member.groups[0].markRolledBack(OSDID(osd)) }
+            for member in script.cluster.hosts where member.isRunning { member.pgs[0].markRolledBack(OSDID(osd)) }
             script.drain()
             let waitsFor = (osd + 1..<3).map { OSDID($0) }
             if osd < 2 { #expect(script.primary.phase == .blocked(waitsFor), script.summary) }
@@ -179,13 +179,13 @@ import Wire
         script.host(0).isRunning = false
         let write = script.write("y")
         script.drain()
-        #expect(script.member(1).phase == .leasing && script.answers[write] == nil)
+        #expect(script.member(1).phase == .leasing && script.replies[write] == nil)
         script.cluster.now = 2999
         script.drain()
         #expect(script.member(1).phase == .leasing)
         script.cluster.now = 3000
         script.drain()
-        #expect(script.member(1).phase == .active && script.answers[write]?.outcome == .done(errno: 0))
+        #expect(script.member(1).phase == .active && script.replies[write]?.outcome == .done(errno: 0))
     }
 
     @Test func deadPrimaryIsNotAwaited() {
@@ -208,10 +208,10 @@ import Wire
         script.drain()
         let read = script.send(script.request([.read(offset: 0, length: 1)]))
         script.drain()
-        #expect(script.answers[read] == nil)
+        #expect(script.replies[read] == nil)
         script.host(0).leaseEnd = 200
         script.member(0).leasesRenewed()
         script.drain()
-        #expect(script.answers[read]?.outputs.first == Bytes("x"))
+        #expect(script.replies[read]?.outputs.first == Bytes("x"))
     }
 }

@@ -12,10 +12,10 @@ import Wire
         script.slowDisks = [2]
         let write = script.write("x")
         script.drain()
-        #expect(script.read(0) == "x" && script.read(1) == "x" && script.answers[write] == nil)
+        #expect(script.read(0) == "x" && script.read(1) == "x" && script.replies[write] == nil)
         script.slowDisks = []
         script.drain()
-        #expect(script.answers[write]?.outcome == .done(errno: 0) && script.read(2) == "x")
+        #expect(script.replies[write]?.outcome == .done(errno: 0) && script.read(2) == "x")
     }
 
     @Test func omission06DataAndLogEntryAreOneTransaction() {
@@ -69,7 +69,7 @@ import Wire
         let write = script.write("y")
         script.held = []
         script.drain()
-        #expect(script.answers[write]?.outcome == .done(errno: 0))
+        #expect(script.replies[write]?.outcome == .done(errno: 0))
         #expect(script.isClean && script.read(3) == "y")
         #expect(script.read(2) == nil && script.member(2).info.isEmpty)
     }
@@ -120,7 +120,7 @@ import Wire
         let data = Transaction([.write(script.objects[0], offset: 0, data: Bytes("late"))])
         script.host(1).receive(
             PGMessage(
-                group: script.group, interval: old, body: .replicate(entry: entry, operations: data, trimTo: .zero)),
+                group: script.pg, interval: old, body: .replicate(entry: entry, operations: data, trimTo: .zero)),
             from: OSDID(0))
         #expect(script.member(1).info.lastUpdate == head && script.read(1) == "x")
         // An acknowledgement of the older interval completes nothing of this one.
@@ -129,10 +129,10 @@ import Wire
         script.drain()
         script.host(0).receive(
             PGMessage(
-                group: script.group, interval: old,
+                group: script.pg, interval: old,
                 body: .replicated(script.member(0).info.lastUpdate, isFull: false)), from: OSDID(1))
         script.drain()
-        #expect(script.answers[write] == nil)
+        #expect(script.replies[write] == nil)
     }
 
     @Test(arguments: [false, true]) func omission13ResendIsDetectedAfterFailoverAndLogTrim(isTrimmed: Bool) {
@@ -143,7 +143,7 @@ import Wire
         let failing = script.request([.create(exclusive: true)])
         script.send(failing)
         script.drain()
-        #expect(script.answers[failing.id.number]?.outcome == .done(errno: 17))
+        #expect(script.replies[failing.id.number]?.outcome == .done(errno: 17))
         script.write("newer")
         script.drain()
         if isTrimmed {
@@ -159,8 +159,8 @@ import Wire
         }
         script.drain()
         #expect(script.placement.primary == OSDID(1) && script.read(1) == "newer")
-        #expect(script.answers[first.id.number]?.outcome == .done(errno: 0))
-        #expect(script.answers[failing.id.number]?.outcome == .done(errno: 17))
+        #expect(script.replies[first.id.number]?.outcome == .done(errno: 0))
+        #expect(script.replies[failing.id.number]?.outcome == .done(errno: 17))
     }
 
     /// A request is refused for lack of space, and is resent when there is space again. The client may have seen the
@@ -173,11 +173,11 @@ import Wire
         let refused = script.request([.writeFull(data: Bytes("refused"))])
         script.send(refused)
         script.drain()
-        #expect(script.answers[refused.id.number]?.outcome == .done(errno: 28))
+        #expect(script.replies[refused.id.number]?.outcome == .done(errno: 28))
         script.host(0).isFull = false
         script.send(refused)
         script.drain()
-        #expect(script.answers[refused.id.number]?.outcome == .done(errno: 28) && script.read(0) == "older")
+        #expect(script.replies[refused.id.number]?.outcome == .done(errno: 28) && script.read(0) == "older")
         // Acknowledgements alone are enough to show that a full member has space again.
         script.hasHeartbeats = false
         script.host(1).isFull = true
@@ -185,13 +185,13 @@ import Wire
         script.drain()
         let held = script.write("refused")
         script.drain()
-        #expect(script.answers[held]?.outcome == .done(errno: 28))
+        #expect(script.replies[held]?.outcome == .done(errno: 28))
         script.host(1).isFull = false
         script.write("says so")
         script.drain()
         let taken = script.write("newest")
         script.drain()
-        #expect(script.answers[taken]?.outcome == .done(errno: 0) && script.read(0) == "newest")
+        #expect(script.replies[taken]?.outcome == .done(errno: 0) && script.read(0) == "newest")
     }
 
     /// The age of waiting writes is accurate to about a second. Completed writes are not reported.
@@ -238,7 +238,7 @@ import Wire
         script.drain()
         let refused = script.write("refused")
         script.drain()
-        #expect(script.answers[refused]?.outcome == .done(errno: 28) && script.read(2) == nil)
+        #expect(script.replies[refused]?.outcome == .done(errno: 28) && script.read(2) == nil)
     }
 
     @Test func resendQueuedBehindReadIsAppliedOnce() {
@@ -275,7 +275,7 @@ import Wire
         let interval = script.member(1).intervals.current.first
         script.host(1).receive(
             PGMessage(
-                group: script.group, interval: interval, body: .pull(script.objects[0], need: wrong, isOnlyCopy: false)),
+                group: script.pg, interval: interval, body: .pull(script.objects[0], need: wrong, isOnlyCopy: false)),
             from: OSDID(0))
         for (message, _, _) in script.cluster.links[1 * 4 + 0] {
             if case .cannotPush(script.objects[0], wrong) = message.body { answered = true }
@@ -303,7 +303,7 @@ import Wire
         script.start(2)
         #expect(script.member(2).info.lastBackfill == .nothing && script.read(2) == "x")
         script.write("y")
-        script.drain { script.answers.values.contains { $0.number == script.number } }
+        script.drain { script.replies.values.contains { $0.number == script.number } }
         script.place([2, 1, 0])
         script.drain()
         #expect(script.isClean && script.read(2) == "y")
@@ -330,11 +330,11 @@ import Wire
         let read = script.send(script.request([.read(offset: 0, length: 3)], on: last))
         let write = script.write("newest", on: first)
         script.drain()
-        #expect(script.answers[read]?.outputs.first == Bytes("new"), "a read needs only the primary's copy")
-        #expect(script.answers[write] == nil, "a write waits for the object to be everywhere")
+        #expect(script.replies[read]?.outputs.first == Bytes("new"), "a read needs only the primary's copy")
+        #expect(script.replies[write] == nil, "a write waits for the object to be everywhere")
         script.held = []
         script.drain()
-        #expect(script.answers[write]?.outcome == .done(errno: 0))
+        #expect(script.replies[write]?.outcome == .done(errno: 0))
         #expect(script.isClean && script.read(2, first) == "newest" && script.read(2, last) == "new")
     }
 

@@ -1,7 +1,7 @@
 import Reports
 
 /// Checks in every run that health is not OK while requests of a gateway wait or fail. The native clients are the
-/// gateways. Monitors that do not answer keep the rule. Times are microseconds.
+/// gateways. No reply from the monitors does not count as a violation. Times are microseconds.
 final class HealthRule {
     /// How long a request may wait under HEALTH_OK, at a gateway that reaches the monitors and at one that does not.
     private static let waitLimits: (reporting: UInt64, silent: UInt64) = (40_000_000, 90_000_000)
@@ -14,7 +14,7 @@ final class HealthRule {
     private var query: (number: UInt64, time: UInt64)?
     /// The first failed write of each client for which health has not warned yet.
     private var failures: [(client: SimulatedClient, time: UInt64)] = []
-    /// The check ends with the first one.
+    /// The check stops at the first violation.
     private(set) var violations: [String] = []
 
     init(_ cluster: SimulatedCluster) {
@@ -34,10 +34,10 @@ final class HealthRule {
     }
 
     private func check() {
-        // Only the gateway knows of a failure, so one that cannot report is excused.
+        // Only the gateway knows of a failure, so ignore gateways that cannot reach the monitors.
         failures.removeAll { !$0.client.isAlive || !cluster.reachesMonitors($0.client) }
         if let query {
-            guard let reply = cluster.administrator.takeAnswer(query.number) else { return failures = [] }
+            guard let reply = cluster.administrator.takeReply(query.number) else { return failures = [] }
             self.query = nil
             guard (try? HealthReport(json: reply.output))?.status == .ok else { return failures = [] }
             if let reason = overdue(at: query.time) { violations.append("health is OK, although \(reason)") }

@@ -4,11 +4,11 @@ import PlacementGroup
 import Storage
 import Wire
 
-/// Checks the shards of a clean PG: each base that a layout names has one on each keeper, they form valid stripes, and there
-/// are no others.
+/// Checks the shards of a clean PG: each base that a layout names has one on each shard holder, they form valid
+/// stripes, and there are no others.
 struct ShardCheck {
     let scheme: ErasureScheme
-    let keepers: [OSDID]
+    let shardHolders: [OSDID]
     /// The objects of one copy.
     let objects: [ObjectID: PGCopy.Object]
     let shards: [OSDID: [ObjectID: PGCopy.Object]]
@@ -24,11 +24,11 @@ struct ShardCheck {
                 return ["\(id): its layout cannot be read"]
             }
             guard let base = summary.base else { continue }
-            let names = keepers.indices.map { ShardID(id, base, position: $0).stored }
-            expected.merge(zip(names, keepers)) { $1 }
-            let found = zip(keepers, names).compactMap { shards[$0]?[$1] }
-            if found.count < keepers.count {
-                problems.append("base \(base) of \(id) has \(found.count) shards on \(keepers)")
+            let names = shardHolders.indices.map { ShardID(id, base, position: $0).stored }
+            expected.merge(zip(names, shardHolders)) { $1 }
+            let found = zip(shardHolders, names).compactMap { shards[$0]?[$1] }
+            if found.count < shardHolders.count {
+                problems.append("base \(base) of \(id) has \(found.count) shards on \(shardHolders)")
             } else if !isConsistent(found) {
                 problems.append("the shards of base \(base) of \(id) do not belong together")
             }

@@ -61,13 +61,13 @@ final class CephObjecter {
         guard let pool = map.pools[SimulatedCluster.pool], let name = ObjectName(request.content.name.array) else {
             return nil
         }
-        let group = pool.group(ofHash: pool.hash(of: name))
-        return (group, map.placement(of: group).primary)
+        let pg = pool.group(ofHash: pool.hash(of: name))
+        return (pg, map.placement(of: pg).primary)
     }
 
     private func send(_ number: UInt64) {
-        guard var request = requests[number], let map, let (group, osd) = target(of: request, in: map) else { return }
-        (request.content.group, request.content.epoch, request.osd) = (group, map.epoch, osd)
+        guard var request = requests[number], let map, let (pg, osd) = target(of: request, in: map) else { return }
+        (request.content.group, request.content.epoch, request.osd) = (pg, map.epoch, osd)
         if let osd, let connection = connection(to: osd) {
             let message = request.content.message
             let listener = cluster.osds[Int(osd.rawValue)]?.ceph
@@ -160,8 +160,8 @@ final class CephObjecter {
         }
         for osd in ended.keys.sorted() { hangUp(osd) }
         sendAgain { request in
-            guard let (group, osd) = target(of: request, in: next) else { return false }
-            return isResent || group != request.content.group || osd != request.osd
+            guard let (pg, osd) = target(of: request, in: next) else { return false }
+            return isResent || pg != request.content.group || osd != request.osd
                 || request.osd.map { ended[$0] != nil } ?? false
         }
     }
@@ -202,7 +202,7 @@ final class CephObjecter {
         try reader.versioned("options", supported: 1) { _, _ throws(WireError) in }
     }
 
-    // MARK: Answers
+    // MARK: Replies
 
     /// Handles a message from an OSD whose current map is `map`.
     func received(_ message: CephMessage, of map: OSDMap?, from connection: CephConnection) {

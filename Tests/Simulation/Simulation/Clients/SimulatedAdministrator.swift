@@ -30,7 +30,7 @@ final class SimulatedAdministrator: MonitorClientEnvironment, NetworkProcess {
     }
 
     /// The answer to a command; returned only once.
-    func takeAnswer(_ number: UInt64) -> CommandReply? { answers.removeValue(forKey: number) }
+    func takeReply(_ number: UInt64) -> CommandReply? { answers.removeValue(forKey: number) }
 
     func received(_ message: Message, from session: SessionID) {
         if case .monitor(let message) = message { monitor.received(message, from: session) }

@@ -116,9 +116,9 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         let commands = [
             reports.next(objecter, now: cluster.events.now / 1000), isRegistered ? reports.registration : nil,
         ]
-        for case let (words, input)? in commands {
+        for case let (command, input)? in commands {
             _ = monitor.command(
-                words: words, input: input, timeoutMilliseconds: Int(GatewayReports.periodMicroseconds / 1000))
+                words: command, input: input, timeoutMilliseconds: Int(GatewayReports.periodMicroseconds / 1000))
         }
         cluster.events.after(GatewayReports.periodMicroseconds) { [weak self] in self?.sendReports() }
     }
@@ -155,7 +155,8 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         start(request, on: object, in: slot)
     }
 
-    /// One replica of the object, or none. Reads that wait at a primary would keep a reader from noticing an omitted rule.
+    /// One replica of the object, or none. Reads that wait at a primary would keep a reader from noticing an omitted
+    /// rule.
     private func someReplica(of object: Int) -> [OSDID] {
         guard let map = objecter.map, let pool = map.pools[SimulatedCluster.pool],
             cluster.options.omittedRule != nil || Bool.random(using: &cluster.random)
@@ -168,15 +169,15 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
     private func changeSnapshots() {
         guard cluster.isWorking, !isReader, snapshotCommand == nil else { return }
         let living = cluster.workload.snapshots.existing
-        let words = ["osd", "pool", "selfmanaged-snap"]
+        let command = ["osd", "pool", "selfmanaged-snap"]
         if living.count < SnapshotRegistry.limit, Int.random(in: 0..<5, using: &cluster.random) > living.count {
-            snapshotCommand = monitor.command(words: words + ["create"], arguments: ["pool": "rbd"])
+            snapshotCommand = monitor.command(words: command + ["create"], arguments: ["pool": "rbd"])
         } else if let snap = living.randomElement(using: &cluster.random) {
             cluster.count("snapshot removed", "\(snap)")
             cluster.workload.remove(snap: snap)
             snapshotRegistry = cluster.workload.snapshots
             snapshotCommand = monitor.command(
-                words: words + ["rm"], arguments: ["pool": "rbd", "snapid": "\(snap)"])
+                words: command + ["rm"], arguments: ["pool": "rbd", "snapid": "\(snap)"])
         }
     }
 
@@ -307,17 +308,17 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
     /// Checks two rules. An OSD may serve only if its `upThru` covers the interval, or later intervals assume that it
     /// took no writes. And it must have every write that it acknowledges on its own disk. Clients would notice a
     /// violation only together with further faults.
-    func check(_ reply: OperationReply, of group: PGID?, by osd: OSDID, _ incarnation: UInt64?) {
+    func check(_ reply: OperationReply, of pg: PGID?, by osd: OSDID, _ incarnation: UInt64?) {
         guard case .done(let errno) = reply.outcome, let record = cluster.newestMap.osds[osd],
             record.incarnation == incarnation
         else { return }
         if reply.version.epoch > record.upThru {
             cluster.stops.append("\(osd) served in epoch \(reply.version.epoch), proven alive until \(record.upThru)")
         }
-        guard errno == 0, let group, let core = cluster.osds[Int(osd.rawValue)]?.core,
-            !core.hasStored(reply.version, of: group)
+        guard errno == 0, let pg, let core = cluster.osds[Int(osd.rawValue)]?.core,
+            !core.hasStored(reply.version, of: pg)
         else { return }
-        cluster.stops.append("\(osd) acknowledged \(reply.version) of pg \(group), which is not on its disk")
+        cluster.stops.append("\(osd) acknowledged \(reply.version) of pg \(pg), which is not on its disk")
     }
 
     private func osd(at session: SessionID) -> OSDID? { sessions.first { $0.value.session == session }?.key }

@@ -159,7 +159,7 @@ struct Workload {
         }
     }
 
-    // MARK: Answers
+    // MARK: Replies
 
     /// Translates a reply to the model's values. Content that was never written becomes a value that never existed.
     func outcome(

@@ -26,7 +26,7 @@ extension SimulatedCluster {
         }
         var problems = try settle()
         let violations = workload.violations
-        hasWrongAnswer = !violations.isEmpty
+        hasWrongReply = !violations.isEmpty
         problems += stops + violations + healthRule.violations
         if problems.isEmpty { problems += try compareCopies() }
         // At the end, so that the random numbers of everything before stay the same. Not in runs that must show the
@@ -172,7 +172,7 @@ extension SimulatedCluster {
         run(milliseconds: erasure == nil ? 3000 : 12_000)
         guard isClean else { return ["the cluster did not stay clean: \(states)"] }
         let names = disks.indices.filter { disks[$0] != nil }
-        let summaries = osds.compactMap { $0?.core }.flatMap { $0.groupSummaries }
+        let summaries = osds.compactMap { $0?.core }.flatMap { $0.pgSummaries }
         for index in names { killOSD(index) }
         let maps = try monitorKeys.compactMap { try MapLog.open($0)?.newestMap() }
         guard let map = maps.max(by: { $0.epoch < $1.epoch }), let pool = map.pools[Self.pool] else {
@@ -189,21 +189,21 @@ extension SimulatedCluster {
             try check.run(readingData: true) { _ in }
             readers[OSDID(Int32(index))] = try StoreReader(disk)
         }
-        for group in pool.groups {
-            let range = ObjectRange(pool: pool.id, seed: group.seed, bits: pool.bits(ofGroup: group.seed))
-            let placement = map.placement(of: group), acting = placement.copies?.acting ?? placement.acting
+        for pg in pool.groups {
+            let range = ObjectRange(pool: pool.id, seed: pg.seed, bits: pool.bits(ofGroup: pg.seed))
+            let placement = map.placement(of: pg), acting = placement.copies?.acting ?? placement.acting
             var first: PGCopy?
             for (osd, reader) in readers.sorted(by: { $0.key < $1.key }) {
-                let copy = try reader.copy(of: group, in: range)
+                let copy = try reader.copy(of: pg, in: range)
                 guard acting.contains(osd) else {
                     if !copy.isEmpty {
-                        let summary = summaries.filter { $0.hasPrefix("\(group) ") }.joined(separator: "; ")
-                        problems.append("\(osd) still has \(copy) of \(group): \(summary)")
+                        let summary = summaries.filter { $0.hasPrefix("\(pg) ") }.joined(separator: "; ")
+                        problems.append("\(osd) still has \(copy) of \(pg): \(summary)")
                     }
                     continue
                 }
                 if let difference = first.flatMap({ copy.difference(from: $0) }) {
-                    problems.append("copies of \(group) differ on \(osd) in \(difference)")
+                    problems.append("copies of \(pg) differ on \(osd) in \(difference)")
                 }
                 if let first,
                     let object = copy.objects.keys.sorted().first(where: { copy.extents[$0] != first.extents[$0] }),
@@ -212,15 +212,15 @@ extension SimulatedCluster {
                     problems.append("copies of \(object) have different holes on \(osd)")
                 }
                 problems += copy.problems(removed: pool.snapshots?.removed ?? SnapIntervals()).map {
-                    "\(group) on \(osd): \($0)"
+                    "\(pg) on \(osd): \($0)"
                 }
                 first = first ?? copy
             }
-            if acting.count != erasure?.copies ?? 3 { problems.append("\(group) is on \(acting)") }
+            if acting.count != erasure?.copies ?? 3 { problems.append("\(pg) is on \(acting)") }
             guard let erasure, let first else { continue }
-            let shards = try readers.mapValues { try $0.copy(of: group, in: range.shards).objects }
+            let shards = try readers.mapValues { try $0.copy(of: pg, in: range.shards).objects }
             problems +=
-                ShardCheck(scheme: erasure, keepers: placement.up, objects: first.objects, shards: shards).problems
+                ShardCheck(scheme: erasure, shardHolders: placement.up, objects: first.objects, shards: shards).problems
         }
         return problems
     }
@@ -252,7 +252,7 @@ extension SimulatedCluster {
         try startAllDaemons(likely: false)
         let isGone = run(seconds: 30) {
             osds.compactMap { $0?.core }.allSatisfy {
-                $0.isServing && $0.groupSummaries.isEmpty && !$0.isRemovingShards
+                $0.isServing && $0.pgSummaries.isEmpty && !$0.isRemovingShards
             }
         }
         guard isGone else { return ["copies of a deleted pool stay: \(states)"] }
@@ -260,9 +260,9 @@ extension SimulatedCluster {
         for osd in osds.compactMap({ $0 }) {
             let all = ObjectRange(pool: Self.pool, seed: 0, bits: 0)
             let objects = try osd.store.list(all, limit: 10) + osd.store.list(all.shards, limit: 10)
-            let groups = try osd.store.groups()
-            guard !objects.isEmpty || !groups.isEmpty else { continue }
-            problems.append("\(osd.identity.entity) still has \(objects) and \(groups) of a deleted pool")
+            let pgs = try osd.store.groups()
+            guard !objects.isEmpty || !pgs.isEmpty else { continue }
+            problems.append("\(osd.identity.entity) still has \(objects) and \(pgs) of a deleted pool")
         }
         return problems
     }
@@ -301,8 +301,8 @@ struct PGCopy: CustomStringConvertible {
             return "\(object)"
         }
         let begin = max(log.keys.min() ?? .empty, other.log.keys.min() ?? .empty)
-        let mine = log.filter { $0.key >= begin }, theirs = other.log.filter { $0.key >= begin }
-        return mine == theirs ? nil : "their logs of \(mine.count) and \(theirs.count) entries"
+        let local = log.filter { $0.key >= begin }, remote = other.log.filter { $0.key >= begin }
+        return local == remote ? nil : "their logs of \(local.count) and \(remote.count) entries"
     }
 }
 
@@ -317,7 +317,7 @@ private struct StoreReader {
         device = disk.device
     }
 
-    func copy(of group: PGID, in range: ObjectRange) throws -> PGCopy {
+    func copy(of pg: PGID, in range: ObjectRange) throws -> PGCopy {
         var result = PGCopy()
         for object in try store.list(range, after: nil, limit: 10_000) {
             guard let size = try store.stat(object) else { continue }
@@ -327,7 +327,7 @@ private struct StoreReader {
                 attributes: try store.attributes(object).map { Attribute($0.name, $0.value) },
                 omap: try store.omap(object, from: .empty, limit: 10_000))
         }
-        result.keys = try store.groupKeys(group, limit: .max)
+        result.keys = try store.groupKeys(pg, limit: .max)
         for pair in result.keys where pair.key[0] == UInt8(ascii: "l") { result.log[pair.key] = pair.value }
         return result
     }

@@ -42,7 +42,7 @@ extension SimulatedCluster {
         case 74..<77: try replaceDisk()
         case 77..<79: try addOSD()
         case 79..<81: try removeOSD()
-        case 81..<86: try changeGroupCount()
+        case 81..<86: try changePGCount()
         case 86..<88: try injectBitRot()
         case 88..<90 where mayTakeCopies && !options.seeksStaleReads: stopCleanly(anyOSD())
         case 90..<92 where mayTakeCopies && !options.seeksStaleReads: try restartAround()
@@ -121,16 +121,16 @@ extension SimulatedCluster {
         let osd = Entity.osd(OSDID(Int32(index)))
         let ways = Int.random(in: 0..<4, using: &random)
         count(ways == 0 || ways == 3 ? "partition" : "partition one way", "\(osd)")
-        var cut = links(of: osd, out: ways != 1, back: ways != 2)
+        var blocked = links(of: osd, out: ways != 1, back: ways != 2)
         // Writes that cannot end delay reads. So only readers without writes get answers from a primary that was
         // replaced.
         let ofReaders = Bool.random(using: &random)
         for client in clients.indices where ofReaders ? clients[client]?.isReader == true : Bool.random(using: &random)
         {
-            cut += monitorEntities.map { ($0, .client("client\(client)")) }
+            blocked += monitorEntities.map { ($0, .client("client\(client)")) }
         }
         let isMarkedDown = Bool.random(using: &random)
-        cutOff(cut, markingDown: isMarkedDown ? index : nil)
+        cutOff(blocked, markingDown: isMarkedDown ? index : nil)
         run(milliseconds: UInt64.random(in: 0...9000, using: &random))
     }
 
@@ -143,14 +143,14 @@ extension SimulatedCluster {
     }
 
     /// Blocks connections for a while, and may have an OSD marked down at once.
-    private func cutOff(_ cut: [(Entity, Entity)], markingDown index: Int?) {
-        for (from, to) in cut { network.block(from: from, to: to) }
+    private func cutOff(_ blocked: [(Entity, Entity)], markingDown index: Int?) {
+        for (from, to) in blocked { network.block(from: from, to: to) }
         if let index {
             count("osd marked down")
             administrator.command("osd down", ["ids": "\(index)"])
         }
         events.after(UInt64.random(in: 1_000_000...15_000_000, using: &random)) { [network] in
-            for (from, to) in cut { network.unblock(from: from, to: to) }
+            for (from, to) in blocked { network.unblock(from: from, to: to) }
         }
     }
 
@@ -164,16 +164,16 @@ extension SimulatedCluster {
     private func isolate(_ index: Int) {
         let osd = Entity.osd(OSDID(Int32(index)))
         count("partition", "\(osd)")
-        var cut = links(of: osd, out: true, back: true)
+        var blocked = links(of: osd, out: true, back: true)
         // The other OSDs would tell the readers of the new epoch.
         let informed = monitorEntities + existing.filter { $0 != index }.map { .osd(OSDID(Int32($0))) }
         for client in clients.indices where clients[client]?.isReader == true {
-            cut += informed.map { ($0, .client("client\(client)")) }
+            blocked += informed.map { ($0, .client("client\(client)")) }
             clients[client]?.move(to: OSDID(Int32(index)))
         }
         // The OSD answers as a replica only after its primaries have confirmed their writes.
         if options.omittedRule != nil { run(milliseconds: 1000) }
-        cutOff(cut, markingDown: index)
+        cutOff(blocked, markingDown: index)
     }
 
     private func changeWeight() {
@@ -209,10 +209,10 @@ extension SimulatedCluster {
 
     /// Raises `pg_num`: some or all PGs are split, and the monitor raises `pgp_num` when all are clean. Or lowers it:
     /// PGs are placed together, paused, and merged as soon as all are clean.
-    private func changeGroupCount() throws {
+    private func changePGCount() throws {
         guard let now = administrator.map?.pools[Self.pool]?.groupCount else { return }
         var next = UInt32.random(in: 1...max(1, now - 1), using: &random)
-        if now < Self.mostGroups, Bool.random(using: &random) {
+        if now < Self.maxPGs, Bool.random(using: &random) {
             next = now + UInt32.random(in: 1...now, using: &random)
         }
         if next > now, mayTakeCopies, Bool.random(using: &random) {
@@ -256,7 +256,7 @@ extension SimulatedCluster {
             let number = administrator.command(words, arguments)
             var reply: CommandReply?
             let isAnswered = run(seconds: 30) {
-                reply = reply ?? administrator.takeAnswer(number)
+                reply = reply ?? administrator.takeReply(number)
                 return reply != nil
             }
             guard isAnswered, let reply else { return nil }

@@ -5,12 +5,12 @@ import Protocol
 import Reports
 import Wire
 
-/// A fault that lasts for longer than health may be silent.
+/// A fault that lasts so long that health must report it.
 public enum LastingFault: CaseIterable, Sendable {
     /// Only the gateways cannot reach an OSD.
     case blockedPort
     /// Only an OSD's answers to the gateways are lost.
-    case lostAnswers
+    case lostReplies
     /// The gateways reach nothing.
     case isolatedGateways
     case hangingDisks
@@ -21,7 +21,7 @@ public enum LastingFault: CaseIterable, Sendable {
     /// The health check that must name it.
     var check: String {
         switch self {
-        case .blockedPort, .lostAnswers, .hangingDisks, .deadOSDs, .pausedOSDs: "CLIENT_REQUESTS_WAIT"
+        case .blockedPort, .lostReplies, .hangingDisks, .deadOSDs, .pausedOSDs: "CLIENT_REQUESTS_WAIT"
         case .isolatedGateways: "GATEWAY_DOWN"
         case .fullDisks: "CLIENT_REQUESTS_FAIL"
         }
@@ -29,8 +29,8 @@ public enum LastingFault: CaseIterable, Sendable {
 }
 
 extension SimulatedCluster {
-    /// Begins with HEALTH_OK, injects the fault, and ends it again. Returns the problems. There are none if health names
-    /// the fault in time, and is OK afterwards.
+    /// Begins with HEALTH_OK, injects the fault, and ends it again. Returns the problems. There are none if health
+    /// names the fault in time, and is OK afterwards.
     public func check(_ fault: LastingFault) throws -> [String] {
         defer { events.clear() }
         for gateway in gateways { gateway.isRegistered = true }
@@ -38,8 +38,9 @@ extension SimulatedCluster {
         run(milliseconds: 6000)
         inject(fault)
         run(milliseconds: 100_000)
-        let shown = healthChecks
-        var problems = shown?.contains(fault.check) == true ? [] : ["health shows \(shown ?? []), not \(fault.check)"]
+        let reported = healthChecks
+        var problems =
+            reported?.contains(fault.check) == true ? [] : ["health shows \(reported ?? []), not \(fault.check)"]
         for disk in disks { disk?.device.heldBack = 0..<0 }
         administrator.command("osd unset", ["key": "pause"])
         try endFaults()
@@ -52,7 +53,7 @@ extension SimulatedCluster {
         let primary = primaryPGs.first.flatMap { newestMap.placement(of: $0.group).acting.first } ?? OSDID(0)
         switch fault {
         case .blockedPort: for name in names { network.block(from: name, to: .osd(primary)) }
-        case .lostAnswers: for name in names { network.block(from: .osd(primary), to: name) }
+        case .lostReplies: for name in names { network.block(from: .osd(primary), to: name) }
         case .isolatedGateways:
             for name in names { for daemon in daemons + monitorEntities { network.block(from: name, to: daemon) } }
         case .hangingDisks: for disk in disks { disk?.device.heldBack = 0..<UInt64.max }
@@ -66,7 +67,7 @@ extension SimulatedCluster {
     private var healthChecks: [String]? {
         let number = administrator.command("health")
         run(milliseconds: 1000)
-        return administrator.takeAnswer(number).flatMap { try? HealthReport(json: $0.output) }?.checks.keys.sorted()
+        return administrator.takeReply(number).flatMap { try? HealthReport(json: $0.output) }?.checks.keys.sorted()
     }
 
     /// Nil as soon as health is OK. Otherwise, the checks that are left after this time.

@@ -23,7 +23,8 @@ public struct SimulationOptions: Sendable {
     package var omittedRule: ReplicaReadRule?
     /// The OSDs are small and run full, and no administrator helps.
     public var runsFull = false
-    /// Every cluster has the level of release 0.10. With `runsFull`, that shows that the faults of its repairs are detected.
+    /// Every cluster has the level of release 0.10. With `runsFull`, that shows that the faults of its repairs are
+    /// detected.
     public var hasFormerLevel = false
     /// Gateways do not report their requests: such a run shows that false health is detected.
     public var omitsGatewayReports = false
@@ -41,7 +42,7 @@ public struct SimulationOptions: Sendable {
 public final class SimulatedCluster {
     static let pool = PoolID(1)
     /// PGs are not split beyond this number.
-    static let mostGroups: UInt32 = 40
+    static let maxPGs: UInt32 = 40
     static func endpoint(of osd: OSDID) -> Endpoint {
         Endpoint(host: "127.0.0.1", port: 6800 + UInt16(osd.rawValue))
     }
@@ -92,7 +93,7 @@ public final class SimulatedCluster {
     /// Operations that were refused for lack of space.
     public internal(set) var refusals = 0
     /// True when the check has found an answer that no order of the requests explains.
-    public internal(set) var hasWrongAnswer = false
+    public internal(set) var hasWrongReply = false
     /// The monitor's last refusal of a command.
     var lastRefusal = ""
     /// The disk that has lost bits, if any: the others have the data that it loses.
@@ -327,9 +328,9 @@ public final class SimulatedCluster {
         else {
             return false
         }
-        let groups = primaryPGs
-        return groups.count == pool.groupCount
-            && groups.allSatisfy { $0.state.subtracting(.inconsistent).isActiveClean }
+        let pgs = primaryPGs
+        return pgs.count == pool.groupCount
+            && pgs.allSatisfy { $0.state.subtracting(.inconsistent).isActiveClean }
     }
 
     /// The reports of running OSDs on the PGs that they lead.
@@ -338,7 +339,7 @@ public final class SimulatedCluster {
     }
 
     /// The states of the PGs, for a run that does not settle.
-    var states: String { osds.compactMap { $0?.core }.flatMap { $0.groupSummaries }.joined(separator: "; ") }
+    var states: String { osds.compactMap { $0?.core }.flatMap { $0.pgSummaries }.joined(separator: "; ") }
 }
 
 /// A process's monotonic clock: it has a random start, and is a little fast or slow.

@@ -105,9 +105,9 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         let session = SessionID(.max)
         core.opened(session, by: .osd(core.id, incarnation: 1))
         let led = core.statistics.groups
-        for group in led {
+        for pg in led {
             core.received(
-                .group(PGMessage(group: group.group, interval: group.interval, body: .queryInfo)), from: session)
+                .group(PGMessage(group: pg.group, interval: pg.interval, body: .queryInfo)), from: session)
         }
         return led.count
     }
@@ -172,10 +172,10 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         }
         return tuning
     }
-    func endPause(_ number: UInt32, for group: PGSlot, afterMilliseconds milliseconds: UInt64) {
+    func endPause(_ number: UInt32, for pg: PGSlot, afterMilliseconds milliseconds: UInt64) {
         cluster.events.after(milliseconds * 1000) { [weak self] in
             guard let self, self.isAlive else { return }
-            self.core.pauseEnded(number, for: group)
+            self.core.pauseEnded(number, for: pg)
             self.messenger.core.requestTurnEnd()
         }
     }
@@ -190,7 +190,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
             monitor.received(message, from: session)
         } else {
             let before = store.counters.blockingReads
-            core.received(disk.takesFlatWrites ? message : message.inGeneralForm, from: session)
+            core.received(disk.takesFlatWrites ? message : message.inGeneralFormat, from: session)
             if message.mustNotBlock, store.counters.blockingReads != before, !isRepairing(for: message) {
                 cluster.stops.append("\(identity.entity) waited for its disk in \(message)")
             }
@@ -301,7 +301,7 @@ extension Message {
         }
     }
 
-    fileprivate var inGeneralForm: Message {
+    fileprivate var inGeneralFormat: Message {
         guard case .group(var message) = self, case .flatWrite(let write) = message.body else { return self }
         message.body = .replicate(
             entry: write.entry, operations: Transaction(write.change.transaction.operations), trimTo: .zero)

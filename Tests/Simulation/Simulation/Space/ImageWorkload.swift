@@ -3,13 +3,13 @@ import RADOS
 import Storage
 import Wire
 
-/// Uses a thick and a thin image with many snapshots, and fills the cluster with a third. Only writes may fail, for lack of
-/// space, and then they must change nothing.
+/// Uses a thick and a thin image with many snapshots, and fills the cluster with a third. Only writes may fail, for
+/// lack of space, and then they must change nothing.
 final class ImageWorkload {
     /// The manual's example of a schedule keeps this many snapshots.
     private static let mostSnapshots = 35
     /// Between two snapshots, an image is written at this many places, so that its versions share most blocks.
-    private static let placesPerSnapshot = 2
+    private static let rangesPerSnapshot = 2
     private static let (thick, thin, filler) = (0, 1, 2)
 
     private struct Target: Hashable {
@@ -24,7 +24,7 @@ final class ImageWorkload {
     ]
     private var busy: Set<Target> = []
     /// Where the images are written until their next snapshot.
-    private var places: [(target: Target, blocks: Range<Int>)] = []
+    private var hotRanges: [(target: Target, blocks: Range<Int>)] = []
     /// The objects of the filler that were written.
     private var filled: Set<Int> = []
     private var snapshotCommand: UInt64?
@@ -124,13 +124,13 @@ final class ImageWorkload {
         switch random(below: 100) {
         case 0..<8: snapshotCommand = cluster.administrator.command("osd pool selfmanaged-snap create", ["pool": "rbd"])
         case 8..<60:
-            if places.count < Self.placesPerSnapshot { places.append((target, blocks)) }
-            let place = places[random(below: places.count)]
-            guard !busy.contains(place.target) else { return }
+            if hotRanges.count < Self.rangesPerSnapshot { hotRanges.append((target, blocks)) }
+            let hotRange = hotRanges[random(below: hotRanges.count)]
+            guard !busy.contains(hotRange.target) else { return }
             if random(below: 10) == 0 {
-                submit(.discard(place.blocks), to: place.target)
+                submit(.discard(hotRange.blocks), to: hotRange.target)
             } else {
-                write(place.blocks, of: place.target)
+                write(hotRange.blocks, of: hotRange.target)
             }
         default:
             guard !busy.contains(target) else { return }
@@ -142,12 +142,12 @@ final class ImageWorkload {
     /// Both images get the snapshot, when their writes have ended.
     private func finishSnapshot() {
         guard let command = snapshotCommand, busy.allSatisfy({ $0.image == Self.filler }),
-            let reply = cluster.administrator.takeAnswer(command)
+            let reply = cluster.administrator.takeReply(command)
         else { return }
         snapshotCommand = nil
         guard reply.errno == 0, let id = UInt64(String(reply.output)) else { return }
         cluster.count("image snapshot taken", "\(id)")
-        places = []
+        hotRanges = []
         for image in [Self.thick, Self.thin] { images[image].takeSnapshot(SnapID(id)) }
         guard images[Self.thick].snapshots.count > Self.mostSnapshots else { return }
         let index = random(below: Self.mostSnapshots)

@@ -22,8 +22,8 @@ extension SimulatedCluster {
         return ByteCount(UInt64.random(in: 28...44, using: &random) << 20)
     }
 
-    /// Injects faults while the cluster is filled and emptied, and returns the problems. There are none if no OSD exits,
-    /// the copies of each PG take about the same space, and the cluster heals without a command.
+    /// Injects faults while the cluster is filled and emptied, and returns the problems. There are none if no OSD
+    /// exits, the copies of each PG take about the same space, and the cluster heals without a command.
     func checkFullCluster() throws -> [String] {
         let client = newClient("images", hasWorkload: false), user = ImageWorkload(client, in: self)
         imageClient = client
@@ -39,7 +39,7 @@ extension SimulatedCluster {
         }
         let unhealed = stops.isEmpty ? try healsWithoutCommand(user) : []
         let violations = user.problems + workload.violations
-        hasWrongAnswer = !violations.isEmpty
+        hasWrongReply = !violations.isEmpty
         var problems =
             stops.isEmpty ? violations + healthRule.violations + unhealed : stops.map(RepairFault.exit.problem)
         if problems.isEmpty { problems = try unequalCopies() }
@@ -51,13 +51,13 @@ extension SimulatedCluster {
         for (name, value) in [("mon_osd_down_out_interval", "6"), ("mon_rebalance_interval", "1")] {
             administrator.command("config set", ["who": "mon", "name": name, "value": value])
         }
-        limitGroupCount(to: 8)
+        limitPGCount(to: 8)
         administrator.command("osd pool set", ["pool": "rbd", "var": "pg_autoscale_mode", "val": "on"])
         administrator.command("balancer on")
     }
 
     /// Makes automatic `pg_num` go to this number.
-    private func limitGroupCount(to count: Int) {
+    private func limitPGCount(to count: Int) {
         for (name, value) in [("pg_num_min", 1), ("pg_num_max", count), ("pg_num_min", count)] {
             administrator.command("osd pool set", ["pool": "rbd", "var": name, "val": "\(value)"])
         }
@@ -93,9 +93,9 @@ extension SimulatedCluster {
         case 75..<77: try addOSD()
         case 77..<79: try fillDisk()
         case 79..<84:
-            let groups = Int.random(in: 2...12, using: &random)
-            count("limits of pg_num changed", "to \(groups)")
-            limitGroupCount(to: groups)
+            let pgs = Int.random(in: 2...12, using: &random)
+            count("limits of pg_num changed", "to \(pgs)")
+            limitPGCount(to: pgs)
         default: try startAllDaemons(likely: false)
         }
     }
@@ -114,8 +114,8 @@ extension SimulatedCluster {
     /// True while members of some PG have no space for objects that they lack.
     var lacksSpaceForCopies: Bool { primaryPGs.contains { $0.state.contains([.degraded, .recoveryTooFull]) } }
 
-    /// Ends the faults. Reads and removals must work in the full cluster. Then the data fits, so the cluster must become
-    /// clean and take writes.
+    /// Ends the faults. Reads and removals must work in the full cluster. Then the data fits, so the cluster must
+    /// become clean and take writes.
     private func healsWithoutCommand(_ user: ImageWorkload) throws -> [String] {
         try endFaults()
         func failure(_ text: String) -> [String] {
@@ -143,8 +143,8 @@ extension SimulatedCluster {
         return []
     }
 
-    /// Compares the space of the copies of each PG, and of its shards. No deep scrub has run yet, which would share equal
-    /// blocks again.
+    /// Compares the space of the copies of each PG, and of its shards. No deep scrub has run yet, which would share
+    /// equal blocks again.
     private func unequalCopies() throws -> [String] {
         administrator.command("osd pool set", ["pool": "rbd", "var": "pg_autoscale_mode", "val": "off"])
         administrator.command("balancer off")
@@ -152,20 +152,20 @@ extension SimulatedCluster {
         guard run(seconds: 60, until: { isAtRest }), let map = administrator.map, let pool = map.pools[Self.pool] else {
             return ["the cluster did not stay clean: \(states)"]
         }
-        return try pool.groups.flatMap { group in
-            let range = ObjectRange(pool: pool.id, seed: group.seed, bits: pool.bits(ofGroup: group.seed))
-            let placement = map.placement(of: group)
+        return try pool.groups.flatMap { pg in
+            let range = ObjectRange(pool: pool.id, seed: pg.seed, bits: pool.bits(ofGroup: pg.seed))
+            let placement = map.placement(of: pg)
             let copies = try (placement.copies?.acting ?? placement.acting).map { try space(of: range, on: $0) }
             let shards = try placement.keepers.map { try space(of: range.shards, on: $0) }
-            trace("space of \(group): copies \(copies), shards \(shards)")
+            trace("space of \(pg): copies \(copies), shards \(shards)")
             for osd in placement.up where options.keepsTrace {
                 for range in [range, range.shards] { try traceSpace(of: range, on: osd) }
             }
             // Data shards of thin objects differ, but a parity shard is as large as the largest of each stripe.
             let parity = shards.dropFirst(erasure?.dataShards ?? 0).min() ?? 0
             let data = shards.prefix(erasure?.dataShards ?? 0).reduce(0, +)
-            return (Self.isNear(copies.max() ?? 0, to: copies.min() ?? 0) ? [] : ["copies of \(group) take \(copies)"])
-                + (Self.isNear(shards.max() ?? 0, to: min(parity, data)) ? [] : ["shards of \(group) take \(shards)"])
+            return (Self.isNear(copies.max() ?? 0, to: copies.min() ?? 0) ? [] : ["copies of \(pg) take \(copies)"])
+                + (Self.isNear(shards.max() ?? 0, to: min(parity, data)) ? [] : ["shards of \(pg) take \(shards)"])
         }.map(RepairFault.unequalSpace.problem)
     }
 

@@ -84,8 +84,8 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
 
     /// Resumes the requests that are ready, for one session or for all.
     private func continueWaiting(of session: SessionID?) {
-        let due = requests.takeDue(of: session, now: core.nowMicroseconds, epoch: core.epoch) { [core] group in
-            core.hosted[group]?.hasSpace ?? true
+        let due = requests.takeDue(of: session, now: core.nowMicroseconds, epoch: core.epoch) { [core] pg in
+            core.hosted[pg]?.hasSpace ?? true
         }
         for (request, session) in due.requests { core.received(.operation(request), from: session) }
         for (lookup, request, ticket) in due.lookups {
@@ -102,13 +102,13 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
     /// checked here.
     private func denial(to lookup: CephLookup, for request: OperationRequest, on session: SessionID) -> Int32? {
         guard core.allows(request, on: session) else { return Errno.notPermitted }
-        core.fence.note(request.id.client, on: session)
+        core.fence.record(request.id.client, on: session)
         guard !core.isBlocklisted(request.id.client) else { return Errno.blocklisted }
-        guard case .source(let place, let snap, _) = lookup else { return nil }
-        guard let object = place.object, object != request.object || snap != .head else { return Errno.invalid }
-        guard core.map?.pools[place.pool] != nil else { return Errno.noEntry }
-        let group = PGID(pool: place.pool, seed: 0)
-        let read = OperationRequest(id: request.id, epoch: request.epoch, group: group, object: object, steps: [.stat])
+        guard case .source(let locator, let snap, _) = lookup else { return nil }
+        guard let object = locator.object, object != request.object || snap != .head else { return Errno.invalid }
+        guard core.map?.pools[locator.pool] != nil else { return Errno.noEntry }
+        let pg = PGID(pool: locator.pool, seed: 0)
+        let read = OperationRequest(id: request.id, epoch: request.epoch, group: pg, object: object, steps: [.stat])
         return core.allows(read, on: session) ? nil : Errno.notPermitted
     }
 

@@ -11,13 +11,13 @@ struct CephDataRequest {
 
     /// Nil for a request that neither reads nor writes image data.
     init?(_ request: CephObjectRequest, _ steps: [ObjectOperation]) {
-        guard let place = ImageNaming.image(ofData: request.name),
+        guard let dataObject = ImageNaming.image(ofData: request.name),
             let space = String(validating: request.namespace.array, as: UTF8.self),
             space.utf8.count <= FormatLimits.namespaceBytes, let asked = steps.lazy.compactMap(\.dataRequest).first
         else { return nil }
-        image = ImageUse.Image(pool: place.pool ?? request.group.pool, namespace: Name(space), id: place.id)
+        image = ImageUse.Image(pool: dataObject.pool ?? request.group.pool, namespace: Name(space), id: dataObject.id)
         self.request = SlowRequest(
-            asked.kind, ImageUse.offset(of: asked.offset, in: place.number), asked.length, total: 0)
+            asked.kind, ImageUse.offset(of: asked.offset, in: dataObject.number), asked.length, total: 0)
     }
 }
 

@@ -8,7 +8,7 @@ import Wire
 struct CephObjectListing {
     /// The request's only step.
     let step: ObjectOperation
-    private let group: PGID
+    private let pg: PGID
     private let position: ListingPosition
     private let namespace: Bytes
 
@@ -19,27 +19,27 @@ struct CephObjectListing {
     init?(_ request: CephObjectRequest) throws(WireError) {
         guard request.operations.count == 1, request.operations[0].code == CephOperation.Code.listObjects.rawValue
         else { return nil }
-        (group, namespace) = (request.group, request.namespace)
+        (pg, namespace) = (request.group, request.namespace)
         var reader = ByteReader(request.operations[0].input)
         let cursor = try CephCursor(from: &reader)
-        position = try cursor.position(in: group.pool)
+        position = try cursor.position(in: pg.pool)
         let prefix =
             namespace.isEmpty || namespace == Self.all
             ? .empty : Bytes(namespace.array + [ObjectName.namespaceSeparator])
         let limit = UInt32(clamping: max(1, min(request.operations[0].values.0, UInt64(OperationLimits.listing))))
-        step = position.step(in: group, prefix: prefix, limit: limit)
+        step = position.step(in: pg, prefix: prefix, limit: limit)
     }
 
     var spansNamespaces: Bool { namespace == Self.all }
 
     /// A placeholder object that routes the request to the PG.
-    var object: ObjectID { ObjectID(pool: group.pool, hash: group.seed, name: ObjectName("group")) }
+    var object: ObjectID { ObjectID(pool: pg.pool, hash: pg.seed, name: ObjectName("group")) }
 
     /// The reply to the client: the result (1 at the end of a PG) and the names.
     func answer(_ output: Bytes) throws(WireError) -> (result: Int32, output: Bytes) {
-        guard let listing = try ObjectListing(decoding: output, of: group.seed, in: group.pool, from: position) else {
+        guard let listing = try ObjectListing(decoding: output, of: pg.seed, in: pg.pool, from: position) else {
             // The pool's `pg_num` has changed. The client will learn that from a newer map.
-            return (0, CephListing(next: CephCursor(position, in: group.pool), names: []).encoded)
+            return (0, CephListing(next: CephCursor(position, in: pg.pool), names: []).encoded)
         }
         let names = listing.names.map { name -> (namespace: Bytes, name: Bytes) in
             guard let separator = name.bytes.firstIndex(of: ObjectName.namespaceSeparator) else {
@@ -48,7 +48,7 @@ struct CephObjectListing {
             return (Bytes(Array(name.bytes[..<separator])), Bytes(Array(name.bytes[(separator + 1)...])))
         }
         let wanted = namespace == Self.all ? names : names.filter { $0.namespace == namespace }
-        let next = listing.next.map { CephCursor($0, in: group.pool) } ?? .end
+        let next = listing.next.map { CephCursor($0, in: pg.pool) } ?? .end
         return (listing.next?.after == nil ? 1 : 0, CephListing(next: next, names: wanted).encoded)
     }
 }

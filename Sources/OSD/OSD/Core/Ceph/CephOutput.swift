@@ -6,7 +6,7 @@ import Wire
 /// The output of a Ceph client's operation, and its format.
 struct CephOutput {
     /// How the output of a step is translated.
-    enum Form {
+    enum Format {
         /// The operation has no output.
         case none
         /// Both protocols use the same encoding.
@@ -25,7 +25,7 @@ struct CephOutput {
 
     /// The operation's steps. The last step produces the output.
     let steps: Range<Int>
-    let form: Form
+    let format: Format
     /// Whether the request continues if the operation fails.
     let isOptional: Bool
 
@@ -41,7 +41,7 @@ struct CephOutput {
         return errno == 0 ? success : -errno
     }
 
-    private var success: Int32 { if case .holds = form { 1 } else { 0 } }
+    private var success: Int32 { if case .holds = format { 1 } else { 0 } }
 
     private func lastStep(_ outputs: [Bytes]) -> (errno: Int32, output: Bytes) {
         guard let last = steps.last, last < outputs.count else { return (0, .empty) }
@@ -49,10 +49,10 @@ struct CephOutput {
     }
 
     private func translateNotifyReply(_ output: Bytes, by names: CephNames) throws(WireError) -> Bytes {
-        if case .noExtents = form { return SparseData(extents: [], data: .empty).encoded }
+        if case .noExtents = format { return SparseData(extents: [], data: .empty).encoded }
         // The outputs of a resent write are no longer available.
         guard !output.isEmpty else { return .empty }
-        switch form {
+        switch format {
         case .none, .holds, .notifyReply, .noExtents: return .empty
         case .unchanged: return output
         case .status:
@@ -89,7 +89,7 @@ struct CephOutput {
         .encoding { w in
             w.versioned(1) { w in
                 w.writeArray(watchers) { w, watcher in
-                    let (client, address, cookie) = names.shown(watcher)
+                    let (client, address, cookie) = names.identity(watcher)
                     w.versioned(2) { w in
                         CephEntity(.client, Int64(bitPattern: client)).encode(into: &w)
                         w.writeU64(cookie)
@@ -152,7 +152,7 @@ struct CephNames {
     }
 
     /// Describes a watcher, which may have disconnected. A Ceph client's identity is encoded in the watcher's name.
-    func shown(_ watcher: Watcher) -> (client: UInt64, address: CephAddress, cookie: UInt64) {
+    func identity(_ watcher: Watcher) -> (client: UInt64, address: CephAddress, cookie: UInt64) {
         guard let (number, address) = CephInstance.client(named: watcher.name),
             CephInstance.number(of: address) == watcher.client
         else { return (watcher.client, CephInstance.address(ofOurs: watcher.client), watcher.cookie) }

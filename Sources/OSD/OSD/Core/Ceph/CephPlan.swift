@@ -54,7 +54,7 @@ struct CephPlan {
         return switch code {
         case .listObjects: false
         case .rollBack, .notify, .acknowledge: all.count == 1
-        // A metadata server has cut the objects of a file before a client may use them again.
+        // A metadata server has truncated the objects of a file before a client may use them again.
         case .read, .sparseRead, .write, .truncate, .zero: !all[index].hasTruncation || request.isForFileData
         // Ceph compares against the object as it was before the request, but native steps see the changes of earlier
         // steps.
@@ -89,28 +89,28 @@ struct CephPlan {
     /// Adds the steps of an operation. An operation with bad arguments fails only after the earlier ones have run.
     private mutating func add(_ code: CephOperation.Code, _ operation: CephOperation, before next: CephOperation?) {
         let first = steps.count
-        let form: CephOutput.Form
-        do throws(WireError) { form = try addSteps(code, operation, before: next) } catch {
+        let format: CephOutput.Format
+        do throws(WireError) { format = try addSteps(code, operation, before: next) } catch {
             steps.removeLast(steps.count - first)
-            form = fail(Errno.invalid, operation)
+            format = fail(Errno.invalid, operation)
         }
         let isOptional = operation.flags & CephOperation.mayFail != 0 && steps.count > first && !code.isStandalone
-        outputs.append(CephOutput(steps: first..<steps.count, form: form, isOptional: isOptional))
+        outputs.append(CephOutput(steps: first..<steps.count, format: format, isOptional: isOptional))
     }
 
     /// Adds an operation's last step, which produces its output.
-    private mutating func step(_ step: ObjectOperation, _ form: CephOutput.Form = .none) -> CephOutput.Form {
+    private mutating func step(_ step: ObjectOperation, _ format: CephOutput.Format = .none) -> CephOutput.Format {
         steps.append(step)
-        return form
+        return format
     }
 
-    private mutating func fail(_ errno: Int32, _ operation: CephOperation) -> CephOutput.Form {
+    private mutating func fail(_ errno: Int32, _ operation: CephOperation) -> CephOutput.Format {
         step(CephSteps.fail(errno, changes: operation.changes))
     }
 
     private mutating func addSteps(
         _ code: CephOperation.Code, _ operation: CephOperation, before next: CephOperation?
-    ) throws(WireError) -> CephOutput.Form {
+    ) throws(WireError) -> CephOutput.Format {
         switch code {
         case .read, .sparseRead: return addRead(code, operation)
         case .stat: return step(.stat, .status)
@@ -144,7 +144,7 @@ struct CephPlan {
 
     // MARK: Data
 
-    private mutating func addRead(_ code: CephOperation.Code, _ operation: CephOperation) -> CephOutput.Form {
+    private mutating func addRead(_ code: CephOperation.Code, _ operation: CephOperation) -> CephOutput.Format {
         // An offset beyond the maximum object size is past the end of every object.
         guard operation.offset < StorageLimits.objectSize else {
             return step(.assertExists, code == .read ? .none : .noExtents)
@@ -162,7 +162,7 @@ struct CephPlan {
 
     private mutating func addChangeOfRange(
         _ code: CephOperation.Code, _ operation: CephOperation
-    ) throws(WireError) -> CephOutput.Form {
+    ) throws(WireError) -> CephOutput.Format {
         let (offset, length, data) = (operation.offset, code == .truncate ? 0 : operation.length, operation.input)
         guard (try? StorageLimits.check(offset: offset, length: length)) != nil else {
             return fail(Errno.tooLarge, operation)
@@ -184,7 +184,7 @@ struct CephPlan {
     }
 
     /// A copy-from replaces all client-visible content of the object.
-    private mutating func addCopy(_ operation: CephOperation) throws(WireError) -> CephOutput.Form {
+    private mutating func addCopy(_ operation: CephOperation) throws(WireError) -> CephOutput.Format {
         hasCopy = true
         switch found {
         case .copy(let copy)?:
@@ -202,7 +202,7 @@ struct CephPlan {
 
     private mutating func addAttribute(
         _ code: CephOperation.Code, _ operation: CephOperation
-    ) throws(WireError) -> CephOutput.Form {
+    ) throws(WireError) -> CephOutput.Format {
         if code == .getAttributes { return step(.getAttributes, .unchanged) }
         var reader = ByteReader(operation.input)
         let raw = try reader.readRaw(operation.nameCount)
@@ -231,7 +231,7 @@ struct CephPlan {
 
     private mutating func addOmap(
         _ code: CephOperation.Code, _ operation: CephOperation
-    ) throws(WireError) -> CephOutput.Form {
+    ) throws(WireError) -> CephOutput.Format {
         var reader = ByteReader(operation.input)
         switch code {
         case .getOmapKeys, .getOmapValues:
@@ -276,7 +276,7 @@ struct CephPlan {
 
     private mutating func addWatch(
         _ code: CephOperation.Code, _ operation: CephOperation
-    ) throws(WireError) -> CephOutput.Form {
+    ) throws(WireError) -> CephOutput.Format {
         var reader = ByteReader(operation.input)
         switch code {
         case .notify:
@@ -308,7 +308,7 @@ struct CephPlan {
         }
     }
 
-    private mutating func addCall(_ operation: CephOperation) throws(WireError) -> CephOutput.Form {
+    private mutating func addCall(_ operation: CephOperation) throws(WireError) -> CephOutput.Format {
         let (className, method, input) = try operation.call
         // A copy-up passes the parent's data in a call, so the input can be as large as an object.
         guard input.count <= StorageLimits.writeSize + OperationLimits.classData else {

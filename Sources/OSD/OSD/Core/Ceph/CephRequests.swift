@@ -170,8 +170,8 @@ package struct CephRequests {
             images.ended(data, by: run, errno: errno, after: now - pending.since, reply.times, now: now)
         }
         var answer = CephObjectAnswer(to: pending.echo, result: -errno, epoch: epoch, version: reply.version)
-        if errno == 0, case .outputs(let outputs) = pending.translation.form,
-            case .notifyReply(let cookie) = outputs[0].form,
+        if errno == 0, case .outputs(let outputs) = pending.translation.format,
+            case .notifyReply(let cookie) = outputs[0].format,
             case .notify(let payload, _)? = pending.request.steps.first, let output = reply.outputs.last
         {
             return try notified(&answer, cookie, payload, reply.number, NotifyResult(decoding: output))
@@ -199,11 +199,11 @@ package struct CephRequests {
         // have missed the notification.
         let hasOwner = result.answers.contains { names.isKnown($0.client) && !$0.payload.isEmpty }
         let speaker = result.answers.firstIndex { !names.isKnown($0.client) }
-        let ours = result.answers.lazy.filter { !names.isKnown($0.client) }.map(\.payload)
-        let agreement = ImageNotices.agreement(among: ours)
+        let nativeReplies = result.answers.lazy.filter { !names.isKnown($0.client) }.map(\.payload)
+        let agreement = ImageNotices.agreement(among: nativeReplies)
         let isForOwner = ImageNotices.isRequestToOwner(payload)
         let isSilent = hasOwner || !result.missed.isEmpty && agreement == nil
-        let spoken = agreement ?? ImageNotices.answer(to: payload, from: ours) ?? .empty
+        let spoken = agreement ?? ImageNotices.answer(to: payload, from: nativeReplies) ?? .empty
         let answers = Bytes.encoding { w in
             w.writeArray(result.answers.indices) { w, index in
                 let answer = result.answers[index]
@@ -213,7 +213,7 @@ package struct CephRequests {
                 w.writeBytes(names.isKnown(answer.client) ? answer.payload : speaks ? spoken : .empty)
             }
             w.writeArray(result.missed) { w, watcher in
-                let (client, _, cookie) = names.shown(watcher)
+                let (client, _, cookie) = names.identity(watcher)
                 w.writeU64(client)
                 w.writeU64(cookie)
             }

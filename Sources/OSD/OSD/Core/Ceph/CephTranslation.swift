@@ -7,13 +7,13 @@ import Wire
 
 /// A Ceph client's request translated into a native one, and the rules for translating the reply.
 struct CephTranslation {
-    enum Form {
+    enum Format {
         case outputs([CephOutput])
         case listing(CephObjectListing)
     }
 
     private(set) var request: OperationRequest
-    let form: Form
+    let format: Format
     /// The lookup that must finish first. The request is then translated again.
     private(set) var lookup: CephLookup?
 
@@ -32,7 +32,7 @@ struct CephTranslation {
         }
         var dialect = RequestDialect()
         if let listing {
-            form = .listing(listing)
+            format = .listing(listing)
             request = OperationRequest(
                 id: id, epoch: asked.epoch, group: asked.group, object: listing.object, steps: [listing.step])
             dialect.spansNamespaces = listing.spansNamespaces
@@ -40,15 +40,15 @@ struct CephTranslation {
             return
         }
         let plan = try CephPlan(asked, instance: id.client, found: found, classes: classes)
-        let place = CephLookup.ObjectLocator(pool: asked.group.pool, namespace: asked.namespace, name: asked.name)
-        guard let object = place.object else {
+        let locator = CephLookup.ObjectLocator(pool: asked.group.pool, namespace: asked.namespace, name: asked.name)
+        guard let object = locator.object else {
             let isLong = asked.namespace.count + asked.name.count >= ObjectName.limit
             throw CephPlan.Refusal(errno: isLong ? Errno.nameTooLong : Errno.invalid)
         }
         request = OperationRequest(id: id, epoch: asked.epoch, group: asked.group, object: object, steps: plan.steps)
         let guards = Self.guards(for: asked, plan, isWrite: request.isWrite)
         let outputs = guards.isEmpty ? plan.outputs : plan.outputs.map { $0.moved(by: guards.count) }
-        form = .outputs(outputs)
+        format = .outputs(outputs)
         if !guards.isEmpty { request.steps.insert(contentsOf: guards, at: 0) }
         try addFinalSteps(for: asked, plan, allows: allows)
         try setSnapshots(of: asked)
@@ -59,7 +59,7 @@ struct CephTranslation {
         if asked.modified != 0, !ImageRequests.isHeader(asked.name) { dialect.modified = asked.modified }
         request.dialect = dialect
         switch found {
-        case nil: lookup = Self.lookup(for: plan, on: place, request.context)
+        case nil: lookup = Self.lookup(for: plan, on: locator, request.context)
         case .context(let context)?: request.context = context
         case .failed(let errno)? where !plan.hasCopy:
             request.steps = [CephSteps.fail(errno, changes: request.isWrite)]
@@ -83,10 +83,10 @@ struct CephTranslation {
         for asked: CephObjectRequest, _ plan: CephPlan, allows: (OperationRequest) -> Bool
     ) throws(CephPlan.Refusal) {
         guard !asked.isStandalone else { return }
-        let (id, group, object) = (request.id, request.group, request.object)
+        let (id, pg, object) = (request.id, request.group, request.object)
         do throws(WireError) {
             request.steps += try ImageRequests.additions(to: plan.steps, on: asked.name) {
-                allows(OperationRequest(id: id, epoch: asked.epoch, group: group, object: object, steps: [.remove]))
+                allows(OperationRequest(id: id, epoch: asked.epoch, group: pg, object: object, steps: [.remove]))
             }
         } catch { throw CephPlan.Refusal(errno: Errno.invalid) }
         if !asked.flags.isDisjoint(with: [.triesWhenFull, .forcesWhenFull]), request.isWrite {
@@ -108,36 +108,36 @@ struct CephTranslation {
         request.context = context
     }
 
-    private static func lookup(for plan: CephPlan, on place: CephLookup.ObjectLocator, _ context: SnapContext)
+    private static func lookup(for plan: CephPlan, on locator: CephLookup.ObjectLocator, _ context: SnapContext)
         -> CephLookup?
     {
         if let source = plan.source {
-            let place = CephLookup.ObjectLocator(pool: source.pool, namespace: source.namespace, name: source.name)
-            return .source(place, at: source.snap, version: source.version)
+            let locator = CephLookup.ObjectLocator(pool: source.pool, namespace: source.namespace, name: source.name)
+            return .source(locator, at: source.snap, version: source.version)
         }
         if let clone = ImageRequests.detachedClone(plan.steps) {
             let child = CephLookup.ObjectLocator(
                 pool: clone.pool, namespace: Bytes(clone.namespace.text), name: Bytes(clone.id))
-            return .detach(child, from: place, at: clone.snap)
+            return .detach(child, from: locator, at: clone.snap)
         }
-        if ImageRequests.isHeader(place.name), plan.steps == [.remove] { return .removal(place) }
-        guard ImageRequests.isData(place.name) else { return nil }
-        if case .rollback(let snap)? = plan.steps.first { return .rollback(place, to: snap) }
-        if plan.steps.contains(.listSnaps) { return .versions(place) }
-        return context.isNone && ImageRequests.onlyCopyUp(plan.steps) ? .copyUp(place) : nil
+        if ImageRequests.isHeader(locator.name), plan.steps == [.remove] { return .removal(locator) }
+        guard ImageRequests.isData(locator.name) else { return nil }
+        if case .rollback(let snap)? = plan.steps.first { return .rollback(locator, to: snap) }
+        if plan.steps.contains(.listSnaps) { return .versions(locator) }
+        return context.isNone && ImageRequests.onlyCopyUp(plan.steps) ? .copyUp(locator) : nil
     }
 
     /// Frees the data of a request that the client will send again.
     mutating func dropSteps() { request.steps = [] }
 
-    // MARK: Answers
+    // MARK: Replies
 
     /// Fills in the results of the operations and their outputs. For a request that has failed, these are the results
     /// up to the operation that failed.
     func complete(
         _ answer: inout CephObjectAnswer, from reply: OperationReply, errno: Int32, by names: CephNames
     ) throws(WireError) {
-        switch form {
+        switch format {
         case .listing(let listing):
             guard errno == 0 else { return }
             let (result, output) = try listing.answer(reply.outputs.first ?? .empty)
@@ -178,7 +178,7 @@ struct CephTranslation {
 
 extension CephOutput {
     fileprivate func moved(by count: Int) -> CephOutput {
-        CephOutput(steps: steps.lowerBound + count..<steps.upperBound + count, form: form, isOptional: isOptional)
+        CephOutput(steps: steps.lowerBound + count..<steps.upperBound + count, format: format, isOptional: isOptional)
     }
 }
 

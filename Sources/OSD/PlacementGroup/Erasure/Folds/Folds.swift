@@ -30,7 +30,7 @@ struct Folds {
         /// When the version was last written, in milliseconds.
         var since: UInt64
         /// Set once the version was found not worth an idle fold.
-        var considered: EncodingPolicy.Occasion?
+        var considered: EncodingPolicy.Trigger?
     }
 
     private var running: [ObjectID: Fold] = [:]
@@ -55,12 +55,12 @@ struct Folds {
     }
     mutating func end(_ head: ObjectID) -> Fold? { running.removeValue(forKey: head) }
 
-    mutating func noteChanges(to head: ObjectID, _ changes: [Range<Int>]) {
+    mutating func recordChanges(to head: ObjectID, _ changes: [Range<Int>]) {
         guard running[head]?.version == head else { return }
         for block in changes.joined() { running[head]?.rewritten.insert(block) }
     }
 
-    /// The version has other data or another base than the fold has read.
+    /// Cancels the version's fold, because its data or its base has changed.
     mutating func cancel(_ version: ObjectID) {
         if running[version.head]?.version == version { running[version.head]?.isCancelled = true }
     }
@@ -76,19 +76,19 @@ struct Folds {
         candidates[version] = Candidate(since: time)
     }
 
-    /// The candidates that were not considered on their present occasion yet, in storage order.
-    func due(now: UInt64, _ tuning: ErasureTuning, isSpaceShort: Bool) -> [(ObjectID, EncodingPolicy.Occasion)] {
-        candidates.compactMap { version, candidate -> (ObjectID, EncodingPolicy.Occasion)? in
+    /// The versions that are due for a fold, each with its trigger, in storage order.
+    func due(now: UInt64, _ tuning: ErasureTuning, isSpaceShort: Bool) -> [(ObjectID, EncodingPolicy.Trigger)] {
+        candidates.compactMap { version, candidate -> (ObjectID, EncodingPolicy.Trigger)? in
             let idle = now - min(now, candidate.since)
             if idle >= tuning.longIdleMilliseconds || isSpaceShort { return (version, .atRest) }
             return idle >= tuning.idleMilliseconds && candidate.considered == nil ? (version, .idle) : nil
         }.sorted { $0.0 < $1.0 }
     }
 
-    /// No fold is worthwhile on this occasion.
-    mutating func dismiss(_ version: ObjectID, on occasion: EncodingPolicy.Occasion) {
-        switch occasion {
-        case .idle: candidates[version]?.considered = occasion
+    /// Records that a fold is not worthwhile, so that this trigger does not fire again.
+    mutating func dismiss(_ version: ObjectID, on trigger: EncodingPolicy.Trigger) {
+        switch trigger {
+        case .idle: candidates[version]?.considered = trigger
         case .atRest: candidates[version] = nil
         case .overflow: overflowing.remove(version)
         }

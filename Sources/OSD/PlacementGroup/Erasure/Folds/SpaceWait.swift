@@ -1,12 +1,12 @@
 import Storage
 
-/// Writes that wait a moment in a full erasure-coded PG. Overlays take more space than shards, so folds often end the
-/// shortage, and a guest should not get an I/O error meanwhile.
+/// Writes that wait briefly in a full erasure-coded PG. Overlays take more space than shards, so folds often end the
+/// shortage, and a client should not get an I/O error meanwhile.
 struct SpaceWait {
     /// Milliseconds without any space after which writes fail.
     private static let limit: UInt64 = 5000
 
-    /// Since when there has been no space.
+    /// When the PG became full.
     private var since: UInt64?
     private var objects: Set<ObjectID> = []
 

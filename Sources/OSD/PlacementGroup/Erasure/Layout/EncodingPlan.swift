@@ -35,7 +35,7 @@ package struct EncodingPlan: Sendable {
 /// Decides what is encoded, and when.
 package struct EncodingPolicy {
     /// Why an object is considered for a fold.
-    package enum Occasion {
+    package enum Trigger {
         /// The object was not written for a short time. Only stripes that have changed much are worth encoding.
         case idle
         /// The object was not written for long, space is short, or an administrator asks.
@@ -53,7 +53,7 @@ package struct EncodingPolicy {
         (self.scheme, self.tuning, self.newestClone) = (scheme, tuning, newestClone)
     }
 
-    /// An object that is smaller than a stripe gets smaller chunks. When it grows, its next base has no source.
+    /// An object that is smaller than a stripe gets smaller chunks. When it grows, it is encoded again from scratch.
     private func emptyPlan(for summary: ObjectLayout.Summary) -> EncodingPlan {
         let row = ObjectLayout.blockSize * scheme.dataShards
         let fitting = min(tuning.chunkSize, max(1, (Int(summary.size) + row - 1) / row) * ObjectLayout.blockSize)
@@ -63,8 +63,8 @@ package struct EncodingPolicy {
             newestClone: newestClone)
     }
 
-    /// The plan for the whole stripes of a write; nil if there are none. The last stripe of an object counts if the write
-    /// fills half of it.
+    /// The plan for the whole stripes of a write; nil if there are none. The last stripe of an object counts if the
+    /// write fills half of it.
     ///
     /// - Parameter layout: has the size after the write, and no data in its whole blocks.
     package func directWrite(of range: Range<Int>, to layout: ObjectLayout) -> EncodingPlan? {
@@ -79,38 +79,40 @@ package struct EncodingPolicy {
     }
 
     /// The plan for a fold, and the bytes that it frees on all OSDs together; nil if no fold is worthwhile. A stripe is
-    /// encoded only if that saves space. It may not if its blocks are scattered, or if a clone keeps the old chunks.
+    /// encoded only if that saves space. There may be no saving if its blocks are scattered, or if a clone keeps the
+    /// old chunks.
     ///
-    /// - Parameter kept: the bytes of the overlay that other versions keep.
-    package func fold(of layout: ObjectLayout, on occasion: Occasion, kept: RangeSet<UInt64> = RangeSet()) -> (
+    /// - Parameter shared: the ranges of the overlay that other versions share, so that a fold cannot free them.
+    package func fold(of layout: ObjectLayout, on trigger: Trigger, shared: RangeSet<UInt64> = RangeSet()) -> (
         plan: EncodingPlan, gain: Int
     )? {
         var plan = emptyPlan(for: layout.summary)
         let blocksPerChunk = plan.chunkSize / ObjectLayout.blockSize
         var overlay: [Int: Int] = [:]
-        var keptBytes: [Int: Int] = [:]
+        var sharedBytes: [Int: Int] = [:]
         for (slot, block) in layout.slots.enumerated() where block != ObjectLayout.freeSlot {
             let chunk = Int(block) / blocksPerChunk
             overlay[chunk, default: 0] += 1
-            if kept.contains(UInt64(slot * ObjectLayout.blockSize)) {
-                keptBytes[chunk / plan.dataShards, default: 0] += ObjectLayout.blockSize * scheme.copies
+            if shared.contains(UInt64(slot * ObjectLayout.blockSize)) {
+                sharedBytes[chunk / plan.dataShards, default: 0] += ObjectLayout.blockSize * scheme.copies
             }
         }
-        // A base with small chunks has one stripe, which the first new stripe must replace.
+        // If the chunk size grows, the old base is dropped. Its data is all in stripe 0, so that stripe must be
+        // encoded.
         let replacesBase = plan.source != layout.summary.base
         let changed = Array(overlay.keys) + (replacesBase ? [0] : layout.staleChunks.members)
         var total = 0
         for stripe in Set(changed.map { $0 / plan.dataShards }).sorted() {
             guard plan.stripes.count < max(1, tuning.foldSize / plan.stripeSize) else { break }
             var change = change(of: stripe, in: layout, plan, overlay: overlay)
-            change.gain -= keptBytes[stripe] ?? 0
-            let isWorthwhile = change.gain > 0 && (occasion != .idle || change.isLarge)
+            change.gain -= sharedBytes[stripe] ?? 0
+            let isWorthwhile = change.gain > 0 && (trigger != .idle || change.isLarge)
             guard isWorthwhile || replacesBase && stripe == 0 else { continue }
             plan.stripes.append(stripe)
             for chunk in change.unchangedChunks { plan.unchangedChunks.insert(chunk) }
             total += change.gain
         }
-        return total >= tuning.idleGain || occasion == .overflow && total > 0 ? (plan, total) : nil
+        return total >= tuning.idleGain || trigger == .overflow && total > 0 ? (plan, total) : nil
     }
 
     /// What encoding a stripe would do. The change is large if the overlay has a quarter of the stripe's data.

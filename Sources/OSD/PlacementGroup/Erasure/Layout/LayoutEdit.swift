@@ -23,7 +23,8 @@ package struct LayoutEdit {
 
     /// A write of this many blocks gets consecutive slots, so that it needs few operations.
     private static var longWrite: Int { 16 }
-    /// The most runs of free slots that are zeroed. That only frees space, because a new slot is written as a whole.
+    /// The maximum number of freed slot ranges that one edit zeroes. Skipping the rest only wastes space, because a
+    /// reused slot is overwritten completely.
     private static var zeroedRuns: Int { 256 }
     private var size: Int { ObjectLayout.blockSize }
 
@@ -115,7 +116,7 @@ package struct LayoutEdit {
         operations.append(.write(object, offset: UInt64(run.slot * size), data: part))
     }
 
-    /// The first of `count` consecutive free slots; nil if an object has no room for them.
+    /// The first of `count` consecutive free slots; nil if they would exceed the maximum object size.
     private func firstFreeSlots(count: Int) -> Int? {
         var first = 0
         for slot in layout.slots.indices where slot - first < count && layout.slots[slot] != ObjectLayout.freeSlot {
@@ -156,7 +157,7 @@ package struct LayoutEdit {
 
     // MARK: New bases
 
-    /// Names a base that was stored by `plan`.
+    /// Switches the layout to a new base that was stored according to `plan`.
     ///
     /// - Parameters:
     ///   - encoded: the blocks of the plan's stripes that had data.
@@ -183,7 +184,7 @@ package struct LayoutEdit {
     }
 
     /// Records that this edit is a fold, whose version clients do not see.
-    mutating func hide(_ version: Version, behind clientVersion: Version) {
+    mutating func hideFold(_ version: Version, behind clientVersion: Version) {
         (layout.summary.foldVersion, layout.summary.clientVersion) = (version, clientVersion)
     }
 

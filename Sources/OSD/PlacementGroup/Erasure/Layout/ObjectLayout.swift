@@ -3,8 +3,8 @@ import Protocol
 import Storage
 import Wire
 
-/// Where the data of an object in an erasure-coded pool is. Each block is in a slot of the overlay, is coded in the base, or
-/// is a hole. The overlay is the data of the stored object: slot n is its block n.
+/// Where the data of an object in an erasure-coded pool is. Each block is in a slot of the overlay, is coded in the
+/// base, or is a hole. The overlay is the data of the stored object: slot n is its block n.
 package struct ObjectLayout: Hashable, Sendable {
     /// The fields that are cheap to decode.
     package struct Summary: Hashable, Sendable {
@@ -16,7 +16,7 @@ package struct ObjectLayout: Hashable, Sendable {
         package var chunkSize = 0
         /// The number of slots in use.
         package var overlayBlocks = 0
-        /// While the object's version is that of its last fold, clients see the version before that.
+        /// Folds are invisible to clients: while the object is at `foldVersion`, they see `clientVersion`.
         var foldVersion = Version.zero
         var clientVersion = Version.zero
     }
@@ -26,7 +26,8 @@ package struct ObjectLayout: Hashable, Sendable {
     var coded = BitSet()
     /// The data chunks of the base that have bytes of blocks which are no longer coded. Parity includes these bytes.
     var staleChunks = BitSet()
-    /// The stripes that were encoded since `newestClone` was made. Other stripes probably share their space with clones.
+    /// The stripes that were encoded since `newestClone` was made. Other stripes probably share their space with
+    /// clones.
     var ownStripes = BitSet()
     var newestClone = SnapID.none
     /// The block in each slot. The last slot is never free.

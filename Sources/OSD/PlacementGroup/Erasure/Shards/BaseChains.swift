@@ -3,13 +3,13 @@ import Storage
 import Wire
 
 /// The bases of direct writes that are stored while these writes still wait for their object. Each has the previous one
-/// as its source, so the keepers can store several with one flush.
+/// as its source, so the shard holders can store several with one flush.
 struct BaseChains {
     /// The base for one waiting write.
     final class Link {
         let request: RequestID
         let plan: EncodingPlan
-        /// Set once all keepers have answered.
+        /// Set once all shard holders have answered.
         private var outcome: DirectBase?
         private var completion: ((DirectBase) -> Void)?
 
@@ -26,7 +26,8 @@ struct BaseChains {
     }
 
     struct Chain {
-        /// The newest base that was begun. Nil once bases were stored in vain, which would probably happen again.
+        /// The newest base that was begun. Nil if an earlier base of the chain went unused; no more are then stored
+        /// ahead.
         var last: BaseID?
         /// In the order of their writes.
         var links: [Link] = []

@@ -12,9 +12,9 @@ struct BaseKey: Hashable, Comparable {
     static func < (left: BaseKey, right: BaseKey) -> Bool { (left.number, left.head) < (right.number, right.head) }
 }
 
-/// The bases that no layout may name at present, but that must not be dropped yet.
+/// Tracks the bases that must not be dropped yet, even if no layout refers to them.
 struct BaseLedger {
-    /// A base that may have lost the last layout that named it.
+    /// A base that may no longer be referenced.
     struct Release {
         /// The base may be dropped when all copies have committed this write.
         let version: Version
@@ -26,9 +26,9 @@ struct BaseLedger {
     private(set) var last = BaseID.none
     /// Bases that are being stored, or wait for the write that names them.
     private(set) var pending: Set<BaseID> = []
-    /// The pending bases that some keeper did not get.
+    /// The pending bases that some shard holder did not get.
     private(set) var incomplete: Set<BaseID> = []
-    /// The pending bases of direct writes. Each holds its object.
+    /// The pending base of each object that a direct write has locked.
     private var directWrites: [ObjectID: BaseID] = [:]
     private(set) var released: [BaseKey: Release] = [:]
 
@@ -50,7 +50,7 @@ struct BaseLedger {
         directWrites.isEmpty ? nil : directWrites.removeValue(forKey: head)
     }
 
-    /// A write has replaced the base, or nobody waits to name it any more.
+    /// Records that a write has replaced the base, or that the write it was stored for has ended.
     mutating func release(_ base: BaseID, of head: ObjectID, at version: Version) {
         pending.remove(base)
         incomplete.remove(base)
@@ -74,7 +74,7 @@ struct BaseLedger {
     /// True if the base is being stored, or was released and not dropped yet.
     func isInUse(_ base: BaseKey) -> Bool { pending.contains(base.number) || released[base] != nil }
 
-    /// Leaves all bases to the next audit.
+    /// Leaves all bases to the next shard scan.
     mutating func cancel() { self = BaseLedger(last: last) }
 }
 

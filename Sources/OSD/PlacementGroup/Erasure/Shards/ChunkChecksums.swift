@@ -3,8 +3,8 @@ import Protocol
 import Storage
 import Wire
 
-/// The CRC-32C of every chunk of a base, at all positions. Each shard has this table as an attribute, so a rebuilt shard
-/// can be verified, and shards that do not belong together are noticed.
+/// The CRC-32C of every chunk of a base, at all positions. Each shard has this table as an attribute, so a rebuilt
+/// shard can be verified, and shards that do not belong together are noticed.
 ///
 /// | bytes | what |
 /// |---|---|
@@ -24,7 +24,7 @@ package struct ChunkChecksums: Hashable, Sendable {
 
     package var stripeCount: Int { stripes.count }
 
-    /// Zero for a chunk of zeros, and only for that.
+    /// The checksum of a chunk. It is 0 only if the chunk is all zeros.
     package static func sum(of chunk: Bytes) -> UInt32 { chunk.isAllZero ? 0 : max(1, Checksum.crc32c(chunk)) }
 
     /// The sums of all positions; empty for a stripe that was never stored.
@@ -50,7 +50,7 @@ package struct ChunkChecksums: Hashable, Sendable {
     /// The stripes in which a position has data.
     func stripes(at position: Int) -> [Int] { (0..<stripeCount).filter { sum(ofStripe: $0, at: position) != 0 } }
 
-    /// Those of them in which the checksums suggest that another base has the same chunk.
+    /// The stripes in which this position's chunk has the same checksum as in another base.
     func stripes(at position: Int, like other: ChunkChecksums) -> [Int] {
         guard other.chunkSize == chunkSize else { return [] }
         return stripes(at: position).filter { sum(ofStripe: $0, at: position) == other.sum(ofStripe: $0, at: position) }

@@ -1,14 +1,14 @@
 import Protocol
 import Wire
 
-/// The primary's requests to keepers that have no reply yet.
+/// The primary's requests to shard holders that have no reply yet.
 struct ShardCalls {
     struct Call {
         let osd: OSDID
         let request: ShardRequest
         /// When the request was first sent, in milliseconds.
         let since: UInt64
-        /// Gets nil if the OSD is no keeper, and does not answer. A keeper that fails ends the interval instead.
+        /// Gets nil if a stray does not reply. A shard holder that fails ends the interval instead.
         let completion: (ShardReply?) -> Void
     }
 

@@ -1,0 +1,209 @@
+import ClusterMap
+import Protocol
+import Storage
+import Wire
+
+/// What the draft of a write waits for.
+enum DraftNeed: Error {
+    case read(offset: UInt64, length: UInt64)
+    /// The base of a direct write.
+    case base(EncodingPlan, data: Bytes)
+}
+
+/// The outcome of storing the base for a direct write.
+enum DirectBase {
+    case stored(BaseID)
+    /// All data goes to the overlay.
+    case refused
+
+    init(_ base: BaseID?) { self = base.map { .stored($0) } ?? .refused }
+}
+
+/// Turns a client's write into changes to the object's overlay and layout. Whole stripes bypass the overlay and go into
+/// a new base: a direct write.
+///
+/// Direct writes to one object run one at a time, but the bases of waiting writes are stored ahead. A write uses such a
+/// base only if its plan is still the same when it runs.
+final class ErasureWriter<Host: PGHost> {
+    private let pg: PGServices<Host>
+    private unowned(unsafe) let parts: ErasureParts<Host>
+    private var chains = BaseChains()
+
+    init(_ pg: PGServices<Host>, parts: ErasureParts<Host>) {
+        self.pg = pg
+        self.parts = parts
+    }
+
+    private var host: Host { pg.host }
+    private var store: StoreView<Host> { pg.store }
+
+    // MARK: Writes
+
+    /// Replaces the draft's operations on data by operations on slots and on the layout.
+    func translate(_ execution: inout Execution) throws(DraftNeed) {
+        let (draft, object) = (execution.draft, execution.draft.object)
+        guard draft.clientOperations == nil, draft.operations.contains(where: \.changesData) else { return }
+        // Changes to data before the object was emptied have no effect.
+        let reset = draft.operations.lastIndex { $0 == .remove(object) || $0 == .truncate(object, size: 0) }
+        let changes = draft.operations[(reset.map { $0 + 1 } ?? 0)...].filter(\.changesData)
+        var stored = draft.operations.filter { !$0.changesData || $0 == .remove(object) }
+        let old = draft.isStored ? store.layout(of: object) : nil
+        if reset != nil, draft.exists {
+            if draft.isStored, !draft.isRemoved { stored.append(.truncate(object, size: 0)) }
+            if old != nil {
+                stored += [ObjectLayout.attribute, ObjectLayout.continuation].map { .removeAttribute(object, name: $0) }
+            }
+            stored.append(.touch(object))
+        }
+        let isPlain = old == nil || reset != nil
+        guard !isPlain || changes.contains(where: { $0.end > host.tuning.erasure.plainSize }) else {
+            if old != nil { execution.draft.translate(to: stored + changes) }
+            return
+        }
+        let plainSize = isPlain && reset == nil && draft.isStored ? host.size(of: object) ?? 0 : 0
+        let extents = plainSize > 0 ? host.extents(of: object, offset: 0, length: plainSize) : []
+        var edit = LayoutEdit(
+            (isPlain ? nil : old) ?? ObjectLayout(plainSize: plainSize, extents: extents), of: object,
+            isStored: !isPlain,
+            fetched: Dictionary(execution.fetched.map { ($0.offset, $0.data) }, uniquingKeysWith: { $1 }))
+        try apply(changes, to: &edit, direct: execution.directBase)
+        parts.folds.recordChanges(to: object, reset == nil ? edit.changedBlocks : [0..<ObjectLayout.maxBlocks])
+        execution.draft.translate(to: stored + edit.finish())
+    }
+
+    private func apply(_ changes: [Transaction.Operation], to edit: inout LayoutEdit, direct: DirectBase?)
+        throws(DraftNeed)
+    {
+        var need: DraftNeed?
+        do throws(LayoutEdit.MissingBlock) {
+            for (index, change) in changes.enumerated() {
+                switch change {
+                case .write(let object, let offset, let data) where index == changes.count - 1:
+                    need = try write(data, at: offset, of: object, to: &edit, direct: direct)
+                case .write(_, let offset, let data): try edit.write(data, at: offset)
+                case .zero(_, let offset, let length): try edit.zero(offset..<offset + length)
+                case .truncate(_, let size): try edit.truncate(to: size)
+                default: preconditionFailure("\(change) changes no data")
+                }
+            }
+        } catch {
+            need = .read(offset: error.offset, length: PGLimits.blockSize)
+        }
+        if let need { throw need }
+    }
+
+    /// Whole stripes of a request's last write go into a new base, and the rest into the overlay.
+    private func write(
+        _ data: Bytes, at offset: UInt64, of object: ObjectID, to edit: inout LayoutEdit, direct: DirectBase?
+    )
+        throws(LayoutEdit.MissingBlock) -> DraftNeed?
+    {
+        let (start, end, size) = (Int(offset), Int(offset) + data.count, ObjectLayout.blockSize)
+        var plan: EncodingPlan?
+        if case .refused? = direct {
+        } else if data.count >= 2 * size, parts.client.hasEnoughShardHolders {
+            try edit.truncate(to: max(edit.layout.summary.size, UInt64(end)))
+            edit.discard((start + size - 1) / size..<end / size)
+            plan = parts.bases.encodingPolicy(for: object).directWrite(of: start..<end, to: edit.layout)
+        }
+        guard let plan, let stripes = plan.ranges.first?.clamped(to: offset..<UInt64(end)) else {
+            try edit.write(data, at: offset)
+            return nil
+        }
+        // This runs twice. The first time there is no base yet, and the edit only finds the partial blocks that have to
+        // be read.
+        var base = BaseID.none
+        if case .stored(let stored)? = direct { base = stored }
+        let inner = Int(stripes.lowerBound) - start..<Int(stripes.upperBound) - start
+        edit.adopt(base, plan, encoded: Array(ObjectLayout.blocks(of: stripes)))
+        try edit.write(data[0..<inner.lowerBound], at: offset)
+        try edit.write(data[inner.upperBound..<data.count], at: stripes.upperBound)
+        return direct == nil ? .base(plan, data: data[inner]) : nil
+    }
+
+    // MARK: Direct writes
+
+    /// Stores the base for a write that holds its object, and then continues the write.
+    func storeDirectBase(_ plan: EncodingPlan, data: Bytes, for execution: Execution) {
+        let head = execution.draft.object
+        let resume: (DirectBase) -> Void = { [unowned self] outcome in
+            var execution = execution
+            (execution.directBase, execution.hasRead) = (outcome, true)
+            if case .stored(let base) = outcome {
+                host.occurred(.directWrite)
+                parts.bases.awaitWrite(of: head, naming: base)
+            }
+            pg.continueWrite(&execution)
+        }
+        if let link = chains.take(for: execution.request.id, to: head, plan) {
+            host.occurred(.baseStoredAhead)
+            storeBasesAhead(of: head)
+            return link.whenComplete(resume)
+        }
+        let hasFailed = chains[head].map { $0.last == nil || !$0.links.isEmpty } ?? false
+        endChain(of: head)
+        let base = parts.bases.storeBase(plan, data: data, of: head, for: .write) { resume(DirectBase($0)) }
+        guard let base, plan.chunkSize == host.tuning.erasure.chunkSize else { return }
+        chains.begin(head, with: hasFailed ? nil : base)
+        storeBasesAhead(of: head)
+    }
+
+    /// Stores bases ahead for the object's waiting writes. Stops at the first request that is not a write of whole
+    /// stripes.
+    func storeBasesAhead(of head: ObjectID) {
+        guard let chain = chains[head], chain.last != nil, chain.links.count < BaseChains.longest, pg.hasSpace else {
+            return
+        }
+        var plan = EncodingPlan(
+            source: chain.last, chunkSize: host.tuning.erasure.chunkSize, dataShards: parts.scheme.dataShards)
+        for request in pg.waitingRequests(for: head, limit: BaseChains.longest)
+        where !chain.links.contains(where: { $0.request == request.id }) {
+            guard request.steps.count == 1, case .write(let offset, let data) = request.steps[0], !data.isEmpty,
+                Int(offset) % plan.stripeSize == 0, data.count % plan.stripeSize == 0, !pg.isFenced(request)
+            else { return }
+            plan.stripes = Array(Int(offset) / plan.stripeSize..<(Int(offset) + data.count) / plan.stripeSize)
+            let link = BaseChains.Link(for: request.id, plan)
+            let base = parts.bases.storeBase(plan, data: data, of: head, for: .write, isAhead: true) {
+                link.complete(DirectBase($0))
+            }
+            guard let base else { return }
+            chains.append(link, storing: base, to: head)
+            plan.source = base
+        }
+    }
+
+    /// Ends the object's chain if no request can use it any more.
+    func endUnusedChain(of head: ObjectID) {
+        if chains[head] != nil, !pg.isHeld(head), !pg.isAwaited(head) { endChain(of: head) }
+    }
+
+    private func endChain(of head: ObjectID) {
+        for link in chains.end(head) {
+            link.whenComplete { [unowned self] in
+                if case .stored(let base) = $0 { parts.bases.releaseUnlessNamed(base, by: head) }
+            }
+        }
+    }
+
+    func endUnusedChains() { chains.heads.forEach(endUnusedChain) }
+
+    func cancel() { chains = BaseChains() }
+}
+
+extension Transaction.Operation {
+    fileprivate var changesData: Bool {
+        switch self {
+        case .write, .zero, .truncate, .remove: true
+        default: false
+        }
+    }
+
+    /// The object's minimum size after this operation.
+    fileprivate var end: UInt64 {
+        switch self {
+        case .write(_, let offset, let data): offset + UInt64(data.count)
+        case .truncate(_, let size): size
+        default: 0
+        }
+    }
+}

@@ -1,0 +1,222 @@
+import ClusterMap
+import Protocol
+import Storage
+import Wire
+
+/// Decides when objects are folded, and runs at most one fold for each object.
+///
+/// A fold makes a new base from the old one and the overlay, while clients go on writing:
+///
+/// 1. It holds the object while it reads the overlay. From then on it records the blocks that clients change.
+/// 2. It reads the rest of the stripes from the shard holders, encodes them, and stores the base.
+/// 3. It orders a write that names the base and frees the slots, apart from those of the changed blocks.
+final class FoldScheduler<Host: PGHost> {
+    private let pg: PGServices<Host>
+    private unowned(unsafe) let parts: ErasureParts<Host>
+    private var folds = Folds()
+    private var spaceWait = SpaceWait()
+
+    init(_ pg: PGServices<Host>, parts: ErasureParts<Host>) {
+        self.pg = pg
+        self.parts = parts
+    }
+
+    private var host: Host { pg.host }
+    private var store: StoreView<Host> { pg.store }
+
+    var count: Int { folds.count }
+
+    /// Records the blocks that a client changes, so that a fold in progress leaves them in the overlay.
+    func recordChanges(to head: ObjectID, _ blocks: [Range<Int>]) { folds.recordChanges(to: head, blocks) }
+
+    /// Abandons a fold of the version, because the data that it has read is outdated.
+    func cancelFold(of version: ObjectID) { folds.cancel(version) }
+
+    func cancel() {
+        for _ in 0..<folds.count { host.endFold() }
+        (folds, spaceWait) = (Folds(), SpaceWait())
+    }
+
+    // MARK: Scheduling
+
+    /// Considers the version for a fold once it has been idle for long enough.
+    func addCandidate(_ version: ObjectID, writtenAt time: UInt64) { folds.addCandidate(version, writtenAt: time) }
+
+    /// Retries the writes that wait for folds to free space.
+    func retryDelayedWrites() {
+        for object in spaceWait.tick(isFull: pg.isFull) { pg.wake(object) }
+    }
+
+    func recordWrite(to head: ObjectID, from old: ObjectLayout.Summary?, to new: ObjectLayout.Summary) {
+        folds.addCandidate(head, writtenAt: host.nowMilliseconds)
+        let limit = host.tuning.erasure.overlaySize / ObjectLayout.blockSize
+        // An overlay may stay large because no fold saves space. It is considered again each time it has grown a
+        // little.
+        let step = max(1, limit / 16)
+        guard new.overlayBlocks >= limit, new.overlayBlocks / step != (old?.overlayBlocks ?? 0) / step else { return }
+        folds.setOverflowing(true, head)
+        if new.overlayBlocks >= 2 * limit { folds.blockWrites(to: head) }
+    }
+
+    /// True if a write must wait for the fold of its object, or for space that folds may free.
+    func awaitsFolds(_ request: OperationRequest) -> Bool {
+        guard request.isWrite else { return false }
+        if folds.blocksWrites(to: request.object) { return true }
+        // Most of Ceph's clients wait for space anyway.
+        guard request.dialect == nil, request.steps.contains(where: \.writesData), parts.client.hasEnoughShardHolders
+        else {
+            return false
+        }
+        return spaceWait.delays(request.object, isFull: pg.isFull, now: host.nowMilliseconds)
+    }
+
+    func tick() {
+        guard pg.phase == .active, parts.client.hasEnoughShardHolders else { return }
+        for head in folds.overflowing.sorted() { fold(head, on: .overflow) }
+        foldIdleObjects()
+    }
+
+    private func foldIdleObjects() {
+        let isSpaceShort = !host.acceptsBackfill || pg.hasFullMember
+        // While a shard holder is down, each fold adds to what has to be rebuilt.
+        guard !pg.shardHolders.contains(.none) || isSpaceShort else { return }
+        let due = folds.due(now: host.nowMilliseconds, host.tuning.erasure, isSpaceShort: isSpaceShort)
+        for (version, trigger) in due.prefix(Int(PGLimits.scan)) { fold(version, on: trigger) }
+    }
+
+    /// The object is no longer held: ends a fold whose base is stored, or begins one that is due.
+    func continueFold(of head: ObjectID) {
+        if folds[head] != nil {
+            commitFold(of: head)
+        } else if folds.overflowing.contains(head) {
+            fold(head, on: .overflow)
+        }
+    }
+
+    // MARK: Steps
+
+    /// Begins a fold if that is possible and worthwhile. A fold with a completion ignores the OSD's limit on concurrent
+    /// folds. The completion gets true if something was folded.
+    func fold(_ version: ObjectID, on trigger: EncodingPolicy.Trigger, then completion: ((Bool) -> Void)? = nil) {
+        let head = version.head
+        guard folds[head] == nil else {
+            if let completion {
+                folds.onEnd(of: head) { [unowned self] _ in fold(version, on: trigger, then: completion) }
+            }
+            return
+        }
+        guard parts.client.hasEnoughShardHolders, pg.mayChange(version), !pg.isHeld(head),
+            !parts.baseSalvager.hasBadBase(version)
+        else {
+            return completion?(false) ?? ()
+        }
+        let resume = PendingRead.Purpose.resume { [unowned self] in fold(version, on: trigger, then: completion) }
+        guard pg.load(.record(version), for: resume) else { return }
+        let overlay = (store.summary(of: version)?.overlayBlocks ?? 0) * ObjectLayout.blockSize
+        let limit = host.tuning.erasure.overlaySize
+        guard host.beginFold(isUrgent: completion != nil || overlay >= 2 * limit) else { return }
+        guard trigger != .overflow || overlay >= limit, let (plan, layout) = foldPlan(for: version, on: trigger)
+        else {
+            host.endFold()
+            folds.dismiss(version, on: trigger)
+            return completion?(false) ?? ()
+        }
+        folds.setOverflowing(false, version)
+        let encoded = plan.ranges.flatMap { layout.extents(in: $0, dataShards: plan.dataShards) }.flatMap(
+            ObjectLayout.blocks)
+        folds.begin(Folds.Fold(of: version, plan, encoded: encoded))
+        if let completion { folds.onEnd(of: head, completion) }
+        pg.hold(head)
+        parts.reader.read(plan.ranges, of: version, layout, overlayRead: { [unowned self] in pg.unhold(head) }) {
+            [unowned self] result in
+            guard case .success(let pieces) = result, folds[head]?.isCancelled == false else {
+                return endFold(of: head)
+            }
+            let data = Bytes(joining: pieces)
+            parts.bases.storeBase(plan, data: data, of: head, for: purposeOfFold(of: version)) { [unowned self] base in
+                guard let base else { return endFold(of: head) }
+                folds.stored(base, for: head)
+                commitFold(of: head)
+            }
+        }
+    }
+
+    /// Nil if no fold is worthwhile.
+    func foldPlan(for version: ObjectID, on trigger: EncodingPolicy.Trigger) -> (EncodingPlan, ObjectLayout)? {
+        guard let layout = store.layout(of: version) else { return nil }
+        return parts.bases.encodingPolicy(for: version).fold(
+            of: layout, on: trigger, shared: sharedOverlay(of: version)
+        ).map {
+            ($0.plan, layout)
+        }
+    }
+
+    private func purposeOfFold(of version: ObjectID) -> ShardPut.Purpose {
+        if parts.baseSalvager.isReplacingBase(of: version) { return .rebuild }
+        // Only a head's fold may use reserved space. A clone's fold may free nothing on other members.
+        return version.snap == .head ? .reclaim : .write
+    }
+
+    /// The ranges of a clone's overlay that adjacent clones or the head share. Folding them frees no space. Empty for a
+    /// head, which must fold shared blocks too, or every later snapshot would inherit them.
+    private func sharedOverlay(of version: ObjectID) -> RangeSet<UInt64> {
+        guard version.snap != .head else { return RangeSet() }
+        let clones = store.snapSet(of: version.head).clones
+        let others = [clones.last { $0 < version.snap }, clones.first { $0 > version.snap }, .head]
+        return Set(others.compactMap { $0 }).reduce(into: RangeSet()) { shared, snap in
+            guard let delta = host.delta(of: version, fromClosestOf: [version.at(snap)]) else { return }
+            shared.formUnion(RangeSet(0..<StorageLimits.objectSize).subtracting(RangeSet(delta.differences)))
+        }
+    }
+
+    private func commitFold(of head: ObjectID) {
+        guard let fold = folds[head], let base = fold.base, !fold.isLoading, !pg.isHeld(head) else { return }
+        let version = fold.version
+        guard !fold.isCancelled, pg.mayChange(version) else { return endFold(of: head) }
+        guard isLoaded(.record(version), forFoldOf: head) else { return }
+        guard let layout = store.layout(of: version) else { return endFold(of: head) }
+        var edit = LayoutEdit(layout, of: version, isStored: true)
+        edit.adopt(base, fold.plan, encoded: fold.encoded, rewritten: fold.rewritten)
+        edit.hideFold(pg.nextVersion(), behind: store.clientVersion(of: version))
+        var changes = VersionChanges(operations: edit.finish())
+        let before = store.objectInfo(of: version)
+        pg.setInfo(of: version, before.flags, &changes, modified: before.modified)
+        guard isLoaded(.operations(changes.operations), forFoldOf: head) else { return }
+        host.occurred(fold.rewritten.isEmpty ? .folded : .foldedPastWrite)
+        // Reads in progress may use the slots that become free.
+        pg.invalidateReads(of: head)
+        pg.submit(changes, .modify, of: version, prior: before.version)
+        endFold(of: head, isDone: true)
+    }
+
+    private func isLoaded(_ need: StoreNeed, forFoldOf head: ObjectID) -> Bool {
+        let resume = PendingRead.Purpose.resume { [unowned self] in
+            folds.setLoading(false, for: head)
+            commitFold(of: head)
+        }
+        let isLoaded = pg.load(need, for: resume)
+        folds.setLoading(!isLoaded, for: head)
+        return isLoaded
+    }
+
+    private func endFold(of head: ObjectID, isDone: Bool = false) {
+        guard let fold = folds.end(head) else { return }
+        host.endFold()
+        if !isDone {
+            host.occurred(.foldCancelled)
+            folds.dismiss(fold.version, on: .idle)
+        }
+        if let base = fold.base { parts.bases.releaseUnlessNamed(base, by: head) }
+        pg.wake(head)
+        for completion in fold.completions { completion(isDone) }
+    }
+}
+
+extension ObjectOperation {
+    fileprivate var writesData: Bool {
+        switch self {
+        case .write, .append, .writeSame: true
+        default: false
+        }
+    }
+}

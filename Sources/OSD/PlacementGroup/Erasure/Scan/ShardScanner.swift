@@ -1,0 +1,483 @@
+import ClusterMap
+import Protocol
+import Storage
+import Wire
+
+/// Finds shards that are missing, misplaced, bad or orphaned, and has them rebuilt or dropped.
+///
+/// A pass runs after each activation and before each scrub, while the PG serves. For a window of objects at a time, it
+/// lists the shards on all OSDs that may have some, and queues a job for each base that needs work. Jobs use the slots,
+/// flags and pauses of recovery. Bad shards are reported under the versions that name their base.
+final class ShardScanner<Host: PGHost> {
+    private let pg: PGServices<Host>
+    private unowned(unsafe) let parts: ErasureParts<Host>
+    private var scan = ShardScan()
+
+    init(_ pg: PGServices<Host>, parts: ErasureParts<Host>) {
+        self.pg = pg
+        self.parts = parts
+    }
+
+    private var host: Host { pg.host }
+    private var store: StoreView<Host> { pg.store }
+
+    /// True if every shard holder that is up is known to have all its shards.
+    var isComplete: Bool { scan.isComplete }
+
+    // MARK: Scheduling
+
+    // `ShardScan` describes how each of these events moves the next pass.
+    func request() { scan.request() }
+    func requestIfIdle() { scan.requestIfIdle() }
+    func retrySoon() { scan.retrySoon() }
+    func recordOrphans() { scan.recordOrphans() }
+    func markIncomplete() { scan.markIncomplete() }
+    func objectsSettled() { scan.objectsSettled() }
+    func endScrub() { scan.endScrub() }
+
+    func cancel() {
+        for _ in 0..<scan.running.count { host.endRecovery() }
+        scan = ShardScan()
+    }
+
+    // MARK: Passes
+
+    /// The objects after `after`, up to and including `last`; nil for either end of the PG.
+    private struct Window {
+        var after: ObjectID?
+        var last: ObjectID?
+        /// The OSDs that have listed their shards.
+        var responders: Set<OSDID> = []
+
+        func contains(_ object: ObjectID) -> Bool {
+            after.map { object.head > $0 } ?? true && last.map { object.head <= $0 } ?? true
+        }
+
+        mutating func end(at object: ObjectID?) { last = [last, object?.head].compactMap { $0 }.min() }
+    }
+
+    func beginPass(for scrub: Scrub.Pass? = nil) {
+        scan.begin(for: scrub)
+        listWindow()
+    }
+
+    func tick() {
+        // Orphans wait for the end of recovery, unless that waits for space.
+        if scan.hasOrphans, pg.isRecoveryTooFull { scan.requestIfIdle() }
+        if scan.tick() { beginPass() }
+        continueShardJobs()
+    }
+
+    /// True if the shards were checked for this scrub. Otherwise the scrub continues when they are.
+    func scanIfNeeded(for pass: Scrub.Pass) -> Bool {
+        if let kind = scan.scrubbed, kind >= pass.kind { return true }
+        if scan.pass == nil { beginPass(for: pass) }
+        return false
+    }
+
+    private func listWindow() {
+        let (locations, after, limit) = (
+            parts.client.possibleHolders, scan.pass?.cursor, min(host.tuning.scan, PGLimits.scan)
+        )
+        // New bases need no check: a layout names one only after the shard holders have stored it.
+        let isNew = parts.bases.newBaseFilter()
+        if parts.bases.hasIncompleteBases { scan.markIncomplete() }
+        parts.client.ask(locations.map { ($0, .list(after: after, limit: Int(limit))) }) { [unowned self] replies in
+            var window = Window(after: after)
+            var listed: [(osd: OSDID, shard: ShardID)] = []
+            for (osd, reply) in zip(locations, replies) {
+                guard case .listed(let shards, let hasMore)? = reply else { continue }
+                window.responders.insert(osd)
+                if hasMore { window.end(at: shards.last?.object) }
+                listed += shards.filter { pg.range.contains($0.object) }.map { (osd, $0) }
+            }
+            var versions = host.objects(in: pg.range, after: after?.last, limit: Int(limit))
+            if versions.count == limit, let last = versions.last {
+                window.end(at: last)
+                versions = versions.filter { !$0.isSameObject(as: last) } + host.versions(of: last.head, in: pg.range)
+            }
+            compare(
+                versions.filter(window.contains), listed.filter { window.contains($0.shard.object) }, in: window,
+                isNew: isNew)
+        }
+    }
+
+    private func compare(
+        _ versions: [ObjectID], _ listed: [(osd: OSDID, shard: ShardID)], in window: Window, isNew: (BaseID) -> Bool
+    ) {
+        // This copy's layouts of objects that it lacks are out of date.
+        if pg.missing.keys.contains(where: window.contains) { scan.markIncomplete() }
+        var named: Set<BaseKey> = []
+        var foldable: [ObjectID] = []
+        for version in versions where pg.missing[version] == nil {
+            guard let layout = try? ObjectLayout(attribute: { host.attribute($0, of: version) }) else { continue }
+            if let base = layout.summary.base { named.insert(BaseKey(base, of: version)) }
+            if layout.summary.overlayBlocks > 0 || !layout.staleChunks.isEmpty { foldable.append(version) }
+        }
+        scan.forgetUnfound { version, base in window.contains(version) && !named.contains(BaseKey(base, of: version)) }
+        forgetShardDamage { window.contains($0) && store.summary(of: $0)?.base == nil }
+        parts.bases.dropPartial(listed.filter { scan.running[BaseKey(of: $0.shard)] == nil })
+        let whole = listed.filter { !$0.shard.isPartial && !isNew($0.shard.base) }
+        let byBase = Dictionary(grouping: whole) { BaseKey(of: $0.shard) }
+        var jobs = named.filter { !isNew($0.number) }.sorted().compactMap { base in
+            job(for: base, found: byBase[base] ?? [], responders: window.responders)
+        }
+        var orphans = Dictionary(grouping: whole.filter { !named.contains(BaseKey(of: $0.shard)) }, by: \.shard.object)
+        // Give an object's outdated shards to its oldest missing base, which is the most similar to them.
+        for index in jobs.indices where jobs[index].backlog.missing > 0 {
+            jobs[index].outdated = orphans.removeValue(forKey: jobs[index].head) ?? []
+        }
+        parts.bases.dropOrphans(orphans.sorted { $0.key < $1.key }.flatMap(\.value)) { [unowned self, jobs] in
+            scan.add(jobs) { [unowned self] in foldSequentially(foldable[...]) { [unowned self] in endWindow(window) } }
+            continueShardJobs()
+        }
+    }
+
+    /// The job that checks or rebuilds the base; nil if it needs none.
+    private func job(for base: BaseKey, found: [(osd: OSDID, shard: ShardID)], responders: Set<OSDID>) -> ShardScan.Job?
+    {
+        var job = ShardScan.Job(head: base.head, base: base.number, isPartOfPass: true, responders: responders)
+        let found = found.filter { $0.shard.position < pg.shardHolders.count }
+        job.misplaced = found.filter { pg.shardHolders[$0.shard.position] != $0.osd }
+        let inPlace = Set(found.filter { pg.shardHolders[$0.shard.position] == $0.osd }.map(\.shard.position))
+        let available = Set(found.map(\.shard.position))
+        for position in pg.shardHolders.indices where pg.shardHolders[position] != .none && !inPlace.contains(position)
+        {
+            if available.contains(position) { job.backlog.misplaced += 1 } else { job.backlog.missing += 1 }
+        }
+        job.isUnavailable = available.count < parts.scheme.dataShards
+        if let scrub = scan.pass?.scrub, scrub.kind.isDeep, !scrub.isScheduled || !scan.verified.contains(base) {
+            job.readsData = true
+            job.replacesBadShards = scrub.kind == .repair || scrub.isScheduled && host.repairsAutomatically
+            return job
+        }
+        guard !job.isUnavailable, job.backlog.missing + job.backlog.misplaced == 0 else { return job }
+        scan.forgetUnfound(base)
+        parts.bases.dropMisplaced(job.misplaced, inPlace: inPlace)
+        return nil
+    }
+
+    /// A scrub that an administrator has ordered folds these versions. Other shard scans only make them candidates.
+    private func foldSequentially(_ versions: ArraySlice<ObjectID>, then completion: @escaping () -> Void) {
+        guard scan.pass?.scrub?.isScheduled == false, let version = versions.first else {
+            let (now, wall) = (host.nowMilliseconds, host.wallNanoseconds)
+            for version in versions {
+                let idle = (wall - min(wall, store.objectInfo(of: version).modified)) / 1_000_000
+                parts.folds.addCandidate(version, writtenAt: now - min(now, idle))
+            }
+            return completion()
+        }
+        // One fold has a limited size, and clients may keep an object busy.
+        let count = Int(store.size(of: version) ?? 0) / host.tuning.erasure.foldSize + 1
+        fold(version, times: count) { [unowned self] in foldSequentially(versions.dropFirst(), then: completion) }
+    }
+
+    private func fold(_ version: ObjectID, times: Int, then completion: @escaping () -> Void) {
+        parts.folds.fold(version, on: .atRest) { [unowned self] isDone in
+            isDone && times > 1 ? fold(version, times: times - 1, then: completion) : completion()
+        }
+    }
+
+    private func endWindow(_ window: Window) {
+        if let last = window.last {
+            scan.advance(to: last)
+            return listWindow()
+        }
+        scan.endPass()
+        host.reportSoon()
+        if scan.isComplete {
+            parts.client.clearAwaitingSpace()
+            if pg.acting != pg.up, !pg.isRecovering { pg.rechooseActingSet() }
+        } else if parts.client.isAwaitingSpace(pg.me) {
+            // This OSD has no space for its shards. As a replica it can refuse overlays, but as the primary it cannot.
+            pg.handOver()
+        }
+        if pg.isClean { pg.becomeClean() }
+        pg.scrubber.shardScanEnded()
+    }
+
+    // MARK: Jobs
+
+    /// A shard holder lacks its shard of the base, or cannot read it.
+    func repairShards(of base: BaseID, _ head: ObjectID, readsData: Bool) {
+        scan.addUrgent(ShardScan.Job(head: head, base: base, readsData: readsData))
+        // The OSD may lack the older bases too. Rebuild those first, so that newer shards can share their chunks.
+        let older = readsData ? [] : namedBases(of: head).filter { $0 < base }
+        for base in older.reversed() { scan.addUrgent(ShardScan.Job(head: head, base: base)) }
+        continueShardJobs()
+    }
+
+    /// The bases of this copy's versions of an object, oldest first. While the head is missing, its list of clones is
+    /// outdated, so the store is scanned instead.
+    func namedBases(of head: ObjectID) -> [BaseID] {
+        let versions = pg.missing[head] == nil ? store.listedVersions(of: head) : host.versions(of: head, in: pg.range)
+        return Set(versions.compactMap { store.summary(of: $0)?.base }).sorted()
+    }
+
+    func continueShardJobs() {
+        guard pg.isActivated, scan.beginStarting() else { return }
+        if let scrub = scan.pass?.scrub, !pg.scrubber.mayContinue(scrub) { scan.leaveScrub() }
+        while let job = scan.next {
+            if isStopped(job) {
+                scan.skipNext()
+            } else if host.beginRecovery(for: pg.slot) {
+                scan.beginNext()
+                check(job)
+            } else {
+                break
+            }
+        }
+        scan.endStarting()?()
+    }
+
+    private func isStopped(_ job: ShardScan.Job) -> Bool {
+        // Such a job rebuilds nothing, and reports its base as unfound.
+        if job.isUnavailable { return false }
+        let flags = host.flags
+        if job.backlog.missing > 0 { return flags.contains(.noRecover) }
+        return job.backlog.misplaced > 0 && !flags.isDisjoint(with: [.noRecover, .noBackfill, .noRebalance])
+    }
+
+    // MARK: One base
+
+    private func check(_ job: ShardScan.Job) {
+        let own = pg.shardHolders.enumerated().filter { $1 != .none }.map {
+            (osd: $1, shard: ShardID(job.head, job.base, position: $0))
+        }
+        let (shards, start) = (own + job.misplaced, host.nowMilliseconds)
+        parts.client.ask(shards.map { ($0.osd, .check($0.shard, readsData: job.readsData)) }) {
+            [unowned self] replies in
+            var job = job
+            for (target, reply) in zip(shards, replies) where reply == nil { job.responders.remove(target.osd) }
+            let table = Self.commonTable(in: replies)
+            var locations = [OSDID](repeating: .none, count: pg.shardHolders.count)
+            var (inPlace, bad, absent) = (Set<Int>(), [Int](), [Int]())
+            for ((osd, shard), reply) in zip(shards, replies) {
+                let isShardHolder = pg.shardHolders[shard.position] == osd
+                switch reply {
+                case .checksums(table)?:
+                    if locations[shard.position] == .none || bad.contains(shard.position) {
+                        locations[shard.position] = osd
+                    }
+                    if isShardHolder { inPlace.insert(shard.position) }
+                case .absent?, nil:
+                    if isShardHolder { absent.append(shard.position) }
+                default:
+                    // The other blocks of a bad shard may be needed.
+                    if locations[shard.position] == .none { locations[shard.position] = osd }
+                    if isShardHolder { bad.append(shard.position) }
+                }
+            }
+            if job.readsData || !bad.isEmpty { recordBadShards(at: bad, of: job) }
+            let positions = absent + (job.replacesBadShards ? bad : [])
+            let isAvailable = locations.count { $0 != .none } >= parts.scheme.dataShards
+            guard isAvailable || !job.isPartOfPass, let decoded = try? ChunkChecksums(decoding: table) else {
+                return end(job, failure: .tooFewShards)
+            }
+            let rebuilds = positions.map { position in
+                let shardHolder = pg.shardHolders[position]
+                let isMove =
+                    absent.contains(position) && (locations[position] != .none || isNewShardHolder(at: position))
+                let shard = ShardID(job.head, job.base, position: position)
+                return ShardRebuild(
+                    shard: shard, table: decoded, locations: locations, purpose: isMove ? .move : .rebuild,
+                    replacesBadShard: bad.contains(position),
+                    outdated: job.outdated.filter { $0.osd == shardHolder && $0.shard.position == position }.map(
+                        \.shard))
+            }
+            pause(after: job.readsData ? .scrub : .recovery, since: start) { [unowned self, job] in
+                rebuild(rebuilds[...], for: job, inPlace: inPlace, bad: bad)
+            }
+        }
+    }
+
+    /// True if the position had another OSD, or none, when the PG was last clean.
+    private func isNewShardHolder(at position: Int) -> Bool {
+        pg.shardHoldersWhenLastClean.map { $0.firstIndex(of: pg.shardHolders[position]) != position } ?? false
+    }
+
+    /// The table of checksums that most shards have; empty if none has one.
+    private static func commonTable(in replies: [ShardReply?]) -> Bytes {
+        var counts: [Bytes: Int] = [:]
+        for case .checksums(let table)? in replies { counts[table, default: 0] += 1 }
+        return counts.max { ($0.value, $0.key) < ($1.value, $1.key) }?.key ?? .empty
+    }
+
+    private func rebuild(
+        _ rebuilds: ArraySlice<ShardRebuild>, for job: ShardScan.Job, inPlace: Set<Int>, bad: [Int],
+        failure: ShardRebuild.Failure? = nil
+    ) {
+        guard let next = rebuilds.first else {
+            if !bad.isEmpty { recordBadShards(at: bad.filter { !inPlace.contains($0) }, of: job) }
+            parts.bases.dropMisplaced(job.misplaced, inPlace: inPlace)
+            return end(job, failure: failure)
+        }
+        parts.rebuilder.copyShard(next) { [unowned self] result in
+            let position = next.shard.position
+            if result == nil {
+                host.occurred(.shardRebuilt)
+                host.recovered(bytes: UInt64(next.table.stripeCount * next.table.chunkSize))
+            } else {
+                if result == .noSpace, next.locations[position] == .none {
+                    parts.client.markAwaitingSpace(pg.shardHolders[position])
+                }
+                parts.bases.dropPartial([
+                    (pg.shardHolders[position], ShardID(job.head, job.base, position: position, isPartial: true))
+                ])
+            }
+            let inPlace = result == nil ? inPlace.union([position]) : inPlace
+            rebuild(rebuilds.dropFirst(), for: job, inPlace: inPlace, bad: bad, failure: failure ?? result)
+        }
+    }
+
+    private func end(_ job: ShardScan.Job, failure: ShardRebuild.Failure?) {
+        scan.end(job)
+        host.endRecovery()
+        parts.bases.dropOrphans(job.outdated) {}
+        let versions = store.listedVersions(of: job.head).filter { store.summary(of: $0)?.base == job.base }
+        // Only a pass knows which shards the former shard holders have.
+        if job.isPartOfPass { scan.forgetUnfound(job.key) }
+        if versions.isEmpty {
+            // A write has released the base meanwhile, perhaps before the rebuilt shard arrived.
+            if pg.phase == .active {
+                parts.bases.releaseUnlessNamed(job.base, by: job.head)
+            } else {
+                scan.markIncomplete()
+            }
+            if !job.misplaced.isEmpty { scan.request() }
+        } else if let failure {
+            var left = job.backlog
+            left.lacksSpace = failure == .noSpace
+            scan.markIncomplete(left)
+            // Do not salvage if the shards are merely on OSDs that are down.
+            if failure == .tooFewShards, !job.isUnavailable || parts.client.downShardHolders.isEmpty {
+                parts.baseSalvager.salvageBase(job.base, namedBy: versions)
+            }
+            for version in versions where job.isPartOfPass && failure == .tooFewShards && pg.missing[version] == nil {
+                scan.markUnfound(version, by: job)
+            }
+        }
+        continueShardJobs()
+    }
+
+    /// Calls `resume`, after a pause if clients are busy.
+    func pause(after work: SharedWork, since start: UInt64, then resume: @escaping () -> Void) {
+        let number = pg.nextSerial()
+        guard host.pause(number, after: work, for: pg.slot, took: host.nowMilliseconds - start) else { return resume() }
+        scan.pauses[number] = resume
+    }
+
+    /// Continues the work that waited for this pause. False if the pause is not the scanner's.
+    func endPause(_ number: UInt32) -> Bool {
+        guard let resume = scan.pauses.removeValue(forKey: number) else { return false }
+        resume()
+        return true
+    }
+
+    // MARK: Bad shards and unfound bases
+
+    /// Lists the shard holders at these positions as having bad shards, in place of what was listed for the base
+    /// before.
+    private func recordBadShards(at positions: [Int], of job: ShardScan.Job) {
+        guard !positions.isEmpty || !pg.scrubber.damage.objects.isEmpty else { return }
+        let versions = store.listedVersions(of: job.head).filter { version in
+            store.summary(of: version)?.base == job.base && pg.scrubber.damage.objects[version]?.isOfShards != false
+        }
+        guard !positions.isEmpty else { return forgetShardDamage(where: versions.contains) }
+        let shards = positions.map { InconsistentObject.Shard(osd: pg.shardHolders[$0], errors: .badShard, entry: nil) }
+        let findings = versions.map {
+            InconsistentObject(object: $0, version: store.version(of: $0), errors: [], shards: shards, good: nil)
+        }
+        pg.scrubber.recordDamage(
+            findings.filter {
+                pg.scrubber.damage.objects[$0.object] != nil
+                    || pg.scrubber.damage.objects.count < ScrubLimits.inconsistent
+            },
+            forget: [])
+        pg.scrubber.shareDamage()
+    }
+
+    private func forgetShardDamage(where isResolved: (ObjectID) -> Bool) {
+        let gone = pg.scrubber.damage.objects.filter { $0.value.isOfShards && isResolved($0.key) }.keys.sorted()
+        guard !gone.isEmpty else { return }
+        pg.scrubber.recordDamage([], forget: gone)
+        pg.scrubber.shareDamage()
+    }
+
+    /// Checks the new base of a version that had bad shards, because it may have inherited the damaged chunks.
+    func recheckShards(of version: ObjectID) {
+        guard let base = store.summary(of: version)?.base else { return forgetShardDamage { $0 == version } }
+        repairShards(of: base, version.head, readsData: true)
+    }
+
+    /// The versions whose bases have too few shards, except those whose blocks are all readable.
+    private var unfoundBases: [ObjectID: ShardScan.Unfound] {
+        scan.unfound.filter { !parts.baseSalvager.isReadable($0.key, in: $0.value.base) }
+    }
+
+    /// The unfound versions that still refer to their incomplete base.
+    var versionsWithoutBase: [ObjectID] {
+        unfoundBases.filter { store.summary(of: $0.key)?.base == $0.value.base }.keys.sorted()
+    }
+
+    var hasUnfoundBases: Bool { !scan.unfound.isEmpty }
+
+    func hasUnfoundBase(_ version: ObjectID) -> Bool { scan.unfound[version] != nil }
+
+    /// The version no longer counts as unfound if it has another base now.
+    func baseReplaced(of version: ObjectID) {
+        scan.forgetUnfound { $0 == version && store.summary(of: $0)?.base != $1 }
+    }
+
+    /// Removes the versions whose bases have too few shards. No older state of them exists, so a revert keeps them.
+    func giveUpVersionsWithoutBase(_ decision: UnfoundDecision, except salvaged: Set<ObjectID>) -> UnfoundCounts {
+        var counts = UnfoundCounts()
+        for version in versionsWithoutBase where !salvaged.contains(version) {
+            if decision == .revert || pg.salvager.salvagesBlocks && !pg.salvager.isWhollyLost(version) {
+                counts.kept += 1
+                continue
+            }
+            // An OSD that has returned since the shard scan may have the missing shards.
+            let isCertain = scan.unfound[version]?.responders.isSuperset(of: parts.client.possibleHolders) == true
+            if isCertain, pg.removeUnfound(version) { counts.removed += 1 } else { counts.left += 1 }
+        }
+        scan.forgetUnfound { store.summary(of: $0)?.base != $1 }
+        scan.retrySoon()
+        return counts
+    }
+
+    // MARK: Statistics
+
+    var stateOfShards: PGStatistics.State {
+        let backlog = scan.backlog
+        var state: PGStatistics.State = scan.isComplete ? [] : .recovering
+        if backlog.missing > 0 { state.insert(.degraded) }
+        if backlog.lacksSpace { state.insert(.recoveryTooFull) }
+        if !scan.unfound.isEmpty { state.insert(.degraded) }
+        if !unfoundBases.isEmpty { state.insert(.recoveryUnfound) }
+        return state
+    }
+
+    /// Counts shards instead of copies. The objects that the shard scan has not reached yet probably lack the same
+    /// shards.
+    func addShards(to counts: inout PGStatistics.Counts, bytes: VersionBytes) {
+        let backlog = scan.backlog
+        let isRebuilding = scan.pass != nil && backlog.missing + backlog.misplaced > 0
+        let ahead = isRebuilding ? pg.estimatedObjects(after: scan.pass?.cursor, of: counts.objects) : 0
+        counts.copies = counts.objects * UInt64(pg.shardHolders.count)
+        let absent = UInt64(pg.shardHolders.count - Set(pg.shardHolders).subtracting([.none]).count) * counts.objects
+        let missing = absent + max(UInt64(backlog.missing), backlog.missing > 0 ? ahead : 0)
+        counts.degraded = min(counts.copies, max(counts.degraded, missing))
+        counts.misplaced = max(counts.misplaced, UInt64(backlog.misplaced), backlog.missing > 0 ? 0 : ahead)
+        counts.unfound += UInt64(unfoundBases.count)
+        counts.replicatedBytes = min(counts.bytes, bytes.replicated)
+        counts.codedBytes = bytes.coded
+    }
+
+    var traceSummary: String { "\(scan.backlog), unfound \(scan.unfound)" }
+}
+
+extension InconsistentObject {
+    /// True if shards of the object's base are bad, not its copies.
+    var isOfShards: Bool { allErrors == .badShard }
+}

@@ -1,0 +1,232 @@
+import ClusterMap
+import ErasureCode
+import Protocol
+import Storage
+import Wire
+
+/// Stores new bases on the shard holders, and drops old ones. This is the only code that can destroy the data of a
+/// base, and it does so in three cases:
+///
+/// - A write has released the base, all copies have committed that write, and no version names the base.
+/// - A shard scan finds a base that no copy names, and that is not being stored.
+/// - A shard is on the wrong OSD, and all shards of its base are in place, each on another OSD.
+///
+/// In the first two cases the object must be settled: see `PlacementGroup.isSettled`.
+final class BaseStore<Host: PGHost> {
+    private let pg: PGServices<Host>
+    private unowned(unsafe) let parts: ErasureParts<Host>
+    private var bases = BaseLedger()
+
+    init(_ pg: PGServices<Host>, parts: ErasureParts<Host>) {
+        self.pg = pg
+        self.parts = parts
+    }
+
+    private var host: Host { pg.host }
+    private var store: StoreView<Host> { pg.store }
+
+    // MARK: New bases
+
+    func encodingPolicy(for object: ObjectID) -> EncodingPolicy {
+        let newestClone = object.snap == .head ? store.snapSet(of: object).clones.last ?? .none : .head
+        return EncodingPolicy(scheme: parts.scheme, tuning: host.tuning.erasure, newestClone: newestClone)
+    }
+
+    /// Encodes and stores the plan's stripes, which are concatenated in `data`. The completion gets the base once every
+    /// shard holder that is up has its shard on disk, or nil. A shard holder whose rebuild waits for space is left out,
+    /// if k + 1 others remain. The caller must end with `releaseUnlessNamed`.
+    ///
+    /// - Returns: the base that is being stored; nil if the completion has been called already.
+    @discardableResult
+    func storeBase(
+        _ plan: EncodingPlan, data: Bytes, of head: ObjectID, for purpose: ShardPut.Purpose, isAhead: Bool = false,
+        then completion: @escaping (BaseID?) -> Void
+    ) -> BaseID? {
+        // Skip members that have no space to recover the object. A base without a source would send them a whole shard,
+        // and bypass the space limit of recovery.
+        let recipients = pg.shardHolders.filter {
+            $0 != .none && (plan.source != nil || !pg.lacksSpace(for: head, on: $0))
+        }
+        let isPossible = recipients.count > parts.scheme.dataShards
+        guard isPossible, let base = bases.begin(in: host.epoch) else {
+            // This epoch's base IDs are used up. Requesting `up_thru` makes the monitors begin a new epoch.
+            if isPossible { host.requestUpThru(host.epoch) }
+            completion(nil)
+            return nil
+        }
+        // If this base is stored ahead, its source may have been refused or dropped. Do not try to repair that source.
+        let source = isAhead ? nil : plan.source
+        let puts = zip(pg.shardHolders, encode(plan, data, as: base, of: head, for: purpose)).filter {
+            recipients.contains($0.0)
+        }
+        let spared = pg.shardHolders.count { $0 != .none } - puts.count
+        parts.client.ask(puts.map { ($0, .put($1)) }) { [unowned self] replies in
+            var (isStored, leftOut) = (true, 0)
+            for ((osd, _), reply) in zip(puts, replies) {
+                if case .done? = reply { continue }
+                if case .absent? = reply, parts.client.isAwaitingSpace(osd),
+                    puts.count - leftOut > parts.scheme.dataShards + 1
+                {
+                    leftOut += 1
+                    continue
+                }
+                isStored = false
+                if case .noSpace? = reply { parts.client.recordFullness(ofShardHolder: osd, isFull: true) }
+                if case .absent? = reply, let source { parts.scanner.repairShards(of: source, head, readsData: false) }
+            }
+            if !isStored {
+                host.occurred(.shardRefused)
+                releaseUnlessNamed(base, by: head)
+            } else if leftOut + spared > 0 {
+                host.occurred(.shardHolderLeftOut)
+                bases.markIncomplete(base)
+                parts.scanner.markIncomplete()
+            }
+            completion(isStored ? base : nil)
+        }
+        return base
+    }
+
+    private func encode(
+        _ plan: EncodingPlan, _ data: Bytes, as base: BaseID, of head: ObjectID, for purpose: ShardPut.Purpose
+    )
+        -> [ShardPut]
+    {
+        var puts = pg.shardHolders.indices.map { position in
+            var put = ShardPut(
+                ShardID(head, base, position: position),
+                source: plan.source.map { ShardID(head, $0, position: position) },
+                purpose: purpose, chunkSize: plan.chunkSize)
+            if host.flags.level.supports(.deltaTransfers) { put.origins = [] }
+            return put
+        }
+        let code = parts.code
+        for (index, stripe) in plan.stripes.enumerated() {
+            var chunks = plan.chunks(of: index).map { chunk in
+                data[(chunk * plan.chunkSize..<(chunk + 1) * plan.chunkSize).clamped(to: 0..<data.count)].padded(
+                    to: plan.chunkSize)
+            }
+            chunks += code.parity(of: chunks)
+            let sums = chunks.map(ChunkChecksums.sum)
+            for position in puts.indices {
+                puts[position].checksums.append((stripe, sums))
+                if position < plan.dataShards, plan.unchangedChunks.contains(stripe * plan.dataShards + position) {
+                    continue
+                }
+                puts[position].chunks.append(
+                    .init(stripe: stripe, data: sums[position] == 0 ? .empty : chunks[position]))
+            }
+        }
+        return puts
+    }
+
+    /// Keeps a new base until the direct write that holds its object has ended.
+    func awaitWrite(of head: ObjectID, naming base: BaseID) { bases.awaitWrite(of: head, naming: base) }
+
+    /// Releases the base that was stored for a direct write to the object, if any.
+    func endWrite(of head: ObjectID) {
+        if let base = bases.endWrite(of: head) { releaseUnlessNamed(base, by: head) }
+    }
+
+    /// True if a base that is being stored was not sent to every shard holder.
+    var hasIncompleteBases: Bool { !bases.incomplete.isEmpty }
+
+    /// Returns a test for the bases that a listing may omit if it begins now: those being stored, and all later ones.
+    func newBaseFilter() -> (BaseID) -> Bool {
+        let (pending, newest) = (
+            bases.pending, max(bases.last, BaseID(rawValue: UInt64(pg.interval.rawValue) << 32 - 1))
+        )
+        return { $0 > newest || pending.contains($0) }
+    }
+
+    /// Forgets all pending and released bases. The next shard scan drops those that no layout names.
+    func cancel() { bases.cancel() }
+
+    // MARK: Releases
+
+    /// Makes the base a candidate for `dropReleasedBases`, once the writes so far are committed.
+    func markReleased(_ base: BaseID, of head: ObjectID) { bases.release(base, of: head, at: pg.lastUpdate) }
+
+    /// The base is dropped once the writes so far are committed, if no version of the object names it then.
+    func releaseUnlessNamed(_ base: BaseID, by head: ObjectID) {
+        markReleased(base, of: head)
+        dropReleasedBases()
+    }
+
+    func dropReleasedBases() {
+        guard !bases.released.isEmpty else { return }
+        for (base, release) in bases.due(committed: pg.leastCommitted) { search(for: base, release, among: nil) }
+    }
+
+    /// Drops the base unless a version of the object refers to it. Versions are checked one at a time, because each may
+    /// need a load. A concurrent rollback is harmless: the clone that it copies still refers to the base.
+    ///
+    /// - Parameter rest: the versions that were not seen yet; nil at the beginning.
+    private func search(for base: BaseKey, _ release: BaseLedger.Release, among rest: ArraySlice<ObjectID>?) {
+        var rest = rest
+        while let version = rest == nil ? base.head : rest?.first {
+            let resume = PendingRead.Purpose.resume { [unowned self, rest] in
+                bases.setLoading(false, for: base)
+                let isCurrent = bases.released[base]?.version == release.version
+                isCurrent ? search(for: base, release, among: rest) : dropReleasedBases()
+            }
+            guard pg.load(.record(version), for: resume) else { return bases.setLoading(true, for: base) }
+            if store.summary(of: version)?.base == base.number { return bases.forget(base) }
+            rest = (rest ?? store.listedVersions(of: base.head)[...]).dropFirst()
+        }
+        bases.forget(base)
+        guard pg.isSettled(base.head) else { return parts.scanner.recordOrphans() }
+        drop(
+            pg.shardHolders.enumerated().filter { $1 != .none }.map {
+                ($1, ShardID(base.head, base.number, position: $0))
+            })
+    }
+
+    // MARK: The shard scan
+
+    /// Drops the shards of bases that this copy does not name, once all other complete copies have confirmed that they
+    /// do not name them either.
+    func dropOrphans(_ orphans: [(osd: OSDID, shard: ShardID)], then completion: @escaping () -> Void) {
+        func mayDrop(_ shard: ShardID) -> Bool { pg.isSettled(shard.object) && !bases.isInUse(BaseKey(of: shard)) }
+        let candidates = orphans.filter { mayDrop($0.shard) }
+        if orphans.contains(where: { !pg.isSettled($0.shard.object) }) { parts.scanner.recordOrphans() }
+        // Releasing a base does not drop its misplaced shards, so they need another pass.
+        let isLeftOver = orphans.contains { osd, shard in
+            bases.isInUse(BaseKey(of: shard)) && pg.shardHolders.firstIndex(of: osd) != shard.position
+        }
+        if isLeftOver { parts.scanner.request() }
+        guard !candidates.isEmpty else { return completion() }
+        let request = ShardRequest.namedBases(Set(candidates.map(\.shard.object)).sorted())
+        parts.client.ask(pg.members.filter(\.isComplete).map { ($0.osd, request) }) { [unowned self] replies in
+            defer { completion() }
+            var named: Set<BaseID> = []
+            for reply in replies {
+                guard case .bases(let bases)? = reply else { return }
+                named.formUnion(bases)
+            }
+            let dropped = candidates.filter { !named.contains($0.shard.base) && mayDrop($0.shard) }
+            // A member that lacks the object still names its old base.
+            if dropped.count < candidates.count, pg.isRecovering { parts.scanner.recordOrphans() }
+            if !dropped.isEmpty { host.occurred(.orphanDropped) }
+            drop(dropped)
+        }
+    }
+
+    /// Drops the shards of a base that are on the wrong OSDs.
+    ///
+    /// - Parameter inPlace: the positions whose shard holders have a good shard on disk.
+    func dropMisplaced(_ misplaced: [(osd: OSDID, shard: ShardID)], inPlace: Set<Int>) {
+        if inPlace.count == pg.shardHolders.count, parts.client.hasAllShardHolders { drop(misplaced) }
+    }
+
+    /// Drops the partial shards of interrupted rebuilds.
+    func dropPartial(_ shards: [(osd: OSDID, shard: ShardID)]) { drop(shards.filter(\.shard.isPartial)) }
+
+    private func drop(_ shards: [(osd: OSDID, shard: ShardID)]) {
+        for (osd, own) in Dictionary(grouping: shards, by: \.osd).sorted(by: { $0.key < $1.key }) {
+            for start in stride(from: 0, to: own.count, by: PGLimits.removals) {
+                parts.client.ask(osd, .drop(own[start...].prefix(PGLimits.removals).map(\.shard)))
+            }
+        }
+    }
+}

@@ -1,0 +1,156 @@
+import ClusterMap
+import Protocol
+import Storage
+import Wire
+
+/// Removes the clones of deleted snapshots one by one, using the snapshot index. So the cost depends on what was
+/// changed while the snapshot existed. Each trim is an ordinary write, and takes a recovery slot until all members have
+/// committed it.
+final class SnapTrimmer<Host: PGHost> {
+    private let pg: PGServices<Host>
+    /// Deleted snapshots that this copy, as primary, has finished trimming. Losing part of this set is harmless: the
+    /// snapshots are checked again, and nothing is found.
+    private(set) var trimmed = SnapIntervals()
+    /// Trims in progress, by their versions, and the clones that they change.
+    private var inProgress: [Version: ObjectID] = [:]
+
+    init(_ pg: PGServices<Host>) {
+        self.pg = pg
+    }
+
+    private var host: Host { pg.host }
+    private var store: StoreView<Host> { pg.store }
+
+    /// Sets the trimmed snapshots when the PG is loaded, split or merged.
+    func reset(to trimmed: SnapIntervals) { self.trimmed = trimmed }
+
+    /// Deleted snapshots that may still have clones here.
+    var snapsToTrim: SnapIntervals {
+        guard pg.isPrimary, let wanted = pg.snapshots?.trimming, !wanted.isEmpty else { return SnapIntervals() }
+        return wanted.subtracting(trimmed)
+    }
+
+    /// Deleted snapshots that are fully trimmed here, up to the limit of one report, because they pile up while any PG
+    /// recovers. Every PG trims the oldest first, so eventually all PGs report the same ones. Once the map records
+    /// those, the next ones are reported.
+    var snapsTrimmed: SnapIntervals {
+        guard pg.isPrimary, let wanted = pg.snapshots?.trimming, !wanted.isEmpty else { return SnapIntervals() }
+        return wanted.intersection(trimmed).prefix(MonitorLimits.trimmedRanges)
+    }
+
+    func cancel() {
+        for _ in inProgress { host.endRecovery() }
+        inProgress.removeAll()
+    }
+
+    /// Trims a few more clones, with ordinary writes.
+    func continueTrimming() {
+        guard let wanted = pg.snapshots?.trimming, !wanted.isEmpty, pg.mayTrimSnapshots, !pg.isPausedForMerge,
+            !pg.hasEarlyRequests,
+            let snap = nextToTrim()
+        else { return }
+        while inProgress.count < SnapLimits.trimsInFlight, pg.writesInFlight < PGLimits.writesInFlight {
+            // Read more entries than are trimmed at once, so that a clone that is being read does not delay the others.
+            let entries = host.groupKeys(
+                pg.id, from: PGKeys.snap(snap.rawValue), to: PGKeys.snap(snap.rawValue + 1),
+                limit: SnapLimits.trimsInFlight * 8)
+            guard let clone = entries.lazy.map({ self.pg.indexed(by: $0.key).clone }).first(where: { mayBegin($0) }),
+                host.beginRecovery(for: pg.slot)
+            else { return }
+            trimClone(clone, snap)
+        }
+    }
+
+    private func mayBegin(_ clone: ObjectID) -> Bool { !inProgress.values.contains(clone) && pg.mayTrim(clone) }
+
+    /// The oldest deleted snapshot that may still have clones. Older ones are recorded as trimmed, a few per tick:
+    /// there may be many after a long recovery, and the OSD answers no requests during this work.
+    private func nextToTrim() -> SnapID? {
+        let left = snapsToTrim
+        // Other members may still have data of the snapshots that are being trimmed.
+        guard inProgress.isEmpty else { return left.first }
+        var emptied: [ClosedRange<UInt64>] = []
+        var next: SnapID?
+        for run in left.runs.prefix(SnapLimits.rangesPerCheck) {
+            let rest = host.groupKeys(
+                pg.id, from: PGKeys.snap(run.lowerBound), to: PGKeys.snap(run.upperBound + 1), limit: 1)
+            next = rest.first.map { pg.indexed(by: $0.key).snap }
+            let end = next?.rawValue ?? run.upperBound + 1
+            if end > run.lowerBound { emptied.append(run.lowerBound...end - 1) }
+            if next != nil { break }
+        }
+        if !emptied.isEmpty { markTrimmed(emptied) }
+        return next
+    }
+
+    /// Records snapshots as trimmed, once every member has removed their clones.
+    private func markTrimmed(_ emptied: [ClosedRange<UInt64>]) {
+        for run in emptied { trimmed.insert(run) }
+        // Each range is merged with its neighbours, so a range that followed it loses its own key.
+        var steps = emptied.map { PGKeys.removal(of: PGKeys.trimmed($0.upperBound + 1), in: pg.id) }
+        let runs = emptied.compactMap { trimmed.run(of: SnapID($0.lowerBound)) }
+        steps.append(.setGroupKeys(pg.id, entries: runs.map { PGKeys.trimmed($0) }))
+        pg.commit(Transaction(steps))
+    }
+
+    /// Handles a trim that all members have committed.
+    func trimCompleted(_ version: Version) {
+        guard inProgress.removeValue(forKey: version) != nil else { return }
+        host.endRecovery()
+        continueTrimming()
+    }
+
+    /// Removes deleted snapshots from a clone's record, and removes the clone if no snapshot needs it any more.
+    private func trimClone(_ clone: ObjectID, _ snap: SnapID) {
+        let head = clone.head
+        func order(_ changes: VersionChanges, _ kind: LogEntry.Kind, _ object: ObjectID, prior: Version) {
+            inProgress[pg.nextVersion(after: changes.entries.count)] = clone
+            pg.submit(changes, kind, of: object, prior: prior)
+        }
+        var changes = VersionChanges()
+        guard let record = store.record(of: clone) else {
+            changes.operations = [pg.removalFromIndex(of: clone, snap)]
+            return order(changes, .error, head, prior: store.version(of: head))
+        }
+        let gone = Set(record.snaps.filter(pg.isRemoved)).union([snap])
+        changes.operations = gone.sorted().map { pg.removalFromIndex(of: clone, $0) }
+        let headInfo = store.objectInfo(of: head)
+        let (headVersion, flags) = (headInfo.version, headInfo.flags)
+        var set = flags.contains(.hasSnapshots) ? store.snapSet(of: head) : SnapSet()
+        let before = set
+        let trim = set.trim(
+            clone.snap, record, isRemoved: { gone.contains($0) }, records: { self.store.record(of: head.at($0)) })
+        let prior = store.version(of: clone)
+        switch trim {
+        case .keep(let next):
+            changes.operations.append(.setAttribute(clone, name: Name.snapshotsAttribute, value: next.encoded))
+            pg.setInfo(of: clone, [.hasSnapshots], &changes, modified: store.objectInfo(of: clone).modified)
+            return order(changes, .modify, clone, prior: prior)
+        case .remove(let newer, let next):
+            host.occurred(.cloneTrimmed)
+            changes.operations.append(.remove(clone))
+            // If the head does not know the clone, nothing else has to change.
+            guard set != before else { return order(changes, .delete, clone, prior: prior) }
+            changes.entries.append(
+                LogEntry(kind: .delete, object: clone, version: pg.nextVersion(), prior: prior, request: .none))
+            if let newer, let next { change(head.at(newer), next, &changes) }
+        }
+        if set.clones.isEmpty, flags.contains(.isWhiteout) {
+            changes.operations.append(.remove(head))
+            return order(changes, .delete, head, prior: headVersion)
+        }
+        changes.operations.append(.setAttribute(head, name: Name.snapshotsAttribute, value: set.encoded))
+        pg.setInfo(of: head, flags, &changes, modified: headInfo.modified)
+        order(changes, .modify, head, prior: headVersion)
+    }
+
+    /// Updates the record of a clone that now follows a different older clone.
+    private func change(_ clone: ObjectID, _ record: CloneRecord, _ changes: inout VersionChanges) {
+        changes.operations.append(.setAttribute(clone, name: Name.snapshotsAttribute, value: record.encoded))
+        pg.setInfo(of: clone, [.hasSnapshots], &changes, modified: store.objectInfo(of: clone).modified)
+        changes.entries.append(
+            LogEntry(
+                kind: .modify, object: clone, version: pg.nextVersion(after: changes.entries.count),
+                prior: store.version(of: clone), request: .none))
+    }
+}
