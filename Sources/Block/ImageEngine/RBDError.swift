@@ -27,6 +27,11 @@ public struct RBDError: Error, Hashable, Sendable, CustomStringConvertible {
         RBDError(errno: Errno.noEntry, "image '\(image)' does not exist")
     }
 
+    static func incomplete(_ image: String) -> RBDError {
+        RBDError(
+            errno: Errno.noEntry, "image '\(image)' was not completely created or removed: create it again or remove it")
+    }
+
     package static func exists(_ image: String) -> RBDError {
         RBDError(errno: Errno.exists, "image '\(image)' already exists: choose another name or remove it first")
     }

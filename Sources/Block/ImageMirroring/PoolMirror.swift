@@ -10,10 +10,18 @@ import Wire
 package struct PoolMirror: Sendable {
     let sites: any MirrorSites
     let local: any MirrorSite
+    private var actor = ImageActor.user
 
     package init(_ sites: any MirrorSites) { (self.sites, local) = (sites, sites.local()) }
 
-    package var images: Images { local.images }
+    /// The same mirror, which uses the local images on behalf of another actor.
+    func acting(as actor: ImageActor) -> PoolMirror {
+        var mirror = self
+        mirror.actor = actor
+        return mirror
+    }
+
+    package var images: Images { local.images.acting(as: actor) }
     package var directory: MirrorDirectory { MirrorDirectory(images) }
     package var network: any SiteNetwork { sites.network }
 

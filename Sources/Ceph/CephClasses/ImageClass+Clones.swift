@@ -114,7 +114,7 @@ extension ImageClass {
             let header = try StoredHeader(context)
             // Refuse a parent with `ownBlocks`: reads of its partly copied-up objects would fail later.
             guard try !header.hasOwnBlocks else { throw .errno(Errno.notSupported) }
-            guard try !header.isImporting, header[ImageNaming.move] == nil else { throw .errno(Errno.busy) }
+            try header.require(.clone, context)
             guard !child.id.isEmpty else { throw .errno(Errno.invalid) }
             let snapshot = try context.snapshot(child.snap)
             guard !snapshot.isBeingRemoved, !snapshot.isHidden else { throw .errno(Errno.noEntry) }

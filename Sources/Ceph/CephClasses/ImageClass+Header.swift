@@ -85,7 +85,7 @@ extension ImageClass {
             let size = ByteCount(try decodeInput(input) { r throws(WireError) in try r.readU64() })
             guard FormatLimits.size.contains(size) else { throw .errno(Errno.invalid) }
             let header = try StoredHeader(context)
-            try header.refuseOthers(context)
+            try header.require(.changeHeader, context)
             // Refuse to grow after an interrupted shrink: that would expose the data left beyond the end.
             let (before, isCut) = (try header.size, try context.value(ImageNaming.shrinking) != nil)
             guard size <= before || !isCut else { throw .errno(Errno.busy) }
@@ -109,7 +109,7 @@ extension ImageClass {
                 (try r.readU64(), try r.remaining > 0 ? r.readU8() != 0 : false)
             }
             let header = try StoredHeader(context)
-            try header.refuseNonPrimary()
+            try header.require(.write, context)
             let features = try header.shownFeatures(context)
             let needed = isReadOnly ? try header.neededToRead : HeaderFeatures.neededToWrite
             return .encoding(capacity: 16) { w in
@@ -132,7 +132,7 @@ extension ImageClass {
             }
             var features = try header.features & ~(changed & deep)
             if changed & lock != 0 {
-                try header.refuseOthers(context)
+                try header.require(.changeHeader, context)
                 try value & lock == 0 ? ImageLock.disable(in: context) : ImageLock.enable(in: context)
                 features ^= ImageFeature.withoutLock
             }

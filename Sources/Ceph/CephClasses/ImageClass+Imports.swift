@@ -13,7 +13,7 @@ extension ImageClass {
             let header = try StoredHeader(context)
             guard source.isOutside, context.level.supports(.externalImports) else { throw .errno(Errno.notSupported) }
             guard try !header.isImporting else { throw .errno(Errno.exists) }
-            try header.refuseOthers(context)
+            try header.require(.changeHeader, context)
             try context.set([
                 KeyValue(ImageNaming.migration, source.encoded),
                 KeyValue(ImageNaming.features, ImageNaming.number(try header.features | ImageFeature.importing)),

@@ -109,7 +109,7 @@ extension ImageClass {
             guard place == SnapshotNamespace.user.rawValue else { throw .errno(Errno.notSupported) }
             guard Self.isUserName(name), id > .none, id <= .last else { throw .errno(Errno.invalid) }
             let header = try StoredHeader(context)
-            try header.refuseOthers(context)
+            try header.require(.changeHeader, context)
             guard try id > header.snapshotSequence else { throw .errno(Errno.stale) }
             let all = try context.snapshots()
             guard !all.contains(where: { $0.name == name }) else { throw .errno(Errno.exists) }

@@ -105,7 +105,7 @@ struct ImageLock {
         if holder != nil, !request.mayRenew, !request.mustRenew { throw .errno(Errno.exists) }
         if holder == nil, request.mustRenew { throw .errno(Errno.noEntry) }
         guard request.kind == .exclusive else { throw .errno(Errno.notSupported) }
-        try header.refuseUnusable()
+        try header.require(.lock, context)
         guard try header.features & ImageFeature.attached == 0 else { throw .errno(Errno.readOnly) }
         let owner = ImageOwner(client: context.client, name: context.clientName, seat: "")
         var state = ObjectLock.State()

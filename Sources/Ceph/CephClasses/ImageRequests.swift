@@ -105,13 +105,13 @@ package enum ImageRequests {
 
     static func register(in classes: inout ObjectClasses) {
         classes.register(CephSteps.className, "may_open", changes: false) { context, _ throws(ClassFailure) in
-            try StoredHeader(context).refuseUnopenable()
+            try StoredHeader(context).require(.open, context)
             return .empty
         }
         classes.register(CephSteps.className, "open", changes: true) { context, input throws(ClassFailure) in
             let cookie = try decodeInput(input) { r throws(WireError) in try r.readU64() }
             let header = try StoredHeader(context)
-            try header.refuseUnopenable()
+            try header.require(.open, context)
             // With the lock, only the owner can have writes in flight, and the header already records the owner.
             if try header.hasLock {
                 let silent = try context.openings().filter(\.isSilentCephClient)

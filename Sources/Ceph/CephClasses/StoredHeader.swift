@@ -97,37 +97,36 @@ struct StoredHeader {
         }
     }
 
-    // MARK: Guards
+    // MARK: Policy
 
-    /// Refuses a mirrored image unless it is the primary. Ceph's clients could not tell a copy from a usable disk.
-    func refuseNonPrimary() throws(ClassFailure) {
-        guard let value = values[ImageNaming.mirror] else { return }
-        guard (try? ImageMirror(decoding: value))?.role == .primary else { throw .errno(Errno.readOnly) }
+    /// Throws unless `ImagePolicy` allows the calling Ceph client this operation.
+    func require(_ operation: ImagePolicy.Operation, _ context: any ObjectContext) throws(ClassFailure) {
+        var states = try states
+        // A damaged owner record must not prevent the operations that do not depend on it.
+        if operation == .changeHeader, try hasLock, let owner = try owner, owner.client != context.client {
+            states.insert(.locked)
+        }
+        if let refusal = ImagePolicy.refusal(of: operation, by: .cephClient, in: states) { throw .errno(refusal.errno) }
     }
 
-    /// Refuses an image that is being removed, or whose content is being replaced. The error is not ENOENT, because
-    /// `rbd rm` would then remove the header and leave the data.
-    func refuseUnopenable() throws(ClassFailure) {
-        try refuseNonPrimary()
-        guard try features & ImageFeature.witnessed == 0 else { throw .errno(Errno.notImplemented) }
-        let marks = [ImageNaming.removing, ImageNaming.rollingBack, ImageNaming.move]
-        guard marks.allSatisfy({ values[$0] == nil }),
-            values[ImageNaming.trashed] == nil || values[ImageNaming.changing] == nil
-        else { throw .errno(Errno.busy) }
-    }
-
-    /// Like `refuseUnopenable`, but also refuses an image that a command is changing as a whole. If that command has
-    /// died, the client that takes the lock finds out.
-    func refuseUnusable() throws(ClassFailure) {
-        try refuseUnopenable()
-        guard values[ImageNaming.hold] == nil, values[ImageNaming.changing] == nil else { throw .errno(Errno.busy) }
-    }
-
-    /// Like `refuseUnusable`, but also refuses an image that another client owns.
-    func refuseOthers(_ context: any ObjectContext) throws(ClassFailure) {
-        try refuseUnusable()
-        guard try hasLock, let owner = try owner else { return }
-        guard owner.client == context.client else { throw .errno(Errno.busy) }
+    private var states: Set<ImagePolicy.State> {
+        get throws(ClassFailure) {
+            func has(_ key: Bytes) -> Bool { values[key] != nil }
+            let mirror = values[ImageNaming.mirror].flatMap { try? ImageMirror(decoding: $0) }
+            // An unreadable mirror record does not prove that the image is the primary.
+            let isUnreadable = mirror == nil && has(ImageNaming.mirror)
+            var states: Set = [isUnreadable ? .secondary : ImagePolicy.State(mirror, for: .cephClient)]
+            if try features & ImageFeature.witnessed != 0 { states.insert(.witnessed) }
+            if try isImporting { states.insert(.importing) }
+            if has(ImageNaming.removing) { states.insert(.removing) }
+            if has(ImageNaming.rollingBack) { states.insert(.rollingBack) }
+            if has(ImageNaming.group) { states.insert(.grouped) }
+            // For Ceph's clients, the same rules apply to both images of a migration.
+            if has(ImageNaming.move) { states.insert(.migrationSource) }
+            if has(ImageNaming.trashed), has(ImageNaming.changing) { states.insert(.trashing) }
+            if has(ImageNaming.hold) || has(ImageNaming.changing) { states.insert(.leased) }
+            return states
+        }
     }
 
     /// The client that may write to the image.

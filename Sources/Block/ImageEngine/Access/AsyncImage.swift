@@ -23,8 +23,14 @@ public final class AsyncImage: ImageAccess {
     public static func open(
         _ name: Name, at snapshot: Name? = nil, in pool: RADOSPool, toWrite: Bool = false
     ) async throws(RBDError) -> AsyncImage {
+        try await open(name, at: snapshot, in: pool, toWrite: toWrite, as: .user)
+    }
+
+    package static func open(
+        _ name: Name, at snapshot: Name? = nil, in pool: RADOSPool, toWrite: Bool = false, as actor: ImageActor
+    ) async throws(RBDError) -> AsyncImage {
         var user = ImageUser()
-        user.yields = toWrite
+        (user.yields, user.actor) = (toWrite, actor)
         let image = try await ImageSession<PendingOutcome>.open(name, at: snapshot, in: pool, for: user)
         let label = "\(pool.name)/\(ImageSpec.shown(name))" + (snapshot.map { "@\(ImageSpec.shown($0))" } ?? "")
         do {
@@ -76,7 +82,14 @@ extension AsyncImage {
         _ name: Name, at snapshot: Name? = nil, in pool: RADOSPool, toWrite: Bool = false,
         _ body: (AsyncImage) async throws -> Result
     ) async throws -> Result {
-        let image = try await open(name, at: snapshot, in: pool, toWrite: toWrite)
+        try await with(name, at: snapshot, in: pool, toWrite: toWrite, as: .user, body)
+    }
+
+    package static func with<Result>(
+        _ name: Name, at snapshot: Name? = nil, in pool: RADOSPool, toWrite: Bool = false, as actor: ImageActor,
+        _ body: (AsyncImage) async throws -> Result
+    ) async throws -> Result {
+        let image = try await open(name, at: snapshot, in: pool, toWrite: toWrite, as: actor)
         do {
             let result = try await body(image)
             await image.close()
@@ -91,7 +104,13 @@ extension AsyncImage {
     public static func writing<Result>(
         to name: Name, in pool: RADOSPool, _ body: (ImageWriter) async throws -> Result
     ) async throws -> Result {
-        try await with(name, in: pool, toWrite: true) { image in
+        try await writing(to: name, in: pool, as: .user, body)
+    }
+
+    package static func writing<Result>(
+        to name: Name, in pool: RADOSPool, as actor: ImageActor, _ body: (ImageWriter) async throws -> Result
+    ) async throws -> Result {
+        try await with(name, in: pool, toWrite: true, as: actor) { image in
             let writer = ImageWriter(image)
             do {
                 let result = try await body(writer)

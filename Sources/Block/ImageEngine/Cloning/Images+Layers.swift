@@ -58,9 +58,7 @@ package struct LayerReader: Sendable {
 extension Images {
     /// The images in another pool or namespace of the same cluster.
     package func images(in id: PoolID, _ namespace: Name) async throws(RADOSError) -> Images {
-        Images(
-            pool: try await pool.neighbour(id, namespace: namespace), drawID: randomID, now: now, pause: pause,
-            hasEnded: hasEnded)
+        with(try await pool.neighbour(id, namespace: namespace))
     }
 
     /// The ancestors of an image with this parent, the nearest first. Throws ENOENT, naming what is missing.

@@ -276,7 +276,7 @@ struct HeaderFollower<Change> {
     }
 
     /// Queues an operation for the new image.
-    mutating func keep(_ change: Change) { handover?.waiting.append(change) }
+    mutating func waitForHandover(_ change: Change) { handover?.waiting.append(change) }
 
     /// Removes and returns the operations queued for the new image.
     mutating func takeHandedOver() -> [Change] {

@@ -53,7 +53,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     var requests: ContiguousArray<Request> = []
     private var free: ContiguousArray<Int32> = []
     /// Requests whose parts are not all submitted, in the order of their calls.
-    private var queue: ContiguousArray<Int32> = []
+    private var dispatchQueue: ContiguousArray<Int32> = []
     private var isPumping = false
     /// `pump` was called while it was running.
     private var needsAnotherPump = false
@@ -196,13 +196,13 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     }
 
     func begin(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) {
-        guard follower.handover == nil else { return keep(kind, offset, length, reply, beyondEnd: beyondEnd) }
+        guard follower.handover == nil else { return waitForHandover(kind, offset, length, reply, beyondEnd: beyondEnd) }
         precondition(!follower.watch.isClosing, "an operation on an image that is being closed")
         guard !follower.watch.isRemoved else { return reply.finish(.failed(errno: Errno.noEntry)) }
         if permit.isChecked || !follower.mayChange {
-            if permit.isChecked, kind.isChange, !admit(kind, offset, length, reply, beyondEnd: beyondEnd) { return }
-            if !follower.mayChange, kind.isChange { return hold(kind, offset, length, reply, beyondEnd: beyondEnd) }
-            if kind.isRead, isBehindHeldChange(offset, length) { return holdRead(offset, length, reply) }
+            if permit.isChecked, kind.isChange, waitsForVote(kind, offset, length, reply, beyondEnd: beyondEnd) { return }
+            if !follower.mayChange, kind.isChange { return waitForOwnership(kind, offset, length, reply, beyondEnd: beyondEnd) }
+            if kind.isRead, isBehindHeldChange(offset, length) { return waitForEarlierWrites(offset, length, reply) }
         }
         guard offset <= size, length <= size - offset else { return reply.finish(.failed(errno: beyondEnd)) }
         guard length > 0 else { return reply.finish(.done) }
@@ -220,14 +220,19 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
             slow.recordStart(slot, limits: priorWait.limits, gateway: priorWait.gateway)
             priorWait = (0, 0)
         }
-        if !queue.isEmpty || follower.hold.holder != nil || requests[Int(slot)].isClearing || requests[Int(slot)].isMap
+        if !dispatchQueue.isEmpty || follower.hold.holder != nil || requests[Int(slot)].isClearing || requests[Int(slot)].isMap
             || last - first >= UInt64(ImageLimits.partsInFlight)
         {
-            queue.append(slot)
-            pump()
+            waitForDispatch(slot)
         } else {
             submitParts(of: slot)
         }
+    }
+
+    /// Queues a request until earlier requests, a hold and the limits on parts in flight allow its dispatch.
+    private func waitForDispatch(_ slot: Int32) {
+        dispatchQueue.append(slot)
+        pump()
     }
 
     private func store(_ request: consuming Request) -> Int32 {
@@ -255,15 +260,15 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
 
     private func pumpOnce() {
         var index = 0
-        while index < queue.count {
-            let slot = queue[index]
+        while index < dispatchQueue.count {
+            let slot = dispatchQueue[index]
             if maySendPart(for: Int(slot)), mayProceed(index) {
                 recordQueueTime(of: slot)
                 submitParts(of: slot)
             }
             // New requests are appended, so the index stays valid.
             if requests[Int(slot)].isSubmitted {
-                queue.remove(at: index)
+                dispatchQueue.remove(at: index)
                 completeIfDone(slot)
             } else {
                 index += 1
@@ -274,9 +279,9 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     /// False while an older request has yet to reach an object of this one.
     private func mayProceed(_ index: Int) -> Bool {
         // Field by field: a copy of a request costs more than the comparison.
-        let (next, last) = (requests[Int(queue[index])].next, requests[Int(queue[index])].lastObject)
+        let (next, last) = (requests[Int(dispatchQueue[index])].next, requests[Int(dispatchQueue[index])].lastObject)
         for earlier in 0..<index {
-            let other = Int(queue[earlier])
+            let other = Int(dispatchQueue[earlier])
             // A query delays no other request: its result may be from before the change, or from after it.
             if requests[other].isMap { continue }
             if requests[other].next <= last, next <= requests[other].lastObject { return false }
@@ -313,7 +318,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     /// Removes and returns the queued requests that have not started anything.
     func takeWaiting() -> [HeldChange] {
         var taken: [HeldChange] = []
-        for slot in queue {
+        for slot in dispatchQueue {
             let request = requests[Int(slot)]
             guard request.next == request.firstObject, request.partsInFlight == 0, !request.isSubmitting,
                 let reply = request.reply
@@ -324,7 +329,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
                     beyondEnd: Errno.invalid, since: request.start))
             forget(slot)
         }
-        queue.removeAll { requests[Int($0)].reply == nil }
+        dispatchQueue.removeAll { requests[Int($0)].reply == nil }
         return taken
     }
 
@@ -335,7 +340,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         guard !waiting.isEmpty else { return }
         startNewGeneration()
         for request in waiting {
-            follower.isReopening ? follower.keep(request) : request.reply.finish(.failed(errno: errno))
+            follower.isReopening ? follower.waitForHandover(request) : request.reply.finish(.failed(errno: errno))
         }
         if follower.isReopening { continueHandover() }
     }
@@ -453,7 +458,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         countClearing(index, requests[index].firstObject + UInt64(part.number), -1)
         requests[index].partsInFlight -= 1
         // Any request may now have capacity for a part. Also, a query whose result is complete ends in the queue.
-        let isWaitedFor = (requests[index].isClearing || requests[index].isMap) && !queue.isEmpty
+        let isWaitedFor = (requests[index].isClearing || requests[index].isMap) && !dispatchQueue.isEmpty
         let continues = !requests[index].isSubmitted && !requests[index].isSubmitting
         completeIfDone(part.slot)
         if continues || isWaitedFor { pump() }
@@ -498,7 +503,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         // Checked in place, since a copy of the request is expensive.
         guard requests[Int(slot)].partsInFlight == 0 else { return }
         let request = requests[Int(slot)]
-        guard request.isSubmitted, !request.isSubmitting, let reply = request.reply, !queue.contains(slot) else {
+        guard request.isSubmitted, !request.isSubmitting, let reply = request.reply, !dispatchQueue.contains(slot) else {
             return
         }
         count(request, slot)

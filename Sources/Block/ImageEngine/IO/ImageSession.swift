@@ -99,7 +99,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         // blocklisted while the connection's other sessions continue.
         let cookie = ClientLimits.randomNumber()
         let opener = OpenerRecord(client: cookie, mayHaveWritten: false, peers: OpeningUsers(user.peer).listedInHeader)
-        let home = try await find(name, at: snapshot, in: pool, cookie: cookie, as: opener)
+        let home = try await find(name, at: snapshot, in: pool, cookie: cookie, as: opener, by: user.actor)
         if user.yields, home.snapshot == nil {
             let images = Images(pool: home.connection)
             do throws(RBDError) { try await images.refuseUsers(of: home.info, but: cookie, for: user) } catch {
@@ -120,24 +120,24 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
 
     /// Watches the image that a name resolves to.
     static func find(
-        _ name: Name, at snapshot: Name?, in pool: RADOSPool, cookie: UInt64, as opener: OpenerRecord
+        _ name: Name, at snapshot: Name?, in pool: RADOSPool, cookie: UInt64, as opener: OpenerRecord, by actor: ImageActor = .user
     ) async throws(RBDError) -> Backing {
         var (connection, name) = (pool, name)
         // During a move, the snapshots may belong to the image with the other name.
         if snapshot != nil {
-            let leading = try await leading(to: name, in: pool)
+            let leading = try await leading(to: name, in: pool, as: actor)
             (connection, name) = (leading.0, leading.1.name)
         }
-        let images = Images(pool: connection.forInstance(cookie))
+        let images = Images(pool: connection.forInstance(cookie)).acting(as: actor)
         let (info, found) = try await images.watch(name, at: snapshot, cookie: cookie, as: opener.encoded)
         do {
             if info.header.move != nil, snapshot == nil {
-                let (other, leading) = try await leading(to: name, in: connection)
+                let (other, leading) = try await leading(to: name, in: connection, as: actor)
                 // The new image may have just taken the name. Only its id distinguishes it from the old one, whose data
                 // is being removed.
                 if leading.id != info.id {
                     await images.unwatch(info, cookie: cookie, atSnapshot: snapshot != nil)
-                    return try await find(leading.name, at: nil, in: other, cookie: cookie, as: opener)
+                    return try await find(leading.name, at: nil, in: other, cookie: cookie, as: opener, by: actor)
                 }
             }
             var data: RADOSPool?

@@ -36,7 +36,7 @@ public struct ImageHeader: Hashable, Sendable {
     /// True if the header has the mark `ImageNaming.trashed`, which may be outdated.
     var hasTrashMark = false
     /// True if the image belongs to a group.
-    public internal(set) var isInGroup = false
+    public package(set) var isInGroup = false
     /// The holder of the current hold, which delays changes briefly.
     var hold: Bytes?
     /// Set if the image is the source or the target of a move.

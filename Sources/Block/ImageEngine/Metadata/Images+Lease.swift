@@ -96,8 +96,7 @@ extension Images {
     package func acquire(
         _ lease: ChangeLease, on info: ImageInfo, pausing: Bool = false
     ) async throws(RBDError) {
-        try refuseMoving(info.header, info.name)
-        try await confirmPrimary(info)
+        try await requireWithVote(.lock, on: info)
         var (waited, attempts) = (0, 0)
         while attempts < ImageLimits.attempts {
             let (holder, watcher) = try await holder(of: info)

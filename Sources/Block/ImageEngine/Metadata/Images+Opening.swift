@@ -9,19 +9,8 @@ extension Images {
     /// does not exist, EBUSY while the image is being rolled back or imported, and EROFS for the copy of a mirror.
     public func info(_ name: Name, at snapshot: Name?) async throws(RBDError) -> (ImageInfo, ImageSnapshot?) {
         let info = try await info(name)
-        try refuseImporting(info.header, name)
-        if info.header.rollingBack != nil {
-            throw RBDError(
-                errno: Errno.busy,
-                """
-                image '\(shown(name))' is being rolled back: wait until that finishes, or repeat it if it was \
-                interrupted
-                """)
-        }
-        guard let snapshot else {
-            if info.header.mirror?.isCopy == true { try refuseNonPrimary(info) }
-            return (info, nil)
-        }
+        try require(snapshot == nil ? .open : .openSnapshot, on: info)
+        guard let snapshot else { return (info, nil) }
         let there = info.header.snapshots.first { $0.name == snapshot && !$0.isBeingRemoved }
         if let there { return (info, there) }
         throw RBDError(errno: Errno.noEntry, "snapshot '\(shown(name))@\(ImageSpec.shown(snapshot))' does not exist")
@@ -58,7 +47,7 @@ extension Images {
             // changes.
             var (info, there) = try await info(name, at: snapshot)
             info.layers = try await layers(from: there == nil ? info.header.parent : there?.parent, name)
-            if case .worker(let worker) = Self.mirrorTask { info.mirrorWorker = worker }
+            if case .mirrorWorker(let worker) = actor { info.mirrorWorker = worker }
             // If this fails, the next client that opens the image does it.
             if snapshot == nil { try? await evictExcessStaleOpeners(of: info, by: client) }
             return (info, there)

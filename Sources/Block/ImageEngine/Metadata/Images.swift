@@ -69,7 +69,8 @@ public typealias Progress = @Sendable (_ done: UInt64, _ total: UInt64) -> Void
 /// An id is never used twice, so a client that still works on an image that is gone cannot touch one that took its
 /// name.
 public struct Images: Sendable {
-    package let pool: any ObjectPool
+    package private(set) var pool: any ObjectPool
+    private var explicitActor = ImageActor.user
     package let randomID: @Sendable () -> UInt64
     package let now: @Sendable () -> Timestamp
     package let pause: @Sendable (Duration) async -> Void
@@ -108,8 +109,22 @@ public struct Images: Sendable {
     /// The images' namespace; empty for the default namespace.
     public var namespace: Name { pool.namespace }
 
-    /// The id of the image that this task fills. For this task only, the image exists already.
-    @TaskLocal package static var beingFilled: String?
+    /// On whose behalf this value uses images.
+    package var actor: ImageActor { explicitActor == .user ? LibraryCallback.actor : explicitActor }
+
+    /// The same images, used on behalf of another actor.
+    package func acting(as actor: ImageActor) -> Images {
+        var images = self
+        images.explicitActor = actor
+        return images
+    }
+
+    /// The images of another pool, with the same actor and clock.
+    package func with(_ pool: any ObjectPool) -> Images {
+        var images = self
+        images.pool = pool
+        return images
+    }
 
     // MARK: Finding
 
@@ -152,18 +167,11 @@ public struct Images: Sendable {
     public func info(_ name: Name) async throws(RBDError) -> ImageInfo {
         try ImageSpec.checkName(name)
         guard let claim = try await claim(name) else { throw .notFound(shown(name)) }
-        guard !claim.isCreating || claim.id == Self.beingFilled, let header = try await header(of: claim.id, name)
-        else {
-            throw RBDError(
-                errno: Errno.noEntry,
-                "image '\(shown(name))' was not completely created or removed: create it again or remove it")
-        }
-        if header.isBeingRemoved {
-            throw RBDError(
-                errno: Errno.noEntry,
-                "image '\(shown(name))' is being removed: repeat the removal if it was interrupted")
-        }
-        return ImageInfo(name: name, id: claim.id, header: header)
+        if claim.isCreating, actor != .creator(id: claim.id) { try require(.lookUp, on: name, in: .incomplete) }
+        guard let header = try await header(of: claim.id, name) else { throw .incomplete(shown(name)) }
+        let info = ImageInfo(name: name, id: claim.id, header: header)
+        try require(.lookUp, on: info)
+        return info
     }
 
     /// Information about many images, in the order of `names`, with an error for each lookup that fails.

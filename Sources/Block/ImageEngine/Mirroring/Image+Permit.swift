@@ -7,21 +7,21 @@ extension Image {
     /// The image and the term that `ImageObjects.askVoters` is about.
     package var termInQuestion: (image: UniqueID, number: UInt64)? { permit.term }
 
-    /// True if the mirror lets a change go on. Otherwise, the change waits or has failed.
-    func admit(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) -> Bool {
+    /// Queues a change until a vote allows it, or fails it after a refusal. False if the change may continue now.
+    func waitsForVote(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) -> Bool {
         switch permit.verdict(now: objects.now) {
-        case .allowed: return true
+        case .allowed: return false
         case .refused: reply.finish(.failed(errno: Errno.readOnly))
         case .waits:
             // Changes wait for the takeover first, so that they keep their order.
-            guard follower.mayChange else { return true }
+            guard follower.mayChange else { return false }
             let isFirst = !permit.isAwaited
             permit.wait(
                 HeldChange(
                     kind: kind, offset: offset, length: length, reply: reply, beyondEnd: beyondEnd, since: objects.now))
             if isFirst { askVoters() }
         }
-        return false
+        return true
     }
 
     /// Acknowledges a durable change as soon as this site is known to be the primary.

@@ -58,12 +58,12 @@ struct WritePermit<Change, Reply> {
 
     /// Applies the header. True if the image's standing has changed.
     mutating func follow(_ header: ImageHeader) -> Bool {
+        let actor = worker.map(ImageActor.mirrorWorker) ?? .user
         let next: Standing =
-            if let worker {
-                header.mirror?.role == .secondary && header.mirror?.worker == worker ? .unrestricted : .readOnly
-            } else if let mirror = header.mirror {
-                mirror.role == .primary
-                    ? .primary(image: mirror.globalID, term: mirror.term, isWitnessed: header.isWitnessed) : .readOnly
+            if ImagePolicy.refusal(of: .write, by: actor, in: header.states(for: actor)) != nil {
+                .readOnly
+            } else if let mirror = header.mirror, mirror.role == .primary {
+                .primary(image: mirror.globalID, term: mirror.term, isWitnessed: header.isWitnessed)
             } else {
                 .unrestricted
             }

@@ -20,9 +20,9 @@ extension Image {
     }
 
     /// Queues an operation for the new image.
-    func keep(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) {
+    func waitForHandover(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) {
         if let errno = follower.handover?.errno, errno != 0 { return reply.finish(.failed(errno: errno)) }
-        follower.keep(
+        follower.waitForHandover(
             HeldChange(
                 kind: kind, offset: offset, length: length, reply: reply, beyondEnd: beyondEnd, since: objects.now))
     }

@@ -94,40 +94,6 @@ extension ImageSnapshot {
 }
 
 extension Images {
-    /// True within the commands that move images. Other commands do not change such images.
-    @TaskLocal package static var isMoving = false
-
-    /// Lets `body` change images that are being moved.
-    package static func moving<Result>(
-        _ body: () async throws(RBDError) -> Result
-    ) async throws(RBDError) -> Result {
-        do { return try await $isMoving.withValue(true) { try await body() } } catch {
-            throw error as? RBDError ?? RBDError(errno: Errno.inputOutput, "\(error)")
-        }
-    }
-
-    /// Throws EBUSY for an image that is being moved. Its clients continue, but commands must not change it.
-    package func refuseMoving(_ header: ImageHeader, _ name: Name) throws(RBDError) {
-        try refuseImporting(header, name)
-        guard header.move != nil, !Self.isMoving else { return }
-        throw RBDError(
-            errno: Errno.busy,
-            """
-            image '\(shown(name))' is being moved: finish that with 'rbd migration execute' and \
-            'rbd migration commit', or undo it with 'rbd migration abort'
-            """
-        )
-    }
-
-    /// Throws EBUSY while librbd fills an image from outside the cluster, because only librbd finds its data.
-    package func refuseImporting(_ header: ImageHeader, _ name: Name) throws(RBDError) {
-        guard header.isImporting else { return }
-        throw RBDError(
-            errno: Errno.busy,
-            "image '\(shown(name))' is being imported by Ceph's rbd: run its 'migration execute' and "
-                + "'migration commit' first")
-    }
-
     /// The image at a location; nil if it no longer exists.
     package func image(at place: ImagePlace) async throws(RBDError) -> (images: Images, info: ImageInfo)? {
         let there: Images
@@ -153,7 +119,7 @@ extension Images {
     /// The image that this name resolves to. During a migration, that can be an image with another name.
     public func leading(to name: Name) async throws(RBDError) -> (images: Images, info: ImageInfo) {
         let info = try await info(name)
-        guard let move = info.header.move, !Self.isMoving, let other = try await image(at: move.other) else {
+        guard let move = info.header.move, actor != .migration, let other = try await image(at: move.other) else {
             return (self, info)
         }
         guard !move.isOld else { return move.state == .moved ? other : (self, info) }

@@ -6,8 +6,8 @@ import Wire
 /// How an open image is replaced by the one that it was moved to, while it is in use.
 extension ImageSession {
     /// The image that this name resolves to, and its pool.
-    static func leading(to name: Name, in pool: RADOSPool) async throws(RBDError) -> (RADOSPool, ImageInfo) {
-        let (images, info) = try await Images(pool: pool).leading(to: name)
+    static func leading(to name: Name, in pool: RADOSPool, as actor: ImageActor = .user) async throws(RBDError) -> (RADOSPool, ImageInfo) {
+        let (images, info) = try await Images(pool: pool).acting(as: actor).leading(to: name)
         guard images.pool.id != pool.id || images.pool.namespace != pool.namespace else { return (pool, info) }
         do { return (try await pool.sibling(images.pool.id, namespace: images.pool.namespace), info) } catch {
             throw RBDError(error, info.name.text)
@@ -31,9 +31,7 @@ extension ImageSession {
                     guard let name = try await Images(pool: pool).name(of: place.id) else {
                         throw .notFound(place.id)
                     }
-                    let next = try await Images.moving { () async throws(RBDError) in
-                        try await Self.find(name, at: home.snapshot?.name, in: pool, cookie: cookie, as: opener)
-                    }
+                    let next = try await Self.find(name, at: home.snapshot?.name, in: pool, cookie: cookie, as: opener, by: .migration)
                     guard next.info.id == place.id else {
                         await Images(pool: next.pool).unwatch(
                             next.info, cookie: cookie, atSnapshot: next.snapshot != nil)

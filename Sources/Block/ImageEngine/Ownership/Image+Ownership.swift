@@ -76,14 +76,14 @@ extension Image {
     }
 
     /// Queues a read behind the changes that wait for a takeover, or for a vote.
-    func holdRead(_ offset: UInt64, _ length: UInt64, _ reply: Reply) {
+    func waitForEarlierWrites(_ offset: UInt64, _ length: UInt64, _ reply: Reply) {
         let read = HeldChange(
             kind: .read, offset: offset, length: length, reply: reply, beyondEnd: Errno.invalid, since: objects.now)
         follower.held.isEmpty ? permit.wait(read) : follower.wait(read)
     }
 
-    /// Handles a change that may not start immediately.
-    func hold(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) {
+    /// Queues a change until this client owns the image, or fails it if the client may not take the image over.
+    func waitForOwnership(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) {
         guard snapshot == nil else { return reply.finish(.failed(errno: Errno.invalid)) }
         guard offset <= size, length <= size - offset else { return reply.finish(.failed(errno: beyondEnd)) }
         guard length > 0 else { return reply.finish(.done) }

@@ -25,7 +25,7 @@ extension Image {
 
     /// Keeps a refused request for the next instance.
     func keepRefused(_ request: Request, _ reply: Reply) {
-        follower.keep(
+        follower.waitForHandover(
             HeldChange(
                 kind: request.kind, offset: request.offset, length: request.length, reply: reply,
                 beyondEnd: Errno.invalid, since: request.start))

@@ -27,6 +27,8 @@ public struct ImageUser: Sendable {
     public var attachment: UInt64? {
         didSet { if let attachment { seat = Seat.attachment(attachment) } }
     }
+    /// On whose behalf the image is opened.
+    package var actor = ImageActor.user
     /// Set if the user is one connection of a block device.
     package var connection: DeviceConnection?
     /// If true, the session continues as a new client instance when a command has blocklisted it for being slow.

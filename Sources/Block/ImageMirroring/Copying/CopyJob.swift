@@ -12,7 +12,7 @@ import Wire
 struct CopyJob {
     private let mirror: PoolMirror
     private(set) var copy: MirroredImage
-    private let task: MirrorTask
+    private let actor: ImageActor
     /// Receives the offset, the size, and the bytes copied so far.
     var progress: (_ offset: UInt64, _ size: UInt64, _ bytes: UInt64) async -> Void = { _, _, _ in }
     /// The bytes of all complete differences.
@@ -21,19 +21,19 @@ struct CopyJob {
     /// Takes the copy from the job that had it. `term` is that of the source.
     init(_ copy: MirroredImage, of mirror: PoolMirror, worker: UInt64, term: UInt64) async throws(RBDError) {
         guard copy.mirror.role == .secondary else { throw .contended(copy.label) }
-        (self.mirror, task) = (mirror, .worker(worker))
+        (self.mirror, actor) = (mirror, .mirrorWorker(worker))
         self.copy = try await copy.transition(isWitnessed: false) {
             ($0.worker, $0.term) = (worker, max($0.term, term))
         }
     }
 
-    private var images: Images { copy.images }
+    private var images: Images { copy.images.acting(as: actor) }
 
     /// Makes the copy equal its counterpart of a snapshot, or an empty image.
     mutating func reset(to snapshot: ImageSnapshot?) async throws(RBDError) {
         let own = snapshot.flatMap(copy.counterpart)
         guard (own == nil) == (snapshot == nil) else { throw .contended(copy.label) }
-        copy = try await copy.reset(to: own, as: task)
+        copy = try await copy.reset(to: own, as: actor)
     }
 
     /// `read` passes the difference to the writer. Without `isResumable`, nothing counts until all of it has arrived,
@@ -45,19 +45,17 @@ struct CopyJob {
         let (copy, size, progress, before) = (copy, difference.to.size, progress, bytes)
         let limit = try await rateLimit()
         await progress(start, size.rawValue, before)
-        bytes += try await Images.mirroring(as: task) { () throws(RBDError) in
-            if copy.info.header.size != size || copy.info.header.isShrinking {
-                try await images.resize(copy.info.name, to: size, allowShrink: true)
-            }
-            return try await mirror.local.withImage(copy.info.name, at: nil) { image, info throws(RBDError) in
-                guard info.id == copy.info.id else { throw .contended(copy.label) }
-                let writer = DifferenceWriter(
-                    image, of: copy, from: start, isEmpty: difference.from == nil && !difference.sharesParent,
-                    bytesPerSecond: limit
-                ) { await progress($0, size.rawValue, before + $1) }
-                try await writer.run(read)
-                return writer.bytes
-            }
+        if copy.info.header.size != size || copy.info.header.isShrinking {
+            try await images.resize(copy.info.name, to: size, allowShrink: true)
+        }
+        bytes += try await mirror.local.withImage(copy.info.name, at: nil, as: actor) { image, info throws(RBDError) in
+            guard info.id == copy.info.id else { throw .contended(copy.label) }
+            let writer = DifferenceWriter(
+                image, of: copy, from: start, isEmpty: difference.from == nil && !difference.sharesParent,
+                bytesPerSecond: limit
+            ) { await progress($0, size.rawValue, before + $1) }
+            try await writer.run(read)
+            return writer.bytes
         }
         try await seal(difference)
     }
@@ -87,14 +85,12 @@ struct CopyJob {
         let (copy, to) = (copy, difference.to)
         var next = copy.mirror
         next.content = .equal(to.created)
-        try await Images.mirroring(as: task) { () throws(RBDError) in
-            try await copy.reloaded().freeName(to.name)
-            _ = try await images.takeSealedSnapshots(of: [copy.info], as: to.name) { _, snapshot in
-                (snapshot.created, snapshot.isProtected) = (to.created, to.isProtected)
-                let mark = difference.scheduledTime.map { Images.scheduledMark(ofCopy: snapshot.id, for: $0) }
-                return copy.steps(storing: next)
-                    + [difference.note?.step(for: snapshot), mark.map { .setOmap(entries: [$0]) }].compactMap(\.self)
-            }
+        try await copy.reloaded().freeName(to.name, as: actor)
+        _ = try await images.takeSealedSnapshots(of: [copy.info], as: to.name) { _, snapshot in
+            (snapshot.created, snapshot.isProtected) = (to.created, to.isProtected)
+            let mark = difference.scheduledTime.map { Images.scheduledMark(ofCopy: snapshot.id, for: $0) }
+            return copy.steps(storing: next)
+                + [difference.note?.step(for: snapshot), mark.map { .setOmap(entries: [$0]) }].compactMap(\.self)
         }
         self.copy = try await copy.reloaded()
         guard self.copy.mirror == next else { throw .contended(copy.label) }
@@ -121,9 +117,9 @@ extension MirroredImage {
     var inherits: Bool { info.header.parent?.overlap ?? .zero > .zero }
 
     /// Renames this site's snapshot whose name one of the source needs.
-    func freeName(_ name: Name) async throws(RBDError) {
+    func freeName(_ name: Name, as actor: ImageActor) async throws(RBDError) {
         guard let other = info.header.snapshots.first(where: { $0.name == name }) else { return }
         guard !other.isBeingRemoved else { return try await remove([other]) }
-        try await images.renameSnapshot(name, of: info.name, to: Name("\(name.text.prefix(48))-only-here-\(other.id)"))
+        try await images.acting(as: actor).renameSnapshot(name, of: info.name, to: Name("\(name.text.prefix(48))-only-here-\(other.id)"))
     }
 }

@@ -28,7 +28,7 @@ struct DifferenceReader {
     ) async throws(RBDError) {
         let ids = [difference.to.id] + (difference.from.map { [$0.id] } ?? [])
         let ranges = try await source.images.occupied(source.info, at: ids).map { $0.clamped(to: start..<UInt64.max) }
-        try await site.withImage(source.info.name, at: difference.to.name) { image, info throws(RBDError) in
+        try await site.withImage(source.info.name, at: difference.to.name, as: .user) { image, info throws(RBDError) in
             guard info.id == source.info.id,
                 info.header.snapshots.contains(where: { $0.id == difference.to.id && $0.name == difference.to.name })
             else { throw .contended(source.label) }

@@ -17,11 +17,10 @@ extension PoolMirror {
             }
         }
         var failure: RBDError?
-        for step in [followSnapshots, followGroup, followFeatures, followName] {
+        let worker = acting(as: .mirrorWorker(copy.mirror.worker))
+        for step in [worker.followSnapshots, worker.followGroup, worker.followFeatures, worker.followName] {
             do {
-                try await Images.mirroring(as: .worker(copy.mirror.worker)) { () throws(RBDError) in
-                    try await step(source, copy)
-                }
+                try await step(source, copy)
             } catch { failure = failure ?? error }
         }
         if let failure { throw failure }
@@ -75,7 +74,7 @@ extension PoolMirror {
                 try await images.protectSnapshot(snapshot, of: copy.info, theirs.isProtected)
             }
             guard theirs.name != snapshot.name else { continue }
-            try await copy.reloaded().freeName(theirs.name)
+            try await copy.reloaded().freeName(theirs.name, as: images.actor)
             // Freeing a name may have renamed this snapshot.
             guard let now = try await copy.reloaded().counterpart(of: theirs) else { continue }
             try await images.renameSnapshot(now.name, of: copy.info.name, to: theirs.name)
@@ -120,9 +119,7 @@ extension PoolMirror {
             let theirs = try await ListedImage(other.mirror.globalID, in: source.images).image,
             theirs.info.name != other.info.name
         else { return }
-        try await Images.mirroring(as: .worker(other.mirror.worker)) { () throws(RBDError) in
-            try await images.rename(other.info.name, to: Name("renaming-\(other.info.id)"))
-        }
+        try await images.acting(as: .mirrorWorker(other.mirror.worker)).rename(other.info.name, to: Name("renaming-\(other.info.id)"))
         try await other.announce()
     }
 
@@ -131,7 +128,7 @@ extension PoolMirror {
     /// Moves the copy of a removed image to the trash, as an ordinary image in its last complete state.
     func discard(_ seen: MirroredImage) async throws(RBDError) {
         let copy = try await settle(seen)
-        try await moveToTrash(copy, as: .worker(copy.mirror.worker), expires: true)
+        try await moveToTrash(copy, as: .mirrorWorker(copy.mirror.worker), expires: true)
     }
 
     /// Removes the copies that `discard` has moved to the trash, once their time is over. Returns why some stay.
@@ -149,7 +146,7 @@ extension PoolMirror {
     private static let expiryNote = "copy_expires"
 
     /// A copy that has never been complete is removed instead.
-    func moveToTrash(_ image: MirroredImage, as task: MirrorTask, expires: Bool = false) async throws(RBDError) {
+    func moveToTrash(_ image: MirroredImage, as actor: ImageActor, expires: Bool = false) async throws(RBDError) {
         let (name, groups) = (image.info.name, ImageGroups(images, pool: images.poolID))
         if let group = try await groups.group(of: image.info)?.name { try await groups.remove(name, from: group) }
         let until = Timestamp(seconds: images.now().seconds + MirrorLimits.trashSeconds, nanoseconds: 0)
@@ -158,12 +155,10 @@ extension PoolMirror {
             _ = try await images.replaceNote(
                 Self.expiryNote, old, with: Bytes("\(until.seconds)"), ofID: image.info.id, name)
         }
-        try await Images.mirroring(as: task) { () throws(RBDError) in
-            guard image.mirror.isCopy, image.mirror.base == nil, image.snapshots.isEmpty else {
-                return try await images.moveToTrash(name, keptUntil: until)
-            }
-            try await images.remove(name)
+        guard image.mirror.isCopy, image.mirror.base == nil, image.snapshots.isEmpty else {
+            return try await images.acting(as: actor).moveToTrash(name, keptUntil: until)
         }
+        try await images.acting(as: actor).remove(name)
     }
 
     /// Completes the end of an image's mirroring. True if its entry is not needed any more.

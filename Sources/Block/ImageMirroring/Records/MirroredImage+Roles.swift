@@ -28,16 +28,15 @@ extension MirroredImage {
     }
 
     /// Makes a copy equal one of its snapshots, or an empty image.
-    func reset(to snapshot: ImageSnapshot?, as task: MirrorTask) async throws(RBDError) -> MirroredImage {
+    func reset(to snapshot: ImageSnapshot?, as actor: ImageActor) async throws(RBDError) -> MirroredImage {
         guard mirror.content != .equal(snapshot?.created) || info.header.rollingBack != nil else { return self }
         let image = try await store { $0.content = .unknown }
-        try await Images.mirroring(as: task) { () throws(RBDError) in
-            // Nothing else is possible until an interrupted rollback is complete.
-            if let target = snapshot ?? info.header.snapshots.first(where: { $0.id == info.header.rollingBack }) {
-                try await images.rollBack(info.name, to: target.name)
-            }
-            if snapshot == nil { try await images.resize(info.name, to: .zero, allowShrink: true) }
+        let images = images.acting(as: actor)
+        // Nothing else is possible until an interrupted rollback is complete.
+        if let target = snapshot ?? info.header.snapshots.first(where: { $0.id == info.header.rollingBack }) {
+            try await images.rollBack(info.name, to: target.name)
         }
+        if snapshot == nil { try await images.resize(info.name, to: .zero, allowShrink: true) }
         return try await image.store { $0.content = .equal(snapshot?.created) }
     }
 }
@@ -48,16 +47,14 @@ extension Images {
         _ next: ImageMirror?, of info: ImageInfo, excluding exclusion: MirroredImage.Exclusion = .nobody,
         isWitnessed: Bool? = nil
     ) async throws(RBDError) {
-        try await Self.mirroring(as: .control) { () throws(RBDError) in
-            try await refuseOpeners(of: info, exclusion)
-            let lease = try await takeLease(on: info, pausing: true)
-            do throws(RBDError) {
-                try await storeMirror(next, of: info, exclusion, isWitnessed, lease)
-                try await end(lease, info.name)
-            } catch {
-                try? await end(lease, info.name)
-                throw error
-            }
+        try await refuseOpeners(of: info, exclusion)
+        let lease = try await takeLease(on: info, pausing: true)
+        do throws(RBDError) {
+            try await storeMirror(next, of: info, exclusion, isWitnessed, lease)
+            try await end(lease, info.name)
+        } catch {
+            try? await end(lease, info.name)
+            throw error
         }
     }
 

@@ -68,9 +68,7 @@ package struct MirroredImage: Sendable {
     func remove(_ snapshots: [ImageSnapshot]) async throws(RBDError) {
         for snapshot in snapshots {
             do throws(RBDError) {
-                try await Images.mirroring(as: .control) { () throws(RBDError) in
-                    try await images.removeSnapshot(snapshot, of: info)
-                }
+                try await images.acting(as: .mirror).removeSnapshot(snapshot, of: info)
             } catch { guard error.errno == Errno.busy else { throw error } }
         }
     }

@@ -49,7 +49,7 @@ extension PoolMirror {
             {
                 try? await enable(name)
             }
-            try images.refuseMoving(info.header, name)
+            try images.require(.enableMirroring, on: info)
             try await removeRounds(of: info)
             let hasWitness = try await network.link(.voters)?.witness.token != nil
             try await images.storeMirror(
@@ -93,7 +93,7 @@ extension PoolMirror {
     func settle(_ copy: MirroredImage) async throws(RBDError) -> MirroredImage {
         let worker = MirrorWorker.command(images.randomID())
         let image = try await copy.transition { ($0.role, $0.worker) = (.secondary, worker) }
-        return try await image.reset(to: image.round(image.mirror.base), as: .worker(worker))
+        return try await image.reset(to: image.round(image.mirror.base), as: .mirrorWorker(worker))
     }
 
     /// Removes the rounds of an image that is not mirrored any more.

@@ -10,7 +10,7 @@ extension PoolMirror {
     /// Takes a round now, with the other images of the group if there is one. Returns its snapshot.
     package func snapshot(_ name: Name) async throws(RBDError) -> ImageSnapshot {
         let image = try await MirroredImage(name, in: images)
-        try images.refuseNonPrimary(image.info)
+        try images.require(.write, on: image.info)
         let copied = image.round(try await exchange(image).report(by: .peer)?.newest)
         let waiting = image.rounds.count { $0.id > copied?.id ?? .none }
         guard waiting < MirrorLimits.waitingRounds else {
@@ -29,10 +29,8 @@ extension PoolMirror {
         -> [ImageSnapshot]
     {
         let note = group.map { SnapshotNote.group($0, members: members.map(\.mirror.globalID)) }
-        let taken = try await Images.mirroring(as: .control) { () throws(RBDError) in
-            try await images.takeSealedSnapshots(of: members.map(\.info), as: name ?? newRoundName()) { _, snapshot in
-                note.map { [$0.step(for: snapshot)] } ?? []
-            }
+        let taken = try await images.acting(as: .mirror).takeSealedSnapshots(of: members.map(\.info), as: name ?? newRoundName()) { _, snapshot in
+            note.map { [$0.step(for: snapshot)] } ?? []
         }
         for member in members { try await member.announce() }
         return taken

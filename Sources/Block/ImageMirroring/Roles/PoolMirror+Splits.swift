@@ -54,7 +54,7 @@ extension PoolMirror {
             throw error.at(peer.name)
         }
         if case .removed = found, image.mirror.role == .split {
-            try await moveToTrash(image, as: .control)
+            try await moveToTrash(image, as: .mirror)
             try await image.announce()
             return .trashed
         }
@@ -82,10 +82,8 @@ extension PoolMirror {
         let image = try await withoutOwnRounds(seen, source)
         let (name, next) = (keptName(in: image), Self.copyRecord(image, of: source))
         let notes = keepingSteps(image, source)
-        try await Images.mirroring(as: .control) { () throws(RBDError) in
-            _ = try await images.takeSealedSnapshots(of: [image.info], as: name) { _, snapshot in
-                image.steps(storing: next) + notes + [SnapshotNote.kept.step(for: snapshot)]
-            }
+        _ = try await images.acting(as: .mirror).takeSealedSnapshots(of: [image.info], as: name) { _, snapshot in
+            image.steps(storing: next) + notes + [SnapshotNote.kept.step(for: snapshot)]
         }
         return name
     }

@@ -115,7 +115,7 @@ extension PoolMirror {
     func endTerm(of primary: MirroredImage) async throws(RBDError) {
         guard primary.info.header.isWitnessed, let witness = try await network.link()?.witness,
             let address = witness.token?.address
-        else { return try await images.confirmPrimary(primary.info) }
+        else { return try await images.requireWithVote(.write, on: primary.info) }
         let term = SiteTerm(
             image: primary.mirror.globalID, number: primary.mirror.term, site: try await network.site(), isFinal: true)
         do { _ = try await network.send(.fenceAtWitness(witness.enrolment, [term]), to: address) } catch {

@@ -241,7 +241,7 @@ package struct Promotion {
                     guard let base = try await mirror.newestCompleteRound(of: image) else {
                         throw .contended(image.label)
                     }
-                    image = try await image.reset(to: base, as: .control)
+                    image = try await image.reset(to: base, as: .mirror)
                 }
                 try await mirror.becomePrimary(image, term: term.number)
             } catch { failures.append(RBDError(errno: error.errno, "\(error); then repeat the promotion")) }

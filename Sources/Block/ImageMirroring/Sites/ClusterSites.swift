@@ -39,12 +39,13 @@ private struct ClusterSite: MirrorSite {
     var images: Images { Images(pool: pool) }
 
     func withImage<Result>(
-        _ name: Name, at snapshot: Name?, _ body: (any ImageAccess, ImageInfo) async throws(RBDError) -> Result
+        _ name: Name, at snapshot: Name?, as actor: ImageActor,
+        _ body: (any ImageAccess, ImageInfo) async throws(RBDError) -> Result
     ) async throws(RBDError) -> Result {
         // Late writes must not reach a snapshot after it was read. The map that blocklists their clients arrives before
         // the reply to any command.
         if snapshot != nil { _ = try await SiteConnections(pool).fences(.ask([], by: nil), at: nil) }
-        let opened = try await AsyncImage.open(name, at: snapshot, in: pool)
+        let opened = try await AsyncImage.open(name, at: snapshot, in: pool, as: actor)
         let image = AbortableImage(opened)
         do {
             let result = try await withTaskCancellationHandler {

@@ -9,7 +9,8 @@ package protocol MirrorSite: Sendable {
     /// Opens an image or a snapshot while `body` runs. If the task is cancelled, its requests fail at once, so that a
     /// site that does not answer holds nothing up.
     func withImage<Result>(
-        _ name: Name, at snapshot: Name?, _ body: (any ImageAccess, ImageInfo) async throws(RBDError) -> Result
+        _ name: Name, at snapshot: Name?, as actor: ImageActor,
+        _ body: (any ImageAccess, ImageInfo) async throws(RBDError) -> Result
     ) async throws(RBDError) -> Result
 }
 

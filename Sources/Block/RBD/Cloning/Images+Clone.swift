@@ -26,7 +26,7 @@ extension Images {
         prepare: (String) async throws(RBDError) -> Void
     ) async throws(RBDError) -> ImageInfo {
         let info = try await info(name)
-        try refuseMoving(info.header, name)
+        try require(.clone, on: info)
         let snapshot = try find(snapshotName, info)
         let parent = ImageParent(
             pool: pool.id, namespace: pool.namespace, id: info.id, snap: snapshot.id, overlap: snapshot.size)
@@ -72,7 +72,7 @@ extension Images {
     private func reloadSnapshot(_ snapshot: ImageSnapshot, of parent: ImageInfo) async throws(RBDError) -> ImageSnapshot
     {
         let found = try await header(of: parent.id, parent.name)
-        if let found { try refuseMoving(found, parent.name) }
+        if let found { try require(.clone, on: ImageInfo(name: parent.name, id: parent.id, header: found)) }
         guard let now = found?.snapshots.first(where: { $0.id == snapshot.id }), !now.isBeingRemoved, !now.isHidden
         else {
             throw RBDError(

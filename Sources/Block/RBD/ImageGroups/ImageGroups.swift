@@ -145,7 +145,7 @@ public struct ImageGroups: Sendable {
     /// then the image names the group, and then the group lists it as complete.
     public func add(_ image: Name, to name: Name) async throws(RBDError) {
         let (group, info) = (try await id(of: name), try await images.info(image))
-        try images.refuseMoving(info.header, image)
+        try images.require(.addToGroup, on: info)
         if info.header.isInGroup { _ = try await detachFromRemovedGroup(info) }
         func enter(_ state: UInt8) -> [ObjectOperation] {
             [.create(exclusive: false), .setOmap(entries: [KeyValue(memberKey(info.id), Bytes([state]))])]

@@ -21,8 +21,23 @@ extension Images {
         _ name: Name, size: ByteCount, options: ImageOptions = ImageOptions(),
         filling: () async throws(RBDError) -> Void = {}
     ) async throws(RBDError) -> ImageInfo {
+        try await importImage(name, size: size, options: options) { creator throws(RBDError) in
+            try await LibraryCallback.run(as: creator.actor, filling)
+        }
+    }
+
+    /// Creates an image that appears only after `write` has written its contents. Until then, only the actor of the
+    /// `Images` that `write` receives can see it. If `write` fails, the incomplete image is removed.
+    @discardableResult
+    package func importImage(
+        _ name: Name, size: ByteCount, options: ImageOptions, write: (Images) async throws(RBDError) -> Void
+    ) async throws(RBDError) -> ImageInfo {
         try await create(name, size: size, options: options, parent: nil) { id throws(RBDError) in
-            try await fill(id, name, filling)
+            do throws(RBDError) { try await write(acting(as: .creator(id: id))) } catch {
+                // In a separate task, because this one may have been cancelled.
+                await Task { try? await removeUnfinished(id, name) }.value
+                throw error
+            }
         }
     }
 

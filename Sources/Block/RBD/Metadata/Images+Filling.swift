@@ -6,22 +6,9 @@ import Wire
 /// Images that only exist when they are complete: copies and imports. Until then, the name is taken, and the image
 /// counts as one whose creation is in progress or was interrupted.
 extension Images {
-    /// Lets `body` write to an image that is being created. If that fails, the incomplete image is removed.
-    func fill(
-        _ id: String, _ name: Name, _ body: () async throws(RBDError) -> Void
-    ) async throws(RBDError) {
-        do {
-            try await Self.$beingFilled.withValue(id) { try await body() }
-        } catch {
-            // In a separate task, because this one may have been cancelled.
-            await Task { try? await removeUnfinished(id, name) }.value
-            throw error as? RBDError ?? RBDError(errno: Errno.inputOutput, "image '\(shown(name))': \(error)")
-        }
-    }
-
-    /// Sets the size of an image that this task fills. No data may have been written beyond that size.
+    /// Sets the size of the image that this actor is creating. No data may have been written beyond that size.
     package func setSizeOfFilled(_ size: ByteCount, _ name: Name) async throws(RBDError) {
-        guard let id = Self.beingFilled else { preconditionFailure("no image is being filled") }
+        guard case .creator(let id) = actor else { preconditionFailure("\(actor) is not creating an image") }
         try SizeText.checkImageSize(size)
         try await perform(
             [.assertExists, .setOmap(entries: [KeyValue(ImageNaming.size, ImageNaming.number(size.rawValue))])],

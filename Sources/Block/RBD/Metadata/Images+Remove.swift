@@ -35,9 +35,9 @@ extension Images {
     ) async throws(RBDError) {
         if let header = try await header(of: claim.id, name) {
             let info = ImageInfo(name: name, id: claim.id, header: header)
-            try await refuseGrouped(info)
-            if !claim.isCreating { try refuseMoving(header, name) }
-            if !claim.isCreating, !header.isBeingRemoved { try refuseNonPrimary(info) }
+            let operation: ImagePolicy.Operation =
+                claim.isCreating ? .removeIncomplete : header.isBeingRemoved ? .resumeRemoval : .remove
+            try await require(operation, on: leavingRemovedGroup(info))
             // The snapshots of an incomplete image were never visible.
             if !claim.isCreating { try await refuseSnapshots(of: info, exceptScheduled: true) }
             if !claim.isCreating { try await settleClients(of: info) }
@@ -75,13 +75,13 @@ extension Images {
             on: ImageNaming.idObject(name), name)
     }
 
-    func refuseGrouped(_ info: ImageInfo) async throws(RBDError) {
-        guard info.header.isInGroup, try await !ImageGroups(self, pool: poolID).detachFromRemovedGroup(info) else {
-            return
+    /// Takes an image out of its group if that group no longer exists. Returns the updated image.
+    func leavingRemovedGroup(_ info: ImageInfo) async throws(RBDError) -> ImageInfo {
+        var info = info
+        if info.header.isInGroup, try await ImageGroups(self, pool: poolID).detachFromRemovedGroup(info) {
+            info.header.isInGroup = false
         }
-        throw RBDError(
-            errno: Errno.tooManyLinks,
-            "image '\(shown(info.name))' is in a group: take it out with 'group image rm' first")
+        return info
     }
 
     /// Settles who uses an image, for a command that needs it to be unused. Dead clients are dropped. A client that has just

@@ -32,7 +32,7 @@ extension Images {
         do throws(RBDError) {
             let info = try await resize(name, to: size, allowShrink, lease, progress)
             try await end(lease, name, after: [.removeOmap(keys: [ImageNaming.shrinking])])
-            try await confirmPrimary(info)
+            try await requireWithVote(.write, on: info)
             progress?(1, 1)
             return info
         } catch {

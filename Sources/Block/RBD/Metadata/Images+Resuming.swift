@@ -6,36 +6,15 @@ import Wire
 /// complete. But an interrupted command leaves it, and the repeated command continues.
 extension Images {
     private static let sourceNote = "fill_source"
-    private static let offsetNote = "fill_offset"
+    fileprivate static let offsetNote = "fill_offset"
     /// Set when all contents are written, before the image exists.
     static let filledNote = "fill_done"
-
-    /// The progress of an image that is being filled.
-    package struct Filling: Sendable {
-        fileprivate let images: Images
-        package let id: String
-        fileprivate let name: Name
-        fileprivate var stored: Bytes?
-
-        /// Everything before this offset is written.
-        package var offset: UInt64 { stored.flatMap { UInt64(String($0)) } ?? 0 }
-
-        /// Records that everything before `offset` is durable. Throws if another command has taken over. Must also be
-        /// called after opening the image, and before the first write.
-        package mutating func advance(to offset: UInt64) async throws(RBDError) {
-            let new = Bytes("\(offset)")
-            guard try await images.isUnfinished(id, name),
-                try await images.replaceNote(Images.offsetNote, stored, with: new, ofID: id, name)
-            else { throw .contended(images.shown(name)) }
-            stored = new
-        }
-    }
 
     /// Creates an image with what `fill` writes, or continues one that an earlier call with this `source` has left.
     /// Throws EEXIST if the image exists.
     package func createResumably(
         _ name: Name, size: ByteCount, options: ImageOptions, from source: String,
-        fill: (Filling) async throws(RBDError) -> Void
+        fill: (ImportProgress) async throws(RBDError) -> Void
     ) async throws(RBDError) {
         if let claim = try await claim(name), claim.isCreating, try await isFilled(from: source, id: claim.id, name),
             try await header(of: claim.id, name)?.isBeingRemoved == false
@@ -51,13 +30,11 @@ extension Images {
     }
 
     private func resume(
-        _ id: String, _ name: Name, _ fill: (Filling) async throws(RBDError) -> Void
+        _ id: String, _ name: Name, _ fill: (ImportProgress) async throws(RBDError) -> Void
     ) async throws(RBDError) {
         guard try await note(Self.filledNote, ofID: id, name) == nil else { return }
-        let filling = Filling(images: self, id: id, name: name, stored: try await note(Self.offsetNote, ofID: id, name))
-        do { try await Self.$beingFilled.withValue(id) { try await fill(filling) } } catch {
-            throw error as? RBDError ?? RBDError(errno: Errno.inputOutput, "image '\(shown(name))': \(error)")
-        }
+        let progress = ImportProgress(images: acting(as: .creator(id: id)), id: id, name: name, stored: try await note(Self.offsetNote, ofID: id, name))
+        try await fill(progress)
         _ = try await replaceNote(Self.filledNote, nil, with: Bytes("1"), ofID: id, name)
     }
 
@@ -72,7 +49,29 @@ extension Images {
         return try await note(Self.sourceNote, ofID: claim.id, name) != nil
     }
 
-    private func isUnfinished(_ id: String, _ name: Name) async throws(RBDError) -> Bool {
+    fileprivate func isUnfinished(_ id: String, _ name: Name) async throws(RBDError) -> Bool {
         try await claim(name).map { $0.id == id && $0.isCreating } ?? false
+    }
+}
+
+/// The progress of a resumable import.
+package struct ImportProgress: Sendable {
+    /// The pool's images, with the actor that can see the incomplete image.
+    package let images: Images
+    package let id: String
+    fileprivate let name: Name
+    fileprivate var stored: Bytes?
+
+    /// Everything before this offset is written.
+    package var offset: UInt64 { stored.flatMap { UInt64(String($0)) } ?? 0 }
+
+    /// Records that everything before `offset` is durable. Throws if another command has taken over. Must also be
+    /// called after opening the image, and before the first write.
+    package mutating func advance(to offset: UInt64) async throws(RBDError) {
+        let new = Bytes("\(offset)")
+        guard try await images.isUnfinished(id, name),
+            try await images.replaceNote(Images.offsetNote, stored, with: new, ofID: id, name)
+        else { throw .contended(images.shown(name)) }
+        stored = new
     }
 }

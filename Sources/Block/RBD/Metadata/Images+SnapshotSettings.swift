@@ -69,12 +69,10 @@ extension Images {
 
     /// Changes entries of an image's header other than size and snapshots. Throws when the image is being removed.
     package func changeHeader(of info: ImageInfo, _ steps: [ObjectOperation]) async throws(RBDError) {
-        try await confirmPrimary(info)
+        try await requireWithVote(.changeHeader, on: info)
         var guards: [ObjectOperation] = [.assertExists, .compareOmap(key: ImageNaming.removing, expected: nil)]
         if let move = info.header.move {
-            // A migration copies the old image's entries to the new one under a hold, just before the switch. Entries
-            // written after that, or written to the new image before it, would be lost.
-            if !move.isOld || move.state == .moved { try refuseMoving(info.header, info.name) }
+            // A migration copies the header under a hold, just before the switch. A later change would be lost.
             guards += [
                 .compareOmap(key: ImageNaming.hold, expected: nil),
                 .compareOmap(key: ImageNaming.move, expected: move.encoded),

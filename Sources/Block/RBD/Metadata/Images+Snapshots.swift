@@ -49,7 +49,7 @@ extension Images {
                     undone: "snapshot '\(shown(name))@\(ImageSpec.shown(snapshotName))' was not made")
                 // Unresponsive clients' requests in transit could land in the snapshot after it was copied, and no
                 // later diff would show them.
-                if Self.isMoving { try await shutOut(silent, of: seen, for: lease) }
+                if actor == .migration { try await shutOut(silent, of: seen, for: lease) }
             } catch {
                 try? await deleteSnapshot(snapshot, seen)
                 throw error
@@ -71,7 +71,7 @@ extension Images {
                     + "remove it first")
         }
         let own = info.header.snapshots.count { !$0.isTemporary }
-        if let limit = info.header.snapshotLimit, own >= limit, !Self.isMoving,
+        if let limit = info.header.snapshotLimit, own >= limit, actor != .migration,
             ImageSnapshot.creatorCookie(snapshotName) == nil
         {
             throw RBDError(
@@ -143,12 +143,7 @@ extension Images {
 
     /// Removes a snapshot of an image that was already looked up, perhaps in the trash.
     public func removeSnapshot(_ snapshot: ImageSnapshot, of info: ImageInfo) async throws(RBDError) {
-        guard snapshot.service != .mirror || info.header.mirror == nil || Self.mirrorTask != nil else {
-            throw RBDError(
-                errno: Errno.busy,
-                "snapshot '\(shown(info.name))@\(snapshot.name)' belongs to the mirror, which removes it when a newer one is copied"
-            )
-        }
+        if snapshot.service == .mirror { try require(.removeMirrorSnapshot, on: info, snapshot: snapshot.name) }
         try await deleteSnapshot(snapshot, info)
         // A client that misses the notification sees the change at its next watch renewal.
         _ = try? await notifyHeaderChanged(of: info)
@@ -170,7 +165,7 @@ extension Images {
         _ snapshot: ImageSnapshot, _ info: ImageInfo, evenIfCloned: Bool = true
     ) async throws(RBDError) {
         let spec = "\(shown(info.name))@\(ImageSpec.shown(snapshot.name))"
-        try refuseMoving(info.header, info.name)
+        try require(.removeSnapshot, on: info)
         guard !snapshot.isProtected else {
             throw RBDError(errno: Errno.busy, "snapshot '\(spec)' is protected: unprotect it first")
         }
@@ -231,7 +226,7 @@ extension Images {
         _ snapshotName: Name, of name: Name, _ isProtected: Bool
     ) async throws(RBDError) {
         let info = try await info(name)
-        try refuseMoving(info.header, name)
+        try require(.protectSnapshot, on: info)
         try await protectSnapshot(try find(snapshotName, info), of: info, isProtected)
     }
 
@@ -301,7 +296,7 @@ extension Images {
                 throw .contended(shown(name))
             }
             try await detachFromParent(info.header.parents, info.id, name)
-            try await confirmPrimary(info)
+            try await requireWithVote(.write, on: info)
             progress?(1, 1)
             return (info.header.size, snapshot.size)
         } catch {

@@ -18,8 +18,7 @@ extension Images {
     /// The command has the image's `ChangeLease` during this. Repeated after a crash, it completes.
     public func moveToTrash(_ name: Name, keptUntil: Timestamp) async throws(RBDError) {
         let info = try await info(name)
-        try await refuseGrouped(info)
-        try refuseMoving(info.header, name)
+        try await require(.moveToTrash, on: leavingRemovedGroup(info))
         try await settleClients(of: info)
         // An OSD of an earlier version creates no object when it is full. Then nothing has changed yet.
         try await perform([.create(exclusive: false)], on: ImageNaming.trash, name)

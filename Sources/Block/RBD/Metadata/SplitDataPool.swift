@@ -59,10 +59,6 @@ extension Images {
         }
     }
 
-    private func with(_ pool: any ObjectPool) -> Images {
-        Images(pool: pool, drawID: randomID, now: now, pause: pause, hasEnded: hasEnded)
-    }
-
     /// Removes all data of an image. If its pool does not exist any more, the data is gone already.
     func removeData(of header: ImageHeader, _ name: Name, _ progress: Progress?) async throws(RBDError) {
         guard let images = try await usingDataPoolIfItExists(header, name) else { return }

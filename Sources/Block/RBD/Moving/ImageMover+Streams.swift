@@ -6,14 +6,14 @@ import Wire
 extension ImageMover {
     /// Moves images of a connected cluster from or to this pool.
     public init(in pool: RADOSPool) {
-        self.init(Images(pool: pool)) { old, new, from, to async throws(RBDError) -> UInt64 in
+        self.init(migrating: Images(pool: pool)) { old, new, from, to async throws(RBDError) -> UInt64 in
             let copied = Mutex<UInt64>(0)
             do {
                 let source = try await pool.sibling(old.images.pool.id, namespace: old.images.pool.namespace)
                 let target = try await pool.sibling(new.images.pool.id, namespace: new.images.pool.namespace)
-                let importer = DiffImporter(new.info.name, in: target, isNew: false)
+                let importer = DiffImporter(new.info.name, in: target, as: .migration, isNew: false)
                 do {
-                    try await ImageHistory.read(old.info, at: to, since: from, in: source) { record in
+                    try await ImageHistory.read(old.info, at: to, since: from, in: source, as: .migration) { record in
                         if case .bytes(let bytes) = record { copied.withLock { $0 += UInt64(bytes.count) } }
                         try await importer.take(record)
                     }

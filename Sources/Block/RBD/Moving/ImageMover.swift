@@ -36,7 +36,18 @@ public struct ImageMover: Sendable {
     private let copy: Copy
 
     /// Moves images from or to the pool and namespace of `images`.
-    public init(_ images: Images, copy: @escaping Copy) { (self.images, self.copy) = (images, copy) }
+    public init(_ images: Images, copy: @escaping Copy) {
+        self.init(migrating: images) { old, new, from, to async throws(RBDError) in
+            try await LibraryCallback.run(as: .migration) { () async throws(RBDError) in
+                try await copy(old, new, from, to)
+            }
+        }
+    }
+
+    /// `copy` must use the images that it is given, or pass their actor on.
+    package init(migrating images: Images, copy: @escaping Copy) {
+        (self.images, self.copy) = (images.acting(as: .migration), copy)
+    }
 
     /// The two images, by the name of either. Throws EINVAL when the image is not being moved.
     private func pair(_ name: Name) async throws(RBDError) -> Pair {
@@ -73,26 +84,24 @@ public struct ImageMover: Sendable {
     public func prepare(
         _ name: Name, to other: Name? = nil, in target: Images, options: ImageOptions
     ) async throws(RBDError) {
-        try await Images.moving { () async throws(RBDError) in
-            var seen = try await images.info(name)
-            if let move = seen.header.move {
-                // If an interrupted command has left an incomplete image, that does not count.
-                guard move.isOld, move.state == .prepared, try await !isComplete(move.other) else {
-                    throw RBDError(
-                        errno: Errno.busy,
-                        "image '\(images.shown(name))' is being moved already: see 'rbd status'")
-                }
-                try await undo((images, seen), move.other, move.otherName)
-                seen = try await images.info(name)
+        var seen = try await images.info(name)
+        if let move = seen.header.move {
+            // If an interrupted command has left an incomplete image, that does not count.
+            guard move.isOld, move.state == .prepared, try await !isComplete(move.other) else {
+                throw RBDError(
+                    errno: Errno.busy,
+                    "image '\(images.shown(name))' is being moved already: see 'rbd status'")
             }
-            let lease = try await images.takeLease(on: seen)
-            do throws(RBDError) {
-                try await prepare(seen, to: other, in: target, options, lease)
-                try await images.end(lease, name)
-            } catch {
-                try? await images.end(lease, name)
-                throw error
-            }
+            try await undo((images, seen), move.other, move.otherName)
+            seen = try await images.info(name)
+        }
+        let lease = try await images.takeLease(on: seen)
+        do throws(RBDError) {
+            try await prepare(seen, to: other, in: target.acting(as: .migration), options, lease)
+            try await images.end(lease, name)
+        } catch {
+            try? await images.end(lease, name)
+            throw error
         }
     }
 
@@ -109,13 +118,7 @@ public struct ImageMover: Sendable {
         // From here on, no other client changes the image's size or snapshots.
         let info = try await images.info(seen.name)
         guard info.id == seen.id else { throw .contended(images.shown(seen.name)) }
-        try await images.refuseGrouped(info)
-        guard info.header.mirror == nil else {
-            throw RBDError(
-                errno: Errno.busy,
-                "image '\(images.shown(info.name))' is mirrored: run 'rbd mirror image disable' before it is moved. The other site then moves its copy to the trash"
-            )
-        }
+        try await images.require(.migrate, on: images.leavingRemovedGroup(info))
         guard !info.header.snapshots.contains(where: \.isOfGroup) else {
             throw RBDError(
                 errno: Errno.busy,
@@ -191,21 +194,19 @@ public struct ImageMover: Sendable {
 
     /// Copies the image while it is in use. Repeated, this copies what has changed since.
     public func execute(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
-        try await Images.moving { () async throws(RBDError) in
-            let (old, new) = try await bothImages(name, in: [.prepared, .executing, .executed])
-            try await setState(.executing, of: old)
-            var last = UInt64.max
-            for round in 0..<ImageLimits.moveRounds {
-                try await old.images.createSnapshot(hiddenName(old), of: old.info.name)
-                let copied = try await catchUp(old, new, round == 0 ? progress : nil)
-                try await removeMigrationSnapshots(old, new)
-                // Stop when the difference is small, or no longer shrinks.
-                if copied <= ImageLimits.movedAtOnce || copied > last / 2 { break }
-                last = copied
-            }
-            try await setState(.executed, of: old)
-            progress?(1, 1)
+        let (old, new) = try await bothImages(name, in: [.prepared, .executing, .executed])
+        try await setState(.executing, of: old)
+        var last = UInt64.max
+        for round in 0..<ImageLimits.moveRounds {
+            try await old.images.createSnapshot(hiddenName(old), of: old.info.name)
+            let copied = try await catchUp(old, new, round == 0 ? progress : nil)
+            try await removeMigrationSnapshots(old, new)
+            // Stop when the difference is small, or no longer shrinks.
+            if copied <= ImageLimits.movedAtOnce || copied > last / 2 { break }
+            last = copied
         }
+        try await setState(.executed, of: old)
+        progress?(1, 1)
     }
 
     private typealias Side = (images: Images, info: ImageInfo)
@@ -291,32 +292,30 @@ public struct ImageMover: Sendable {
     /// Replaces the old image with the new one, and removes the old one. Throws EINVAL unless the migration was
     /// executed. Throws EBUSY, and leaves the image as it was, if it changes faster than it can be copied.
     public func commit(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
-        try await Images.moving { () async throws(RBDError) in
-            let pair = try await pair(name)
-            if let new = pair.new {
-                guard let old = pair.old else { return try await finish(nil, new) }
-                let move = old.info.header.move
-                if move?.state == .moved, move?.other.id == new.info.id { return try await finish(old, new) }
-            }
-            let (old, new) = try await bothImages(name, in: [.executed])
-            for _ in 0..<ImageLimits.moveRounds {
-                try await old.images.createSnapshot(hiddenName(old), of: old.info.name)
-                try await catchUp(old, new)
-                try await removeMigrationSnapshots(old, new)
-                guard try await handOver(old, new) else { continue }
-                progress?(1, 2)
-                try await finish(try await reload(old), new)
-                progress?(1, 1)
-                return
-            }
-            throw RBDError(
-                errno: Errno.busy,
-                """
-                image '\(old.images.shown(old.info.name))' changes faster than it is copied: try again when there are \
-                fewer writes
-                """
-            )
+        let pair = try await pair(name)
+        if let new = pair.new {
+            guard let old = pair.old else { return try await finish(nil, new) }
+            let move = old.info.header.move
+            if move?.state == .moved, move?.other.id == new.info.id { return try await finish(old, new) }
         }
+        let (old, new) = try await bothImages(name, in: [.executed])
+        for _ in 0..<ImageLimits.moveRounds {
+            try await old.images.createSnapshot(hiddenName(old), of: old.info.name)
+            try await catchUp(old, new)
+            try await removeMigrationSnapshots(old, new)
+            guard try await handOver(old, new) else { continue }
+            progress?(1, 2)
+            try await finish(try await reload(old), new)
+            progress?(1, 1)
+            return
+        }
+        throw RBDError(
+            errno: Errno.busy,
+            """
+            image '\(old.images.shown(old.info.name))' changes faster than it is copied: try again when there are \
+            fewer writes
+            """
+        )
     }
 
     /// Copies the last difference while the image is held, and switches to the new image. False if that took too long.
@@ -480,15 +479,13 @@ public struct ImageMover: Sendable {
 
     /// Removes the new image. The old one is as it was before. Throws EINVAL when it was moved already.
     public func abort(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
-        try await Images.moving { () async throws(RBDError) in
-            let pair = try await pair(name)
-            guard let old = pair.old, let state = old.info.header.move?.state, state != .moved else {
-                throw .invalid("image '\(images.shown(name))' was moved already: repeat 'rbd migration commit'")
-            }
-            if let new = pair.new { try await new.images.refuseWatchers(new.info.id, new.info.name) }
-            if let move = old.info.header.move { try await undo(old, move.other, move.otherName) }
-            progress?(1, 1)
+        let pair = try await pair(name)
+        guard let old = pair.old, let state = old.info.header.move?.state, state != .moved else {
+            throw .invalid("image '\(images.shown(name))' was moved already: repeat 'rbd migration commit'")
         }
+        if let new = pair.new { try await new.images.refuseWatchers(new.info.id, new.info.name) }
+        if let move = old.info.header.move { try await undo(old, move.other, move.otherName) }
+        progress?(1, 1)
     }
 
     /// Removes what exists of an image, and its names if they still refer to it.

@@ -6,7 +6,7 @@ import Wire
 /// the snapshot that they lead to. So an interrupted diff leaves no snapshot, and can be imported again.
 public final class DiffImporter {
     private let pool: RADOSPool
-    private let images: Images
+    private var images: Images
     private let name: Name
     /// True if the image was created for this import, so that everything not written is zero.
     private let isNew: Bool
@@ -34,6 +34,13 @@ public final class DiffImporter {
         (self.name, self.pool, self.isNew, self.grain) = (name, pool, isNew, grain)
         self.report = report
         images = Images(pool: pool)
+    }
+
+    package convenience init(
+        _ name: Name, in pool: RADOSPool, as actor: ImageActor, isNew: Bool, grain: Int = ImageLimits.sparseBlock
+    ) {
+        self.init(name, in: pool, isNew: isNew, grain: grain)
+        images = images.acting(as: actor)
     }
 
     /// Applies the next record. Throws EINVAL when the image lacks the snapshot at which the diff begins, EEXIST when
@@ -110,7 +117,7 @@ public final class DiffImporter {
 
     private func open() async throws(RBDError) -> ImageWriter {
         if let writer { return writer }
-        let image = try await AsyncImage.open(name, in: pool, toWrite: true)
+        let image = try await AsyncImage.open(name, in: pool, toWrite: true, as: images.actor)
         let writer = ImageWriter(image)
         (self.image, self.writer) = (image, writer)
         return writer

@@ -52,12 +52,21 @@ public struct ImageHistory: Sendable {
         in pool: RADOSPool,
         wholeObjects: Bool = false, _ progress: Progress? = nil, _ body: (DiffRecord) async throws -> Void
     ) async throws {
+        try await read(
+            info, at: snapshot, named: named, since: from, in: pool, as: .user, wholeObjects: wholeObjects, progress, body)
+    }
+
+    static func read(
+        _ info: ImageInfo, at snapshot: ImageSnapshot?, named: Bool = true, since from: ImageSnapshot?,
+        in pool: RADOSPool, as actor: ImageActor, wholeObjects: Bool = false, _ progress: Progress? = nil,
+        _ body: (DiffRecord) async throws -> Void
+    ) async throws {
         let moments = [snapshot?.id ?? .head] + (from.map { [$0.id] } ?? [])
         let images = Images(pool: pool)
         let ranges = try await images.occupied(info, at: moments)
         // The image may have been renamed since.
         let name = try await images.name(of: info.id) ?? info.name
-        try await AsyncImage.with(name, at: snapshot?.name, in: pool) { image in
+        try await AsyncImage.with(name, at: snapshot?.name, in: pool, as: actor) { image in
             try image.expect(info)
             let exporter = DiffExporter(
                 of: image, since: from, to: named ? snapshot : nil, in: ranges, wholeObjects: wholeObjects)

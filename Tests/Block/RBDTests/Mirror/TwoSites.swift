@@ -153,9 +153,12 @@ private struct WorldSite: MirrorSite {
     let images: Images
 
     func withImage<Result>(
-        _ name: Name, at snapshot: Name?, _ body: (any ImageAccess, ImageInfo) async throws(RBDError) -> Result
+        _ name: Name, at snapshot: Name?, as actor: ImageActor,
+        _ body: (any ImageAccess, ImageInfo) async throws(RBDError) -> Result
     ) async throws(RBDError) -> Result {
-        let disk = try await WorldDisk.open(name, at: snapshot, in: host, for: "", asks: snapshot == nil)
+        var user = ImageUser()
+        user.actor = actor
+        let disk = try await WorldDisk.open(name, at: snapshot, in: host, as: user, asks: snapshot == nil)
         do {
             let result = try await body(WorldAccess(disk: disk), disk.info)
             await disk.close()

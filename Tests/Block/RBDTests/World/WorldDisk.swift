@@ -48,7 +48,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
     ) async throws(RBDError) -> WorldDisk {
         let cookie = host.world.nextNumber()
         let opener = OpenerRecord(client: cookie, mayHaveWritten: false, peers: [user.seat])
-        let images = host.images(as: cookie)
+        let images = host.images(as: cookie).acting(as: user.actor)
         // During a move, both names resolve to the authoritative image.
         var name = snapshot == nil ? name : try await images.leading(to: name).info.name
         var (info, there) = try await images.watch(name, at: snapshot, cookie: cookie, as: opener.encoded)
