@@ -47,7 +47,7 @@ package enum ImagePolicy {
     }
 
     package enum Operation: CaseIterable, Sendable {
-        /// Find the image by its name.
+        /// Find the image, and read its features.
         case lookUp
         case open, openSnapshot
         /// Write data, or do anything else that only the primary site may do.
@@ -98,7 +98,7 @@ package enum ImagePolicy {
         Row([.migrationReplica], refuses: [.changeHeader], to: [.user, .mirror, .worker], Errno.busy),
 
         // Ceph's clients cannot tell a copy from a usable disk, ask a witness, or switch to a migration's target.
-        Row(nonPrimary, refuses: access + [.write], to: [.ceph], Errno.readOnly),
+        Row(nonPrimary, refuses: access + [.lookUp, .write], to: [.ceph], Errno.readOnly),
         Row([.witnessed], refuses: access, to: [.ceph], Errno.notImplemented),
         // After ENOENT, Ceph's `rbd rm` would remove the header and leave the data.
         Row([.removing, .rollingBack] + migrating + [.trashing], refuses: access, to: [.ceph], Errno.busy),

@@ -109,7 +109,7 @@ extension ImageClass {
                 (try r.readU64(), try r.remaining > 0 ? r.readU8() != 0 : false)
             }
             let header = try StoredHeader(context)
-            try header.require(.write, context)
+            try header.require(.lookUp, context)
             let features = try header.shownFeatures(context)
             let needed = isReadOnly ? try header.neededToRead : HeaderFeatures.neededToWrite
             return .encoding(capacity: 16) { w in

@@ -168,7 +168,7 @@ extension PoolMirror {
             guard mirror.globalID == globalID else { return true }
             // A primary in the trash may be restored.
             guard mirror.isCopy || mirror.role == .split else { return false }
-            try await images.storeMirror(nil, of: info)
+            try await MirrorRecordWriter(images).storeMirror(nil, of: info)
         }
         try await removeRounds(of: try await images.info(ofID: info.id))
         return true

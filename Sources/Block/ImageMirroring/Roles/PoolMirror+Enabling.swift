@@ -52,7 +52,7 @@ extension PoolMirror {
             try images.require(.enableMirroring, on: info)
             try await removeRounds(of: info)
             let hasWitness = try await network.link(.voters)?.witness.token != nil
-            try await images.storeMirror(
+            try await MirrorRecordWriter(images).storeMirror(
                 ImageMirror(globalID: newID(), role: .primary, term: 1), of: info,
                 excluding: hasWitness ? .cephClients : .nobody, isWitnessed: hasWitness)
         }
@@ -79,7 +79,7 @@ extension PoolMirror {
         }
         if !isForced { try await endTerm(of: image) }
         if image.mirror.isCopy { image = try await settle(image) }
-        try await images.storeMirror(nil, of: image.info)
+        try await MirrorRecordWriter(images).storeMirror(nil, of: image.info)
         do { try await removeRounds(of: try await images.info(ofID: info.id)) } catch {
             // The service does the same.
             guard error.errno == Errno.busy else { throw error }

@@ -26,7 +26,7 @@ extension PoolMirror {
     @discardableResult
     func completeDemotion(_ image: MirroredImage) async throws(RBDError) -> MirroredImage {
         guard image.round(image.mirror.base) == nil else { return image }
-        try await images.refuseOpeners(of: image.info, .cephClients)
+        try await MirrorRecordWriter(images).refuseOpeners(of: image.info, .cephClients)
         do { try await takeRound(of: [image], named: image.mirror.base) } catch {
             // The service does the same.
             guard error.errno == Errno.exists else { throw error }

@@ -78,7 +78,7 @@ extension PoolMirror {
 
     private func resync(split seen: MirroredImage, from source: MirroredImage) async throws(RBDError) -> Name {
         try await images.settleClients(of: seen.info)
-        try await images.refuseOpeners(of: seen.info, .everybody)
+        try await MirrorRecordWriter(images).refuseOpeners(of: seen.info, .everybody)
         let image = try await withoutOwnRounds(seen, source)
         let (name, next) = (keptName(in: image), Self.copyRecord(image, of: source))
         let notes = keepingSteps(image, source)

@@ -72,7 +72,7 @@ extension PoolMirror {
 
     /// Throws EBUSY if a Ceph client has a primary image open.
     package func refuseCephClients() async throws(RBDError) {
-        for image in try await mirroredImages() { try await images.refuseOpeners(of: image.info, .cephClients) }
+        for image in try await mirroredImages() { try await MirrorRecordWriter(images).refuseOpeners(of: image.info, .cephClients) }
     }
 
     /// Makes the writers of all primary images here ask the pool's witness, or stop asking.

@@ -142,7 +142,7 @@ extension ImageGroups {
         }
         do throws(RBDError) {
             let own = imageSnapshot(snapshot, ofID: id)
-            try await images.snapshotAtomically(try await infos(members), named: { _ in own })
+            try await AtomicSnapshots(images).snapshotAtomically(try await infos(members), named: { _ in own })
             snapshot.isComplete = true
             let end: [ObjectOperation] = [
                 .compareOmap(key: begun.key, expected: begun.value),
@@ -205,7 +205,7 @@ extension ImageGroups {
             do throws(RBDError) {
                 // An image that has left the group may be in the trash by now.
                 let info = try await images.info(ofID: image)
-                try await images.deleteSnapshot(try images.find(own, info), info)
+                try await ImageSnapshots(images).deleteSnapshot(try images.find(own, info), info)
                 _ = try? await images.notifyHeaderChanged(of: info)
             } catch {
                 // An image that does not exist any more has no snapshots.

@@ -30,7 +30,7 @@ extension Images {
             // Most images have no snapshots, and then no clones.
             guard !image.header.snapshots.isEmpty else { return lines }
             let clones = try await children(of: image).filter { $0.pool != pool.id }
-            if !clones.isEmpty { lines.append("\(await shown(clones)) shows data of '\(shown(image.name))'") }
+            if !clones.isEmpty { lines.append("\(await ImageClones(self).describeClones(clones)) shows data of '\(shown(image.name))'") }
             return lines
         }.flatMap(\.self)
     }

@@ -58,6 +58,22 @@ extension Images {
 
     // MARK: Helpers
 
+    /// Changes entries of an image's header other than size and snapshots. Throws when the image is being removed.
+    package func changeHeader(of info: ImageInfo, _ steps: [ObjectOperation]) async throws(RBDError) {
+        try await requireWithVote(.changeHeader, on: info)
+        var guards: [ObjectOperation] = [.assertExists, .compareOmap(key: ImageNaming.removing, expected: nil)]
+        if let move = info.header.move {
+            // A migration copies the header under a hold, just before the switch. A later change would be lost.
+            guards += [
+                .compareOmap(key: ImageNaming.hold, expected: nil),
+                .compareOmap(key: ImageNaming.move, expected: move.encoded),
+            ]
+        }
+        guard try await performGuarded(guards + steps, on: ImageNaming.header(info.id), info.name) else {
+            throw .contended(shown(info.name))
+        }
+    }
+
     private static func metadataEntry(_ key: String, _ value: String) throws(RBDError) -> KeyValue {
         guard (1...ImageLimits.metadataKeyBytes).contains(key.utf8.count) else {
             throw .invalid("a key of \(key.utf8.count) bytes: give 1 to \(ImageLimits.metadataKeyBytes)")

@@ -21,7 +21,7 @@ extension Images {
         {
             try await refuseWatchers(claim.id, name)
             try await resume(claim.id, name, fill)
-            return try await finishCreation(claim.id, name)
+            return try await ImageCreator(self).finishCreation(claim.id, name)
         }
         _ = try await create(name, size: size, options: options, parent: nil) { id throws(RBDError) in
             _ = try await replaceNote(Self.sourceNote, nil, with: Bytes(source), ofID: id, name)

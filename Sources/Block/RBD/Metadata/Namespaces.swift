@@ -83,21 +83,3 @@ extension Cluster {
     }
 }
 
-extension Images {
-    /// Changes the directory, unless its namespace is being removed. False when another guard does not hold.
-    @discardableResult
-    func changeDirectory(_ steps: [ObjectOperation], _ name: Name) async throws(RBDError) -> Bool {
-        let guards: [ObjectOperation] = [
-            .create(exclusive: false), .compareOmap(key: ImageNaming.closed, expected: nil),
-        ]
-        if try await performGuarded(guards + steps, on: ImageNaming.directory, name) { return true }
-        let closed = try await entries(of: ImageNaming.directory, prefix: ImageNaming.closed, "the directory") {
-            entry throws(WireError) in entry.key
-        }
-        guard closed.isEmpty else {
-            throw RBDError(
-                errno: Errno.noEntry, "image '\(shown(name))': its namespace was removed, or is being removed")
-        }
-        return false
-    }
-}

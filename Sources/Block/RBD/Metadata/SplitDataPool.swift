@@ -66,7 +66,7 @@ extension Images {
     }
 
     /// Asks the monitors to remove snapshots of an image. If its data pool no longer exists, they are gone already.
-    func forget(_ snapshots: [ImageSnapshot], of header: ImageHeader, _ name: Name) async throws(RBDError) {
+    func releaseSnapshotIDs(_ snapshots: [ImageSnapshot], of header: ImageHeader, _ name: Name) async throws(RBDError) {
         guard !snapshots.isEmpty, let images = try await usingDataPoolIfItExists(header, name) else { return }
         for snapshot in snapshots {
             do { try await images.pool.removeSnapshot(snapshot.id) } catch {

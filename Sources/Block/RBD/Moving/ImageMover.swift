@@ -130,11 +130,11 @@ public struct ImageMover: Sendable {
                 "image '\(images.shown(info.name))' is in use by \(user.name), and Ceph's clients cannot "
                     + "follow a migration: close it there first")
         }
-        let clones = try await images.clones(of: info.id, info.name, at: nil)
+        let clones = try await ImageClones(images).clones(of: info.id, info.name, at: nil)
         guard clones.children.isEmpty else {
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(images.shown(info.name))' has clones: remove or flatten \(await images.shown(clones.children)) first"
+                "image '\(images.shown(info.name))' has clones: remove or flatten \(await ImageClones(images).describeClones(clones.children)) first"
             )
         }
         let other = final ?? Name(ImageSnapshot.movePrefix + info.id)
@@ -282,7 +282,7 @@ public struct ImageMover: Sendable {
         let last = images[0].info.header.snapshots.last { $0.isOfMove }?.name
         for image in images {
             for snapshot in image.info.header.snapshots where snapshot.isOfMove && (all || snapshot.name != last) {
-                try await image.images.deleteSnapshot(snapshot, image.info)
+                try await ImageSnapshots(image.images).deleteSnapshot(snapshot, image.info)
             }
         }
     }
@@ -325,7 +325,7 @@ public struct ImageMover: Sendable {
         let lease = try await images.takeLease(on: seen.info)
         do throws(RBDError) {
             let hold = KeyValue(ImageNaming.hold, lease.value)
-            _ = try await images.addSnapshotToHeader(
+            _ = try await ImageSnapshots(images).addSnapshotToHeader(
                 hiddenName(old), seen.info, lease, with: [.setOmap(entries: [hold])])
             let silent = try await images.notifyOpeners(
                 of: seen.info, for: lease, nil, undone: "image '\(images.shown(name))' was not moved")
@@ -371,7 +371,7 @@ public struct ImageMover: Sendable {
             }
         }
         if let owner = old.info.header.owner { entries.append(KeyValue(ImageNaming.owner, owner.encoded)) }
-        entries += Images.entries(of: old.info.header.attachments, features: new.info.header.features)
+        entries += old.info.header.attachments.headerEntries(features: new.info.header.features)
         if let limit = old.info.header.snapshotLimit {
             entries.append(KeyValue(ImageNaming.snapshotLimit, ImageNaming.number(limit)))
         }
@@ -437,7 +437,7 @@ public struct ImageMover: Sendable {
             }
         }
         for snapshot in now.info.header.snapshots where snapshot.isOfMove {
-            try await now.images.deleteSnapshot(snapshot, now.info)
+            try await ImageSnapshots(now.images).deleteSnapshot(snapshot, now.info)
         }
         try await forgetMove(now)
     }
@@ -452,7 +452,7 @@ public struct ImageMover: Sendable {
         try await new.images.perform(
             [.assertExists, .setOmap(entries: [reserved])], on: ImageNaming.header(new.info.id), new.info.name)
         try await clear(old, name)
-        do throws(RBDError) { try await there.takeName(name, for: old.id) } catch {
+        do throws(RBDError) { try await ImageNames(there).takeName(name, for: old.id) } catch {
             // Another image has just got this name.
             guard error.errno == Errno.exists else { throw error }
         }
@@ -496,7 +496,7 @@ public struct ImageMover: Sendable {
             if error.errno == Errno.noEntry { return }
             throw RBDError(error, name.text)
         }
-        try await there.removeUnfinished(place.id, name)
+        try await ImageRemover(there).removeUnfinished(place.id, name)
     }
 
     private func undo(_ seen: Side, _ new: ImagePlace, _ name: Name) async throws(RBDError) {

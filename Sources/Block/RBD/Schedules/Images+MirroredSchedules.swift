@@ -12,7 +12,7 @@ extension ImageHeader {
 extension Images {
     /// The scheduled time of each snapshot that a schedule has taken.
     package func scheduledTimes(of info: ImageInfo) async throws(RBDError) -> [SnapID: UInt64] {
-        Dictionary(try await scheduledSnapshots(of: info).map { ($0.snapshot.id, $0.mark.scheduledTime) }) { $1 }
+        Dictionary(try await ScheduledSnapshots(self).scheduledSnapshots(of: info).map { ($0.snapshot.id, $0.mark.scheduledTime) }) { $1 }
     }
 
     /// The header entry for the copy of a scheduled snapshot.

@@ -232,7 +232,7 @@ public struct SnapshotSchedules: Sendable {
         var needs: [SnapshotNeed] = []
         switch schedule.subject {
         case .image(let name):
-            needs = try await images.needs(of: name, schedule.keep, by: scheduleTag(.image(id: "")))
+            needs = try await ScheduledSnapshots(images).reasonsToKeepExpired(of: name, schedule.keep, by: scheduleTag(.image(id: "")))
         case .group(let name):
             let id = try await groups.id(of: name)
             for snapshot in try await groups.expiredSnapshots(
@@ -244,7 +244,7 @@ public struct SnapshotSchedules: Sendable {
             for place in try await coveredNamespaces() {
                 let (names, maker) = (try await place.covered(), self.scheduleTag(.allImages))
                 needs += try await concurrently(names) { name async throws(RBDError) in
-                    try await place.images.needs(of: name, schedule.keep, by: maker)
+                    try await ScheduledSnapshots(place.images).reasonsToKeepExpired(of: name, schedule.keep, by: maker)
                 }.flatMap(\.self)
             }
         }
@@ -282,14 +282,14 @@ public struct SnapshotSchedules: Sendable {
             case .image(let id):
                 // An image in the trash keeps its schedule, because it may be restored.
                 if let name = try await images.name(of: id) {
-                    try await images.snapshotOnSchedule(name, run)
+                    try await ScheduledSnapshots(images).snapshotOnSchedule(name, run)
                 }
             case .allImages:
                 var failures: [RBDError] = []
                 for place in try await coveredNamespaces() {
                     let names = try await place.covered()
                     failures += await concurrently(names) { name async -> [RBDError] in
-                        do throws(RBDError) { try await place.images.snapshotOnSchedule(name, run) } catch {
+                        do throws(RBDError) { try await ScheduledSnapshots(place.images).snapshotOnSchedule(name, run) } catch {
                             return [error]
                         }
                         return []
@@ -342,15 +342,3 @@ public struct SnapshotSchedules: Sendable {
     }
 }
 
-extension Images {
-    fileprivate func needs(of name: Name, _ keep: Retention, by maker: Bytes) async throws(RBDError) -> [SnapshotNeed] {
-        let info: ImageInfo
-        do { info = try await self.info(name) } catch {
-            // The image was removed just now.
-            if error.errno == Errno.noEntry { return [] }
-            throw error
-        }
-        let expired = try await expiredSnapshots(of: info, keep, by: maker, at: UInt64(now().seconds))
-        return expired.isEmpty ? [] : Array(try await needs(of: expired, in: info).values)
-    }
-}

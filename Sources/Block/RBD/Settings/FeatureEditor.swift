@@ -3,13 +3,18 @@ import RADOS
 import Storage
 import Wire
 
-/// The features that an image may have or lack: `exclusive-lock` and `deep-flatten`.
-extension Images {
+/// Chooses and changes the optional features of images: `exclusive-lock` and `deep-flatten`. A change returns only
+/// after all live clients have applied it.
+struct FeatureEditor: Sendable {
+    private let images: Images
+
+    init(_ images: Images) { self.images = images }
+
     /// The bits in the header of a new image, apart from those of its layout and its data pool.
     func storedFeatures(_ options: ImageOptions, isClone: Bool) async throws(RBDError) -> UInt64 {
         var wanted = ImageFeature.bits(of: options.features ?? [.exclusiveLock, .deepFlatten])
         if options.isShared { wanted &= ~ImageFeature.exclusiveLock.rawValue }
-        let stored = ImageFeature.stored(for: wanted, at: await pool.level)
+        let stored = ImageFeature.stored(for: wanted, at: await images.pool.level)
         guard isClone else { return stored }
         // Only a whole-object clone supports the requested features.
         let needsWhole = options.features == nil ? stored & ImageFeature.withoutLock != 0 : stored != 0
@@ -19,20 +24,19 @@ extension Images {
                     + "--image-shared, or --by-blocks")
         }
         var isWhole = options.clonesWholeObjects ?? (needsWhole ? true : nil)
-        if isWhole == nil { isWhole = try await clonesWholeObjects() }
+        if isWhole == nil { isWhole = try await images.clonesWholeObjects() }
         return isWhole ?? options.prefersWholeObjects
             ? stored | ImageFeature.wholeObjectCloneBits : ImageFeature.cloneBits
     }
 
-    /// Enables or disables features. Features that are already in that state are skipped. Throws EINVAL or EOPNOTSUPP
-    /// for one that cannot be changed, and EBUSY if the lock is disabled while a client writes.
-    public func setFeatures(_ features: Set<ImageFeature>, _ isOn: Bool, of name: Name) async throws(RBDError) {
-        let seen = try await info(name)
+    /// Enables or disables features.
+    func setFeatures(_ features: Set<ImageFeature>, _ isOn: Bool, of name: Name) async throws(RBDError) {
+        let seen = try await images.info(name)
         guard try await !changes(features, isOn, of: seen).isEmpty else { return }
-        let lease = try await takeLease(on: seen)
+        let lease = try await images.takeLease(on: seen)
         do throws(RBDError) {
-            let info = try await info(name)
-            guard info.id == seen.id else { throw .contended(shown(name)) }
+            let info = try await images.info(name)
+            guard info.id == seen.id else { throw .contended(images.shown(name)) }
             let changed = try await changes(features, isOn, of: info)
             var bits = info.header.features
             var steps: [ObjectOperation] = [
@@ -40,7 +44,7 @@ extension Images {
             ]
             if changed.contains(.deepFlatten) { bits &= ~ImageFeature.deepFlatten.rawValue }
             if changed.contains(.exclusiveLock) {
-                if isOn { try refuseSeveralWriters(among: info.header.attachments.all, of: name) }
+                if isOn { try AttachmentRegistry(images).refuseSeveralWriters(among: info.header.attachments.all, of: name) }
                 steps.append(.compareOmap(key: ImageNaming.attachments, expected: info.header.attachments.stored))
                 bits ^= ImageFeature.withoutLock
                 if isOn {
@@ -50,16 +54,16 @@ extension Images {
                 }
             }
             steps.append(.setOmap(entries: [KeyValue(ImageNaming.features, ImageNaming.number(bits))]))
-            guard try await performGuarded(steps, on: ImageNaming.header(info.id), name) else {
-                throw .contended(shown(name))
+            guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), name) else {
+                throw .contended(images.shown(name))
             }
-            _ = try await notifyOpeners(
+            _ = try await images.notifyOpeners(
                 of: info, for: lease, nil,
-                undone: "the features of image '\(shown(name))' were changed, but not all of its clients have seen that"
+                undone: "the features of image '\(images.shown(name))' were changed, but not all of its clients have seen that"
             )
-            try await end(lease, name)
+            try await images.end(lease, name)
         } catch {
-            try? await end(lease, name)
+            try? await images.end(lease, name)
             throw error
         }
     }
@@ -70,10 +74,10 @@ extension Images {
     ) async throws(RBDError) -> [ImageFeature] {
         let bits = ImageFeature.shown(for: info.header.features)
         let changed = ImageFeature.allCases.filter { features.contains($0) && (bits & $0.rawValue != 0) != isOn }
-        let level = await pool.level
+        let level = await images.pool.level
         for feature in changed {
             let refusal =
-                "feature '\(feature.name)' of image '\(shown(info.name))' cannot be \(isOn ? "en" : "dis")abled"
+                "feature '\(feature.name)' of image '\(images.shown(info.name))' cannot be \(isOn ? "en" : "dis")abled"
             switch feature {
             case .deepFlatten where !isOn: break
             case .exclusiveLock where !info.header.hasWholeObjects:
@@ -91,8 +95,8 @@ extension Images {
 
     /// Unresponsive Ceph clients may have writes in transit, and no later owner would wait for them.
     private func blocklistUnresponsiveClients(of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
-        let silent = try await openers(of: info).filter { $0.watcher == nil && $0.mayHaveWritten }
-        try await shutOut(silent, of: info, for: lease)
+        let silent = try await images.openers(of: info).filter { $0.watcher == nil && $0.mayHaveWritten }
+        try await images.shutOut(silent, of: info, for: lease)
     }
 
     /// An owner would keep acting as the exclusive writer, so no owner may still have the image open.
@@ -101,10 +105,10 @@ extension Images {
         guard let owner = info.header.owner, !owner.isShared else {
             return [isSame, .removeOmap(keys: [ImageNaming.pausedOwner])]
         }
-        guard try await !openers(of: info).contains(where: { $0.client == owner.client }) else {
+        guard try await !images.openers(of: info).contains(where: { $0.client == owner.client }) else {
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(shown(info.name))' is written to by \(ImageSpec.shown(owner.name)): close it there first")
+                "image '\(images.shown(info.name))' is written to by \(ImageSpec.shown(owner.name)): close it there first")
         }
         return [
             isSame, .removeOmap(keys: [ImageNaming.owner, ImageNaming.pausedOwner, ImageNaming.devices]),

@@ -3,9 +3,14 @@ import RADOS
 import Storage
 import Wire
 
-extension Images {
-    /// Makes an image that reads as zeros and takes no space. Throws EEXIST when there is one with this name, EINVAL
-    /// when the size or layout is not possible.
+/// Creates images. An image appears with all its initial contents or not at all, and of several creators of one name,
+/// only one succeeds.
+struct ImageCreator: Sendable {
+    private let images: Images
+
+    init(_ images: Images) { self.images = images }
+
+    /// Makes an image that reads as zeros and takes no space.
     ///
     /// 1. `rbd_id.NAME` is created with a new id, marked as being created. From here on, the name is taken.
     /// 2. The directory gets the name and the id, so that `list` shows it and `remove` finds it whatever happens.
@@ -14,10 +19,8 @@ extension Images {
     ///
     /// A crash in between leaves a marked `rbd_id.NAME`. The repeated command takes over the name with an id of its
     /// own. The guard of step 4 lets only one of several creators succeed, even if one that was thought dead continues.
-    ///
-    /// `filling` runs before step 4 and writes the contents of the image, so that it exists with all of them or not at all.
     @discardableResult
-    public func create(
+    func create(
         _ name: Name, size: ByteCount, options: ImageOptions = ImageOptions(),
         filling: () async throws(RBDError) -> Void = {}
     ) async throws(RBDError) -> ImageInfo {
@@ -29,20 +32,20 @@ extension Images {
     /// Creates an image that appears only after `write` has written its contents. Until then, only the actor of the
     /// `Images` that `write` receives can see it. If `write` fails, the incomplete image is removed.
     @discardableResult
-    package func importImage(
+    func importImage(
         _ name: Name, size: ByteCount, options: ImageOptions, write: (Images) async throws(RBDError) -> Void
     ) async throws(RBDError) -> ImageInfo {
         try await create(name, size: size, options: options, parent: nil) { id throws(RBDError) in
-            do throws(RBDError) { try await write(acting(as: .creator(id: id))) } catch {
+            do throws(RBDError) { try await write(images.acting(as: .creator(id: id))) } catch {
                 // In a separate task, because this one may have been cancelled.
-                await Task { try? await removeUnfinished(id, name) }.value
+                await Task { try? await ImageRemover(images).removeUnfinished(id, name) }.value
                 throw error
             }
         }
     }
 
     /// Creates an image or a clone. `enter` adds a clone to its parent, between steps 3 and 4.
-    package func create(
+    func create(
         _ name: Name, size: ByteCount, options: ImageOptions, parent: ImageParent?,
         enter: (String) async throws(RBDError) -> Void
     ) async throws(RBDError) -> ImageInfo {
@@ -53,18 +56,18 @@ extension Images {
                 "object size of 2^\(options.order) bytes is not possible: give a power of two from 4K to 32M")
         }
         let data = try await dataPool(options)
-        let features = try await storedFeatures(options, isClone: parent != nil)
-        let id = ImageNaming.hexadecimal(randomID())
+        let features = try await FeatureEditor(images).storedFeatures(options, isClone: parent != nil)
+        let id = ImageNaming.hexadecimal(images.randomID())
         let replaced = try await reserve(name, for: id)
         try await addToDirectory(name, id, replacing: replaced)
         var header = ImageHeader(
             size: size, layout: options.layout,
-            objectPrefix: ImageNaming.dataPrefix(id, ofPool: data == nil ? nil : pool.id), created: now())
+            objectPrefix: ImageNaming.dataPrefix(id, ofPool: data == nil ? nil : images.pool.id), created: images.now())
         header.dataPool = data
         if data != nil { header.features |= ImageFeature.dataPool.rawValue }
         header.parent = parent
         header.features |= features
-        try await perform(
+        try await images.perform(
             [.create(exclusive: true), .setOmap(entries: header.entries)], on: ImageNaming.header(id), name)
         try await enter(id)
         try await finishCreation(id, name)
@@ -73,7 +76,7 @@ extension Images {
 
     /// Step 4.
     func finishCreation(_ id: String, _ name: Name) async throws(RBDError) {
-        let isOurs = try await performGuarded(
+        let isOurs = try await images.performGuarded(
             [
                 .compareOmap(key: ImageNaming.claimedID, expected: Bytes(id)),
                 .compareOmap(key: ImageNaming.creating, expected: Bytes("1")),
@@ -81,18 +84,18 @@ extension Images {
             ], on: ImageNaming.idObject(name), name)
         guard isOurs else {
             // A command that has resumed this creation may have finished it. The image may even have another name by now.
-            let isFinished = try await note(Self.filledNote, ofID: id, name) != nil
+            let isFinished = try await images.note(Images.filledNote, ofID: id, name) != nil
             if !isFinished { try await discard(id, name) }
-            throw .exists(shown(name))
+            throw .exists(images.shown(name))
         }
     }
 
     /// The pool for the data of a new image, if that is not its own pool. Throws ENOENT when there is no such pool.
     private func dataPool(_ options: ImageOptions) async throws(RBDError) -> PoolID? {
-        guard let name = options.dataPool else { return options.knownDataPool == pool.id ? nil : options.knownDataPool }
+        guard let name = options.dataPool else { return options.knownDataPool == images.pool.id ? nil : options.knownDataPool }
         do {
-            let id = try await pool.number(ofPool: name)
-            return id == pool.id ? nil : id
+            let id = try await images.pool.number(ofPool: name)
+            return id == images.pool.id ? nil : id
         } catch { throw RBDError(errno: error.errno, error.description) }
     }
 
@@ -103,23 +106,23 @@ extension Images {
         ]
         let content = ObjectOperation.writeFull(data: ImageNaming.string(id))
         for _ in 0..<ImageLimits.attempts {
-            guard let claim = try await claim(name) else {
+            guard let claim = try await images.claim(name) else {
                 let steps: [ObjectOperation] = [.create(exclusive: true), content, .setOmap(entries: entries)]
                 let object = ImageNaming.idObject(name)
-                if try await performGuarded(steps, on: object, name, failing: Errno.exists, needsCapacity: true) {
+                if try await images.performGuarded(steps, on: object, name, failing: Errno.exists, needsCapacity: true) {
                     return nil
                 }
-                try await clearMovedName(name)
+                try await images.clearMovedName(name)
                 continue
             }
-            if !claim.isCreating, let header = try await header(of: claim.id, name) {
-                guard header.isBeingRemoved else { throw .exists(shown(name)) }
+            if !claim.isCreating, let header = try await images.header(of: claim.id, name) {
+                guard header.isBeingRemoved else { throw .exists(images.shown(name)) }
                 throw RBDError(
                     errno: Errno.exists,
-                    "image '\(shown(name))' is being removed: repeat the removal if it was interrupted")
+                    "image '\(images.shown(name))' is being removed: repeat the removal if it was interrupted")
             }
             // Another client may still be filling the image, which takes a while.
-            if claim.isCreating { try await refuseWatchers(claim.id, name) }
+            if claim.isCreating { try await images.refuseWatchers(claim.id, name) }
             // An interrupted creation or removal has left this entry. The guards check that it is unchanged since it
             // was read.
             let steps: [ObjectOperation] = [
@@ -127,11 +130,11 @@ extension Images {
                 .compareOmap(key: ImageNaming.creating, expected: claim.isCreating ? Bytes("1") : nil),
                 content, .setOmap(entries: entries),
             ]
-            if try await performGuarded(steps, on: ImageNaming.idObject(name), name, needsCapacity: true) {
+            if try await images.performGuarded(steps, on: ImageNaming.idObject(name), name, needsCapacity: true) {
                 return claim.id
             }
         }
-        throw .contended(shown(name))
+        throw .contended(images.shown(name))
     }
 
     /// Step 2. An existing entry for this name belongs to an image that does not exist, or to a creator that we have replaced.
@@ -140,34 +143,27 @@ extension Images {
         if let old {
             steps.append(.removeOmap(keys: [ImageNaming.idKey(old)]))
             // An interrupted creation may have got as far as its header, its parent, or its content.
-            try await removeContent(ofUnfinished: old, name)
+            try await ImageRemover(images).removeIncompleteContent(of: old, name)
         }
         steps.append(
             .setOmap(entries: [
                 KeyValue(ImageNaming.nameKey(name), ImageNaming.string(id)),
                 KeyValue(ImageNaming.idKey(id), ImageNaming.string(name)),
             ]))
-        try await changeDirectory(steps, name)
+        try await ImageNames(images).changeDirectory(steps, name)
     }
 
     /// Another creator has taken over the name, so everything that we have created is removed. The name in the
     /// directory may be from either creator. It is left to the other one, which has written it or will do so.
     private func discard(_ id: String, _ name: Name) async throws(RBDError) {
-        try await removeContent(ofUnfinished: id, name)
-        guard let claim = try await claim(name) else { return }
-        try await perform(
+        try await ImageRemover(images).removeIncompleteContent(of: id, name)
+        guard let claim = try await images.claim(name) else { return }
+        try await images.perform(
             [
                 .removeOmap(keys: [ImageNaming.idKey(id)]),
                 .setOmap(entries: [
                     KeyValue(ImageNaming.nameKey(name), ImageNaming.string(claim.id))
                 ]),
             ], on: ImageNaming.directory, name)
-    }
-
-    /// Removes the header of an image that cannot be opened any more. Before that, it is removed from its parents'
-    /// lists of children.
-    func removeHeader(_ id: String, _ name: Name) async throws(RBDError) {
-        for parent in try await header(of: id, name)?.parents ?? [] { try await detachFromParent(parent, id, name) }
-        try await removeObject(ImageNaming.header(id), name)
     }
 }

@@ -4,8 +4,14 @@ import Storage
 import Synchronization
 import Wire
 
-extension Images {
-    /// Copies all data that a clone shows of its parent, while the clone is in use. Throws EINVAL when it has no parent.
+/// Copies a parent's data into a clone, for a flatten or a shrink. The clone may be in use, and reads the same after
+/// every step.
+struct CloneFlattener: Sendable {
+    private let images: Images
+
+    init(_ images: Images) { self.images = images }
+
+    /// Copies all data that a clone shows of its parent, while the clone is in use.
     ///
     /// 1. Blocks that the image does not have are copied in the same way as for a write, so the image reads the same
     ///    after each step.
@@ -18,18 +24,18 @@ extension Images {
     ///
     /// During the copy, the command lends its `ChangeLease` from time to time, so that the image can get snapshots,
     /// another size or another name. After a crash, the repeated command continues.
-    public func flatten(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
-        var seen = try await info(name)
+    func flatten(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
+        var seen = try await images.info(name)
         // Ceph clients cannot remove the hidden snapshots of a block-level clone, and these would keep it a clone.
         if !seen.header.hasWholeObjects, !seen.header.snapshots.isEmpty {
-            do throws(RBDError) { try await removeUnusedHiddenSnapshots(seen.id, name) } catch {
+            do throws(RBDError) { try await ImageSnapshots(images).removeUnusedHiddenSnapshots(seen.id, name) } catch {
                 guard error.errno == Errno.busy else { throw error }
             }
             seen = try await reload(seen)
         }
         try refuseOrphan(seen)
         let copy = try await copyUp(of: seen)
-        let lease = try await takeLease(on: seen)
+        let lease = try await images.takeLease(on: seen)
         do throws(RBDError) {
             var info = try await reload(seen)
             try refuseOrphan(info)
@@ -42,22 +48,22 @@ extension Images {
                     .removeOmap(keys: [ImageNaming.parent]),
                     .setOmap(entries: [KeyValue(ImageNaming.flattened, parent.encoded)]),
                 ]
-                guard try await performGuarded(steps, on: ImageNaming.header(info.id), name) else {
-                    throw .contended(shown(name))
+                guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), name) else {
+                    throw .contended(images.shown(name))
                 }
                 info.header.parent = nil
             }
             if info.header.flattensDeeply { try await detachSnapshots(of: info, lease) }
-            let silent = try await notifyOpeners(
+            let silent = try await images.notifyOpeners(
                 of: info, for: lease, nil,
-                undone: "image '\(shown(name))' has all its data, but still keeps its parent: repeat the command")
-            try await interrupt(silent, of: info, for: lease)
+                undone: "image '\(images.shown(name))' has all its data, but still keeps its parent: repeat the command")
+            try await images.interrupt(silent, of: info, for: lease)
             let last = try await removeBlockOwnership(of: reload(info), lease)
-            try await end(lease, name, after: [.removeOmap(keys: [ImageNaming.flattened])] + last)
-            try await detachFromParent(parents, info.id, name)
+            try await images.end(lease, name, after: [.removeOmap(keys: [ImageNaming.flattened])] + last)
+            try await ImageClones(images).detachFromParent(parents, info.id, name)
             progress?(1, 1)
         } catch {
-            try? await end(lease, name)
+            try? await images.end(lease, name)
             throw error
         }
     }
@@ -75,26 +81,26 @@ extension Images {
                     lease.guardStep, .compareOmap(key: key, expected: snapshot.encoded),
                     .setOmap(entries: [KeyValue(key, detached.encoded)]),
                 ]
-                try await keep(lease, info.name)
-                _ = try await performGuarded(steps, on: ImageNaming.header(info.id), info.name)
+                try await images.keep(lease, info.name)
+                _ = try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name)
             }
         }
-        throw .contended(shown(info.name))
+        throw .contended(images.shown(info.name))
     }
 
     /// Before a clone shrinks, copies up the parent data that only its snapshots will still show. A later flatten would
     /// not reach that data, and Ceph clients rely on the copy.
-    func copyUp(beyond size: ByteCount, of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
+    func copyUpBeforeShrinking(to size: ByteCount, of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
         guard info.header.hasWholeObjects, let overlap = info.header.parent?.overlap.rawValue, size.rawValue < overlap,
             !info.header.overlaps.isEmpty, let copy = try await copyUp(of: info)
         else { return }
-        let (layout, images) = (info.header.layout, try await usingDataPool(info.header, info.name))
+        let (layout, dataImages) = (info.header.layout, try await images.usingDataPool(info.header, info.name))
         let cut = copy.numbers.filter {
             layout.bytes(of: $0, before: size.rawValue) < layout.bytes(of: $0, before: overlap)
         }
         _ = try await concurrently(cut) { number throws(RBDError) in
-            try await keep(lease, info.name)
-            try await images.copyUp(number, upTo: overlap, from: copy.reader, info, lease)
+            try await images.keep(lease, info.name)
+            try await CloneFlattener(dataImages).copyUp(number, upTo: overlap, from: copy.reader, info, lease)
         }
     }
 
@@ -108,14 +114,14 @@ extension Images {
         guard header.snapshots.isEmpty, header.parent == nil else { return [] }
         // Clients that have the image open keep marking their own blocks. A later flatten of the closed image finishes
         // this.
-        guard try await !openers(of: info).contains(where: { $0.watcher != nil }) else { return [] }
+        guard try await !images.openers(of: info).contains(where: { $0.watcher != nil }) else { return [] }
         if !header.hasWholeObjects {
-            let images = try await usingDataPool(header, info.name)
-            try await images.forEachPart(info.name, nil) { part throws(RBDError) in
-                try await images.forEachObject(prefix: header.objectPrefix, in: part, info.name, nil) {
+            let dataImages = try await images.usingDataPool(header, info.name)
+            try await dataImages.forEachPart(info.name, nil) { part throws(RBDError) in
+                try await dataImages.forEachObject(prefix: header.objectPrefix, in: part, info.name, nil) {
                     object throws(RBDError) in
-                    try await keep(lease, info.name)
-                    _ = try await images.performGuarded(
+                    try await images.keep(lease, info.name)
+                    _ = try await dataImages.performGuarded(
                         [.assertExists, .removeAttribute(name: OwnBlocks.attribute)], on: object, info.name)
                 }
             }
@@ -127,18 +133,18 @@ extension Images {
     private func refuseOrphan(_ info: ImageInfo) throws(RBDError) {
         let isClone = info.header.parent != nil || info.header.flattened != nil
         guard !isClone, info.header.hasWholeObjects || !info.header.snapshots.isEmpty else { return }
-        throw .invalid("image '\(shown(info.name))' has no parent: there is nothing to flatten")
+        throw .invalid("image '\(images.shown(info.name))' has no parent: there is nothing to flatten")
     }
 
     /// The present state of the image, whatever its name is. Throws EBUSY when it was rolled back since, or has another parent.
     private func reload(_ seen: ImageInfo) async throws(RBDError) -> ImageInfo {
-        guard let header = try await header(of: seen.id, seen.name), !header.isBeingRemoved else {
-            throw .notFound(shown(seen.name))
+        guard let header = try await images.header(of: seen.id, seen.name), !header.isBeingRemoved else {
+            throw .notFound(images.shown(seen.name))
         }
         let isSame =
             if let now = header.parent, let before = seen.header.parent { now.isSame(as: before) } else { true }
-        guard isSame, header.lastRollback == seen.header.lastRollback else { throw .contended(shown(seen.name)) }
-        return ImageInfo(name: try await name(of: seen.id) ?? seen.name, id: seen.id, header: header)
+        guard isSame, header.lastRollback == seen.header.lastRollback else { throw .contended(images.shown(seen.name)) }
+        return ImageInfo(name: try await images.name(of: seen.id) ?? seen.name, id: seen.id, header: header)
     }
 
     /// The data to copy from the layers below.
@@ -150,12 +156,12 @@ extension Images {
 
     private func copyUp(of info: ImageInfo) async throws(RBDError) -> CopyUp? {
         guard let parent = info.header.parent else { return nil }
-        let layers = try await layers(from: parent, info.name)
+        let layers = try await images.layers(from: parent, info.name)
         do {
-            let reader = try await self.reader(of: layers)
+            let reader = try await images.reader(of: layers)
             return CopyUp(reader: reader, numbers: try await objects(showing: layers, parent.overlap.rawValue, info))
         } catch let error as RADOSError {
-            throw RBDError(error, shown(info.name))
+            throw RBDError(error, images.shown(info.name))
         } catch let error as RBDError {
             throw error
         } catch { preconditionFailure("\(error)") }
@@ -167,23 +173,23 @@ extension Images {
         _ copy: CopyUp, _ info: inout ImageInfo, _ lease: ChangeLease, _ progress: Progress?
     ) async throws(RBDError) {
         let batchSize = Int(max(1, min(1024, ImageLimits.flattenBatchBytes / info.header.objectSize)))
-        var (done, began) = (0, now())
+        var (done, began) = (0, images.now())
         while done < copy.numbers.count {
-            if now().seconds &- began.seconds > ImageLimits.leaseYieldSeconds {
-                try await yieldLease(lease, info.name)
-                began = now()
-                try await acquire(lease, on: info)
+            if images.now().seconds &- began.seconds > ImageLimits.leaseYieldSeconds {
+                try await images.yieldLease(lease, info.name)
+                began = images.now()
+                try await images.acquire(lease, on: info)
                 lease.renewed(began)
                 info = try await reload(info)
             }
             // Another command has flattened the image.
             guard let parent = info.header.parent else { return }
-            let (images, seen, before) = (try await usingDataPool(info.header, info.name), info, done)
+            let (dataImages, seen, before) = (try await images.usingDataPool(info.header, info.name), info, done)
             let numbers = Array(copy.numbers[done..<min(done + batchSize, copy.numbers.count)])
             _ = try await concurrently(
                 numbers, finished: { progress?(UInt64(before + $0), UInt64(copy.numbers.count) + 1) }
             ) { number throws(RBDError) in
-                try await images.copyUp(number, upTo: parent.overlap.rawValue, from: copy.reader, seen, lease)
+                try await CloneFlattener(dataImages).copyUp(number, upTo: parent.overlap.rawValue, from: copy.reader, seen, lease)
             }
             done += numbers.count
         }
@@ -197,8 +203,8 @@ extension Images {
         var overlap = overlap
         for layer in layers {
             let there: Images
-            do { there = try await images(in: layer.pool, layer.namespace) } catch {
-                throw RBDError(error, shown(info.name))
+            do { there = try await images.images(in: layer.pool, layer.namespace) } catch {
+                throw RBDError(error, images.shown(info.name))
             }
             let (end, layout) = (overlap, info.header.layout)
             try await there.forEachPart(info.name, nil) { part throws(RBDError) in
@@ -232,16 +238,16 @@ extension Images {
             var start = run.range.lowerBound
             while start < run.range.upperBound {
                 let stop = min(run.range.upperBound, start + ImageLimits.copiedBytes)
-                try await keep(lease, info.name)
+                try await images.keep(lease, info.name)
                 var pieces: [(offset: UInt64, data: Bytes)] = []
                 for range in layout.ranges(of: start..<stop, in: number) {
-                    do { pieces += try await reader.read(range) } catch { throw RBDError(error, shown(info.name)) }
+                    do { pieces += try await reader.read(range) } catch { throw RBDError(error, images.shown(info.name)) }
                 }
                 let data = LayerPieces.join(
                     pieces.map { (layout.locate(of: $0.offset).offset, $0.data) }, in: start..<stop)
                 // An all-zero block is skipped, because the image reads as zeros without it.
                 if !data.isAllZero {
-                    try await perform(
+                    try await images.perform(
                         [BlockOwnership.take(0..<0, filling: [.init(offset: start, data: data)])], on: object,
                         info.name, in: SnapshotScope(context: info.header.context))
                 }
@@ -260,14 +266,14 @@ extension Images {
         let layout = info.header.layout
         var pieces: [(offset: UInt64, data: Bytes)] = []
         for range in layout.ranges(of: 0..<end, in: number) {
-            do { pieces += try await reader.read(range) } catch { throw RBDError(error, shown(info.name)) }
+            do { pieces += try await reader.read(range) } catch { throw RBDError(error, images.shown(info.name)) }
         }
         let parent = pieces.map { (offset: layout.locate(of: $0.offset).offset, data: $0.data) }
         let steps = [.create(exclusive: true)] + LayerPieces.writes(parent, in: 0..<end)
         // If the parent has only zeros here, a missing object reads the same.
         guard steps.count > 1 else { return }
-        try await keep(lease, info.name)
-        _ = try await performGuarded(
+        try await images.keep(lease, info.name)
+        _ = try await images.performGuarded(
             steps, on: object, info.name, failing: Errno.exists,
             in: SnapshotScope(context: info.header.copyUpContext(of: number)))
     }
@@ -275,12 +281,12 @@ extension Images {
     /// The blocks that an object owns.
     private func ownBlocks(_ object: ObjectName, _ name: Name) async throws(RBDError) -> OwnBlocks {
         do {
-            return try BlockOwnership.decode(try await pool.perform([BlockOwnership.get], on: object).first ?? .empty)
+            return try BlockOwnership.decode(try await images.pool.perform([BlockOwnership.get], on: object).first ?? .empty)
         } catch let error as RADOSError {
             if error.isAnswer, error.errno == Errno.noEntry { return .none }
-            throw RBDError(error, shown(name))
+            throw RBDError(error, images.shown(name))
         } catch {
-            throw RBDError(errno: Errno.inputOutput, "image '\(shown(name))': an object cannot be read: \(error)")
+            throw RBDError(errno: Errno.inputOutput, "image '\(images.shown(name))': an object cannot be read: \(error)")
         }
     }
 
@@ -296,12 +302,12 @@ extension Images {
         guard end < parent.overlap.rawValue, inside % block != 0 else { return [zero] }
         let range = end / block * block..<min(parent.overlap.rawValue, end / block * block + block)
         do {
-            let pieces = try await reader(of: try await layers(from: parent, info.name)).read(range)
+            let pieces = try await images.reader(of: try await images.layers(from: parent, info.name)).read(range)
             let start = inside / block * block
             let filling = BlockOwnership.Filling(offset: start, data: LayerPieces.join(pieces, in: range))
             return [BlockOwnership.take(inside..<start + block, filling: [filling]), zero]
         } catch let error as RADOSError {
-            throw RBDError(error, shown(info.name))
+            throw RBDError(error, images.shown(info.name))
         } catch let error as RBDError {
             throw error
         } catch { preconditionFailure("\(error)") }

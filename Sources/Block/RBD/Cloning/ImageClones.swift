@@ -3,34 +3,34 @@ import RADOS
 import Storage
 import Wire
 
-/// Makes clones, and keeps parents and children consistent.
+/// Creates clones, and maintains the links between parents and children.
 ///
 /// A clone's header names its parent for as long as the parent's header lists the clone. So a listed child that does
-/// not name the parent was left by an interrupted command. Any command that finds it removes it.
-extension Images {
-    /// Makes an image that has the contents of this snapshot, and takes no space until it is written. It may be in
-    /// another pool. Throws ENOENT when the snapshot does not exist, EEXIST when there is an image with the new name.
-    ///
-    /// Objects are as large as the parent's unless `options` says otherwise, and the clone gets the parent's metadata.
-    /// If the command is interrupted, it leaves at most an image that cannot be opened. Repeating the command completes it.
+/// not name the parent was left by an interrupted command, and is removed from the list when it is found.
+struct ImageClones: Sendable {
+    private let images: Images
+
+    init(_ images: Images) { self.images = images }
+
+    /// Makes an image that has the contents of this snapshot, and takes no space until it is written.
     @discardableResult
-    public func clone(
+    func clone(
         _ snapshotName: Name, of name: Name, to child: Name, in target: Images, options: ImageOptions? = nil
     ) async throws(RBDError) -> ImageInfo {
         try await clone(snapshotName, of: name, to: child, in: target, options: options) { _ in }
     }
 
     /// Makes a clone. `prepare` gets its id, and changes its header before it can be opened.
-    package func clone(
+    func clone(
         _ snapshotName: Name, of name: Name, to child: Name, in target: Images, options: ImageOptions?,
         prepare: (String) async throws(RBDError) -> Void
     ) async throws(RBDError) -> ImageInfo {
-        let info = try await info(name)
-        try require(.clone, on: info)
-        let snapshot = try find(snapshotName, info)
+        let info = try await images.info(name)
+        try images.require(.clone, on: info)
+        let snapshot = try images.find(snapshotName, info)
         let parent = ImageParent(
-            pool: pool.id, namespace: pool.namespace, id: info.id, snap: snapshot.id, overlap: snapshot.size)
-        let metadata = try await metadata(of: info, beginningWith: "").map {
+            pool: images.pool.id, namespace: images.pool.namespace, id: info.id, snap: snapshot.id, overlap: snapshot.size)
+        let metadata = try await images.metadata(of: info, beginningWith: "").map {
             KeyValue(ImageNaming.metadataKey($0.key), Bytes($0.value))
         }
         // A clone that is too deep could not be opened.
@@ -63,7 +63,7 @@ extension Images {
             }
         } catch {
             // The snapshot was removed in the meantime. The name may belong to another image by now.
-            if let made, error.errno == Errno.noEntry { try? await target.removeUnfinished(made, child) }
+            if let made, error.errno == Errno.noEntry { try? await ImageRemover(target).removeUnfinished(made, child) }
             throw error
         }
     }
@@ -71,13 +71,13 @@ extension Images {
     /// The present state of a snapshot. Throws ENOENT when it was removed since, or is being removed.
     private func reloadSnapshot(_ snapshot: ImageSnapshot, of parent: ImageInfo) async throws(RBDError) -> ImageSnapshot
     {
-        let found = try await header(of: parent.id, parent.name)
-        if let found { try require(.clone, on: ImageInfo(name: parent.name, id: parent.id, header: found)) }
+        let found = try await images.header(of: parent.id, parent.name)
+        if let found { try images.require(.clone, on: ImageInfo(name: parent.name, id: parent.id, header: found)) }
         guard let now = found?.snapshots.first(where: { $0.id == snapshot.id }), !now.isBeingRemoved, !now.isHidden
         else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "snapshot '\(shown(parent.name))@\(ImageSpec.shown(snapshot.name))' was removed meanwhile")
+                "snapshot '\(images.shown(parent.name))@\(ImageSpec.shown(snapshot.name))' was removed meanwhile")
         }
         return now
     }
@@ -92,18 +92,18 @@ extension Images {
                 .compareOmap(key: ImageNaming.snapshotKey(snapshot.id), expected: snapshot.encoded),
                 .setOmap(entries: [
                     KeyValue(ImageNaming.childKey(child), child.encoded),
-                    KeyValue(ImageNaming.childrenChanged, ImageNaming.number(randomID())),
+                    KeyValue(ImageNaming.childrenChanged, ImageNaming.number(images.randomID())),
                 ]),
             ]
-            if try await performGuarded(steps, on: ImageNaming.header(parent.id), parent.name) { return }
+            if try await images.performGuarded(steps, on: ImageNaming.header(parent.id), parent.name) { return }
         }
-        throw .contended(shown(parent.name))
+        throw .contended(images.shown(parent.name))
     }
 
     // MARK: Children
 
     /// The clones of a snapshot of an image, or of all.
-    public func children(of info: ImageInfo, at snap: SnapID? = nil) async throws(RBDError) -> [ImageChild] {
+    func children(of info: ImageInfo, at snap: SnapID? = nil) async throws(RBDError) -> [ImageChild] {
         try await clones(of: info.id, info.name, at: snap).children
     }
 
@@ -114,7 +114,7 @@ extension Images {
         var (listed, mark, after): ([ImageChild], Bytes?, Bytes?) = ([], nil, .empty)
         while let last = after {
             do {
-                let outputs = try await pool.perform(
+                let outputs = try await images.pool.perform(
                     [
                         .getOmap(keys: [ImageNaming.childrenChanged]),
                         .listOmap(after: last, prefix: ImageNaming.children(of: snap), limit: ImageLimits.listing),
@@ -131,15 +131,15 @@ extension Images {
                 after = try reader.readBool() ? entries.last?.key : nil
             } catch let error as RADOSError {
                 if error.isAnswer, error.errno == Errno.noEntry { return ([], nil) }
-                throw RBDError(error, shown(name))
+                throw RBDError(error, images.shown(name))
             } catch {
-                throw RBDError(errno: Errno.inputOutput, "image '\(shown(name))': its clones cannot be read: \(error)")
+                throw RBDError(errno: Errno.inputOutput, "image '\(images.shown(name))': its clones cannot be read: \(error)")
             }
         }
         let exists = try await concurrently(listed) { child throws(RBDError) in try await childExists(child, of: id) }
         let gone = zip(listed, exists).filter { !$0.1 }.map { ImageNaming.childKey($0.0) }
         if !gone.isEmpty {
-            _ = try await performGuarded(
+            _ = try await images.performGuarded(
                 [.assertExists, .removeOmap(keys: gone)], on: ImageNaming.header(id), name)
         }
         return (zip(listed, exists).filter(\.1).map(\.0), mark)
@@ -148,25 +148,25 @@ extension Images {
     /// False for a child that an interrupted command has left.
     private func childExists(_ child: ImageChild, of id: String) async throws(RBDError) -> Bool {
         let there: Images
-        do { there = try await images(in: child.pool, child.namespace) } catch {
+        do { there = try await images.images(in: child.pool, child.namespace) } catch {
             if error.errno == Errno.noEntry { return false }
             throw RBDError(error, child.id)
         }
         let parents = try await there.header(of: child.id, Name(child.id))?.parents ?? []
         return parents.contains {
-            $0.pool == pool.id && $0.namespace == pool.namespace && $0.id == id && $0.snap == child.snap
+            $0.pool == images.pool.id && $0.namespace == images.pool.namespace && $0.id == id && $0.snap == child.snap
         }
     }
 
     /// The pool and the name of a clone, for display. The name is nil if the clone has none.
-    package func spec(ofChild child: ImageChild) async throws(RBDError) -> (pool: Name, name: Name?) {
+    func spec(ofChild child: ImageChild) async throws(RBDError) -> (pool: Name, name: Name?) {
         let there: Images
-        do { there = try await images(in: child.pool, child.namespace) } catch { throw RBDError(error, child.id) }
+        do { there = try await images.images(in: child.pool, child.namespace) } catch { throw RBDError(error, child.id) }
         return (there.pool.name, try await there.name(of: child.id))
     }
 
     /// The names of some clones, for a message.
-    func shown(_ children: [ImageChild]) async -> String {
+    func describeClones(_ children: [ImageChild]) async -> String {
         var names: [String] = []
         for child in children.prefix(4) {
             let spec = try? await spec(ofChild: child)
@@ -184,7 +184,7 @@ extension Images {
     /// Removes an image from the child lists of those parents in `before` that it no longer depends on.
     func detachFromParent(_ before: [ImageParent], _ id: String, _ name: Name) async throws(RBDError) {
         guard !before.isEmpty else { return }
-        let now = try await header(of: id, name)?.parents ?? []
+        let now = try await images.header(of: id, name)?.parents ?? []
         for parent in before where !now.contains(where: { $0.isSame(as: parent) }) {
             try await detachFromParent(parent, id, name)
         }
@@ -192,13 +192,13 @@ extension Images {
 
     /// True if an image has detached from the parent with this header, but one of its snapshots that has clones still
     /// depends on that parent.
-    package func clonesNeedParent(
+    func clonesNeedParent(
         of id: String, header object: Bytes, in pool: PoolID, at snap: SnapID
     ) async throws(RBDError) -> Bool {
         func shows(_ parent: ImageParent?) -> Bool {
             parent.map { $0.pool == pool && $0.snap == snap && ImageNaming.header($0.id).bytes == object.array } == true
         }
-        guard let header = try await header(of: id, Name(id)), !shows(header.parent) else { return false }
+        guard let header = try await images.header(of: id, Name(id)), !shows(header.parent) else { return false }
         for snapshot in header.snapshots where shows(snapshot.parent) {
             if try await !clones(of: id, Name(id), at: snapshot.id).children.isEmpty { return true }
         }
@@ -208,74 +208,17 @@ extension Images {
     /// Removes an image from the children of a parent. A snapshot that was kept only for this image is removed.
     func detachFromParent(_ parent: ImageParent, _ id: String, _ name: Name) async throws(RBDError) {
         let there: Images
-        do { there = try await images(in: parent.pool, parent.namespace) } catch {
+        do { there = try await images.images(in: parent.pool, parent.namespace) } catch {
             // The parent was removed with its pool.
             if error.errno == Errno.noEntry { return }
-            throw RBDError(error, shown(name))
+            throw RBDError(error, images.shown(name))
         }
-        let child = ImageChild(pool: pool.id, namespace: pool.namespace, id: id, snap: parent.snap)
+        let child = ImageChild(pool: images.pool.id, namespace: images.pool.namespace, id: id, snap: parent.snap)
         _ = try await there.performGuarded(
             [.assertExists, .removeOmap(keys: [ImageNaming.childKey(child)])], on: ImageNaming.header(parent.id), name)
-        do throws(RBDError) { try await there.removeUnusedHiddenSnapshots(parent.id, name) } catch {
+        do throws(RBDError) { try await ImageSnapshots(there).removeUnusedHiddenSnapshots(parent.id, name) } catch {
             // Another clone that is detaching at the same moment removes the snapshot.
             guard error.errno == Errno.busy else { throw error }
-        }
-    }
-
-    /// Throws ENOTEMPTY while an image has snapshots, and names the clones that need them. With `exceptScheduled`,
-    /// the snapshots of schedules and services are allowed unless they have clones or protection.
-    func refuseSnapshots(of info: ImageInfo, exceptScheduled: Bool = false) async throws(RBDError) {
-        guard !info.header.snapshots.isEmpty else { return }
-        try await removeUnusedHiddenSnapshots(info.id, info.name)
-        try await removeStaleCopySnapshots(of: info)
-        guard let header = try await header(of: info.id, info.name) else { return }
-        var left = header.snapshots
-        if exceptScheduled {
-            let scheduled = try await scheduledSnapshots(of: ImageInfo(name: info.name, id: info.id, header: header))
-            let cloned = Set(try await clones(of: info.id, info.name, at: nil).children.map(\.snap))
-            let free = Set(scheduled.map(\.snapshot).filter { !$0.isProtected }.map(\.id)).subtracting(cloned)
-            left.removeAll { free.contains($0.id) || $0.service != nil && !cloned.contains($0.id) }
-        }
-        guard !left.isEmpty else { return }
-        // A client that is copying the image will finish soon, so report the image as busy.
-        if left.contains(where: \.isOfCopy) { try await refuseWatchers(info.id, info.name) }
-        let children = try await children(of: info)
-        guard children.isEmpty else {
-            throw RBDError(
-                errno: Errno.notEmpty,
-                "image '\(shown(info.name))' has snapshots with clones: remove or flatten \(await shown(children)) first"
-            )
-        }
-        let advice =
-            left.allSatisfy(\.isOfGroup)
-            ? "'group snap rm', which also removes those of the group's other images. 'trash mv' keeps them"
-            : "'snap purge'"
-        throw RBDError(
-            errno: Errno.notEmpty,
-            "image '\(shown(info.name))' has \(left.count) snapshots: remove them first with \(advice)")
-    }
-
-    /// Removes the snapshots of an image that were kept for clones that do not exist any more.
-    func removeUnusedHiddenSnapshots(_ id: String, _ name: Name) async throws(RBDError) {
-        guard let header = try await header(of: id, name), !header.isBeingRemoved else { return }
-        for snapshot in header.snapshots where snapshot.isHidden {
-            try await deleteSnapshot(snapshot, ImageInfo(name: name, id: id, header: header))
-        }
-    }
-
-    /// Hides a snapshot that clones need. Its name becomes free, and its data stays until the last clone is gone.
-    func hide(_ snapshot: ImageSnapshot, _ info: ImageInfo) async throws(RBDError) {
-        guard !snapshot.isHidden else { return }
-        var hidden = snapshot
-        hidden.hide()
-        let key = ImageNaming.snapshotKey(snapshot.id)
-        let steps: [ObjectOperation] = [
-            .compareOmap(key: key, expected: snapshot.encoded),
-            .compareOmap(key: ImageNaming.rollingBack, expected: nil),
-            .setOmap(entries: [KeyValue(key, hidden.encoded)]),
-        ]
-        guard try await performGuarded(steps, on: ImageNaming.header(info.id), info.name) else {
-            throw .contended(shown(info.name))
         }
     }
 }

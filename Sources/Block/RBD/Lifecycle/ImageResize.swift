@@ -3,9 +3,19 @@ import RADOS
 import Storage
 import Wire
 
-extension Images {
-    /// Sets an image's size. Growing adds space that reads as zeros. Shrinking is refused (EINVAL) unless
-    /// `allowShrink`, and frees everything beyond the new end. Returns the state of the image after that.
+/// One resize of an image, which may be in use. Data that a shrink has removed never reappears, even after a crash.
+struct ImageResize: Sendable {
+    private let images: Images
+    private let name: Name
+    private let size: ByteCount
+    private let allowShrink: Bool
+    private let progress: Progress?
+
+    init(of name: Name, in images: Images, to size: ByteCount, allowShrink: Bool, progress: Progress?) {
+        (self.images, self.name, self.size, self.allowShrink, self.progress) = (images, name, size, allowShrink, progress)
+    }
+
+    /// Sets an image's size.
     ///
     /// 1. A smaller size is written to the header.
     /// 2. The command waits for all clients that have the image open (`notifyOpeners`). From here on, no write beyond the
@@ -19,66 +29,61 @@ extension Images {
     ///
     /// Only one command at a time does this (see `ChangeLease`). Another is refused with EBUSY. A crash leaves the old
     /// size or the new one, and at most something to trim. The repeated command completes it.
-    @discardableResult
-    public func resize(
-        _ name: Name, to size: ByteCount, allowShrink: Bool = false, progress: Progress? = nil
-    ) async throws(RBDError) -> ImageInfo {
+    func run() async throws(RBDError) -> ImageInfo {
         try SizeText.checkImageSize(size)
-        let seen = try await info(name)
-        try refuseShrink(seen, to: size, allowShrink)
+        let seen = try await images.info(name)
+        try refuseShrink(seen)
         // Shrinking takes as long as there is data to remove, and so does finishing an interrupted shrink.
         let isQuick = size >= seen.header.size && !seen.header.isShrinking
-        let lease = try await takeLease(on: seen, pausing: isQuick)
+        let lease = try await images.takeLease(on: seen, pausing: isQuick)
         do throws(RBDError) {
-            let info = try await resize(name, to: size, allowShrink, lease, progress)
-            try await end(lease, name, after: [.removeOmap(keys: [ImageNaming.shrinking])])
-            try await requireWithVote(.write, on: info)
+            let info = try await run(under: lease)
+            try await images.end(lease, name, after: [.removeOmap(keys: [ImageNaming.shrinking])])
+            try await images.requireWithVote(.write, on: info)
             progress?(1, 1)
             return info
         } catch {
-            try? await end(lease, name)
+            try? await images.end(lease, name)
             throw error
         }
     }
 
-    private func refuseShrink(_ info: ImageInfo, to size: ByteCount, _ isAllowed: Bool) throws(RBDError) {
-        guard size < info.header.size, !isAllowed else { return }
+    private func refuseShrink(_ info: ImageInfo) throws(RBDError) {
+        guard size < info.header.size, !allowShrink else { return }
         throw .invalid(
-            "image '\(shown(info.name))' has \(info.header.size) bytes, \(size) would cut data off: give --allow-shrink "
+            "image '\(images.shown(info.name))' has \(info.header.size) bytes, \(size) would cut data off: give --allow-shrink "
                 + "if you mean it")
     }
 
-    private func resize(
-        _ name: Name, to size: ByteCount, _ allowShrink: Bool, _ lease: ChangeLease, _ progress: Progress?
-    ) async throws(RBDError) -> ImageInfo {
+    private func run(under lease: ChangeLease) async throws(RBDError) -> ImageInfo {
         // The size may have changed before the command had the lease.
-        var info = try await info(name)
+        var info = try await images.info(name)
         let (old, parent) = (info.header.size, info.header.parent)
-        guard info.id == lease.id else { throw .contended(shown(name)) }
-        try refuseShrink(info, to: size, allowShrink)
+        guard info.id == lease.id else { throw .contended(images.shown(name)) }
+        try refuseShrink(info)
         if size < old {
-            try await copyUp(beyond: size, of: info, lease)
+            try await CloneFlattener(images).copyUpBeforeShrinking(to: size, of: info, lease)
             try await setSize(size, isShrinking: true, &info, lease)
         }
         do throws(RBDError) {
-            let silent = try await notifyOpeners(
-                of: info, for: lease, nil, undone: "image '\(shown(name))' was not resized")
+            let silent = try await images.notifyOpeners(
+                of: info, for: lease, nil, undone: "image '\(images.shown(name))' was not resized")
             // Growing needs no blocklisting, unless an earlier shrink died before it reached this step.
-            if size <= old || info.header.isShrinking { try await interrupt(silent, of: info, for: lease) }
+            if size <= old || info.header.isShrinking { try await images.interrupt(silent, of: info, for: lease) }
         } catch {
             if size < old {
                 info.header.parent = parent
                 try? await setSize(old, isShrinking: info.header.isShrinking, &info, lease)
-                _ = try? await notifyHeaderChanged(of: info)
+                _ = try? await images.notifyHeaderChanged(of: info)
             }
             throw error
         }
-        try await trim(info, lease, progress)
+        try await trim(info, lease)
         if size > old {
             try await setSize(size, isShrinking: false, &info, lease)
-            _ = try await notifyOpeners(
+            _ = try await images.notifyOpeners(
                 of: info, for: lease, nil,
-                undone: "image '\(shown(name))' has \(size) bytes now, but not all of its clients have seen that")
+                undone: "image '\(images.shown(name))' has \(size) bytes now, but not all of its clients have seen that")
         }
         return info
     }
@@ -96,31 +101,31 @@ extension Images {
                     ? .setOmap(entries: [KeyValue(ImageNaming.shrinking, Bytes("1"))])
                     : .removeOmap(keys: [ImageNaming.shrinking]),
             ] + (parent.map { [.setOmap(entries: [KeyValue(ImageNaming.parent, $0.encoded)])] } ?? [])
-        guard try await performGuarded(steps, on: ImageNaming.header(info.id), info.name) else {
-            throw .contended(shown(info.name))
+        guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name) else {
+            throw .contended(images.shown(info.name))
         }
         info.header.size = size
         info.header.parent = parent
     }
 
     /// Makes everything beyond the end read as zeros and frees it.
-    private func trim(_ info: ImageInfo, _ lease: ChangeLease, _ progress: Progress?) async throws(RBDError) {
+    private func trim(_ info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
         let (header, layout) = (info.header, info.header.layout)
         let end = header.size.rawValue
         let prefix = Array(header.objectPrefix.utf8)
-        let images = try await usingDataPool(header, info.name)
+        let dataImages = try await images.usingDataPool(header, info.name)
         // The end is within one object, or within some objects of a stripe set.
         let first = end / layout.setSize * layout.stripeCount
         for number in first..<first + layout.stripeCount {
             let inside = layout.bytes(of: number, before: end)
             guard inside > 0, inside < layout.objectSize else { continue }
-            try await keep(lease, info.name)
-            try await images.perform(
-                [.tryWhenFull] + (try await truncationSteps(info, at: inside)),
+            try await images.keep(lease, info.name)
+            try await dataImages.perform(
+                [.tryWhenFull] + (try await CloneFlattener(images).truncationSteps(info, at: inside)),
                 on: ImageNaming.dataObject(prefix: prefix, number: number),
                 info.name, in: SnapshotScope(context: header.context))
         }
-        try await images.removeDataObjects(
+        try await dataImages.removeDataObjects(
             prefix: header.objectPrefix, info.name, lease, progress, context: header.context
         ) { layout.bytes(of: $0, before: end) == 0 }
     }

@@ -1,35 +1,21 @@
 import Glibc
 import Protocol
 import RADOS
-import Storage
 import Wire
-
-/// Why a snapshot is kept although its schedule would prune it.
-public enum SnapshotNeed: String, CaseIterable, Sendable {
-    case isProtected, hasClones, isRead
-}
-
-extension ImageSnapshot {
-    /// The name of the scheduled snapshot for this time, in UTC: `auto-2026-12-22-1400`. A repeated run finds it by
-    /// this name.
-    package static func name(for scheduledTime: UInt64) -> Name {
-        var (clock, parts) = (time_t(clamping: scheduledTime), tm())
-        gmtime_r(&clock, &parts)
-        func digits(_ value: Int32) -> String { value < 10 ? "0\(value)" : "\(value)" }
-        let day = "\(parts.tm_year + 1900)-\(digits(parts.tm_mon + 1))-\(digits(parts.tm_mday))"
-        return Name("auto-\(day)-\(digits(parts.tm_hour))\(digits(parts.tm_min))")
-    }
-}
 
 /// Creates and prunes scheduled snapshots.
 ///
 /// The header records the scheduled time of each. Snapshots that users have created or renamed are never pruned.
-extension Images {
+struct ScheduledSnapshots: Sendable {
+    private let images: Images
+
+    init(_ images: Images) { self.images = images }
+
     /// Creates the snapshot of a run unless it exists, and prunes the schedule's snapshots that are neither retained
     /// nor needed.
     func snapshotOnSchedule(_ name: Name, _ run: ScheduledJob) async throws(RBDError) {
         let info: ImageInfo
-        do { info = try await self.info(name) } catch {
+        do { info = try await images.info(name) } catch {
             // The image was removed just now.
             if error.errno == Errno.noEntry { return }
             throw error
@@ -40,14 +26,14 @@ extension Images {
         var failure: RBDError?
         let same = info.header.snapshots.first { $0.name == own }
         // An earlier run failed to create the snapshot, and was interrupted while removing it.
-        if let same, same.isBeingRemoved { try await deleteSnapshot(same, info) }
+        if let same, same.isBeingRemoved { try await ImageSnapshots(images).deleteSnapshot(same, info) }
         // The snapshots of a copy come from the primary.
         if same?.isBeingRemoved ?? true, info.header.takesSnapshots {
-            do throws(RBDError) { try await makeSnapshot(own, of: name, by: run.mark) } catch {
+            do throws(RBDError) { try await ImageSnapshots(images).makeSnapshot(own, of: name, by: run.mark) } catch {
                 if error.errno == Errno.quota {
                     // The limit may be exactly what the schedule keeps. Then the oldest snapshot must go first.
                     try await prune(ofID: info.id, name, run, beforeNext: true)
-                    do throws(RBDError) { try await makeSnapshot(own, of: name, by: run.mark) } catch {
+                    do throws(RBDError) { try await ImageSnapshots(images).makeSnapshot(own, of: name, by: run.mark) } catch {
                         failure = error
                     }
                 } else if error.errno != Errno.exists {
@@ -62,7 +48,7 @@ extension Images {
     private func prune(
         ofID id: String, _ name: Name, _ run: ScheduledJob, beforeNext: Bool = false
     ) async throws(RBDError) {
-        guard let header = try await header(of: id, name) else { return }
+        guard let header = try await images.header(of: id, name) else { return }
         let info = ImageInfo(name: name, id: id, header: header)
         let expired = try await expiredSnapshots(
             of: info, run.keep, by: run.mark.scheduleTag, at: run.mark.scheduledTime, beforeNext: beforeNext)
@@ -70,12 +56,12 @@ extension Images {
         let needs = try await needs(of: expired, in: info)
         guard await run.isCurrent() else { return }
         for snapshot in expired where needs[snapshot.id] == nil {
-            do throws(RBDError) { try await deleteSnapshot(snapshot, info, evenIfCloned: false) } catch {
+            do throws(RBDError) { try await ImageSnapshots(images).deleteSnapshot(snapshot, info, evenIfCloned: false) } catch {
                 // Another command is changing the image. The next run tries again.
                 guard error.errno == Errno.busy else { throw error }
             }
         }
-        _ = try? await notifyHeaderChanged(of: info)
+        _ = try? await images.notifyHeaderChanged(of: info)
     }
 
     /// The image's scheduled snapshots that the retention policy no longer keeps, including those that are still
@@ -100,7 +86,7 @@ extension Images {
         of info: ImageInfo
     ) async throws(RBDError) -> [(snapshot: ImageSnapshot, mark: ScheduledMark)] {
         let prefix = ImageNaming.scheduledPrefix
-        let found = try await entries(of: ImageNaming.header(info.id), prefix: prefix, "image '\(shown(info.name))'") {
+        let found = try await images.entries(of: ImageNaming.header(info.id), prefix: prefix, "image '\(images.shown(info.name))'") {
             entry throws(WireError) in (entry.key, try ScheduledMark(entry.value))
         }
         let marks = Dictionary(found) { $1 }
@@ -113,20 +99,20 @@ extension Images {
     /// Removes the snapshots of schedules and services from an image that is being removed. Throws ENOTEMPTY if it
     /// still has snapshots then.
     func removeScheduledSnapshots(ofID id: String, _ name: Name) async throws(RBDError) {
-        guard let header = try await header(of: id, name) else { return }
+        guard let header = try await images.header(of: id, name) else { return }
         let info = ImageInfo(name: name, id: id, header: header)
         let scheduled = try await scheduledSnapshots(of: info).map(\.snapshot)
         for snapshot in scheduled + header.snapshots.filter({ $0.service != nil }) {
-            try await deleteSnapshot(snapshot, info, evenIfCloned: false)
+            try await ImageSnapshots(images).deleteSnapshot(snapshot, info, evenIfCloned: false)
         }
-        try await refuseSnapshots(of: info)
+        try await ImageRemover(images).refuseSnapshots(of: info)
     }
 
     /// Which of these snapshots are still needed, and why. The request that starts a removal checks again for clones.
-    package func needs(
+    func needs(
         of snapshots: [ImageSnapshot], in info: ImageInfo
     ) async throws(RBDError) -> [SnapID: SnapshotNeed] {
-        let cloned = Set(try await clones(of: info.id, info.name, at: nil).children.map(\.snap))
+        let cloned = Set(try await ImageClones(images).clones(of: info.id, info.name, at: nil).children.map(\.snap))
         let read = try await snapshotsBeingRead(of: info)
         var needs: [SnapID: SnapshotNeed] = [:]
         for snapshot in snapshots where !snapshot.isBeingRemoved {
@@ -144,17 +130,46 @@ extension Images {
     /// The snapshots that clients have open; nil if a reader does not report which one.
     private func snapshotsBeingRead(of info: ImageInfo) async throws(RBDError) -> Set<SnapID>? {
         // The header lists the clients that have the image itself open.
-        let openers = Set(try await openers(of: info).compactMap(\.watcher?.cookie))
-        let readers = try await watchers(of: info).filter { !openers.contains($0.cookie) }
+        let openers = Set(try await images.openers(of: info).compactMap(\.watcher?.cookie))
+        let readers = try await images.watchers(of: info).filter { !openers.contains($0.cookie) }
         guard !readers.isEmpty else { return [] }
-        let answers = try await statistics(ofID: info.id, info.name)
+        let answers = try await images.statistics(ofID: info.id, info.name)
         var read: Set<SnapID> = []
         for reader in readers {
-            guard let snapshot = answers[Opening(client: reader.client, cookie: reader.cookie)]?.snapshot else {
+            guard let snapshot = answers[Images.Opening(client: reader.client, cookie: reader.cookie)]?.snapshot else {
                 return nil
             }
             read.insert(snapshot)
         }
         return read
     }
+
+    func reasonsToKeepExpired(of name: Name, _ keep: Retention, by maker: Bytes) async throws(RBDError) -> [SnapshotNeed] {
+        let info: ImageInfo
+        do { info = try await images.info(name) } catch {
+            // The image was removed just now.
+            if error.errno == Errno.noEntry { return [] }
+            throw error
+        }
+        let expired = try await expiredSnapshots(of: info, keep, by: maker, at: UInt64(images.now().seconds))
+        return expired.isEmpty ? [] : Array(try await needs(of: expired, in: info).values)
+    }
 }
+
+/// Why a snapshot is kept although its schedule would prune it.
+public enum SnapshotNeed: String, CaseIterable, Sendable {
+    case isProtected, hasClones, isRead
+}
+
+extension ImageSnapshot {
+    /// The name of the scheduled snapshot for this time, in UTC: `auto-2026-12-22-1400`. A repeated run finds it by
+    /// this name.
+    package static func name(for scheduledTime: UInt64) -> Name {
+        var (clock, parts) = (time_t(clamping: scheduledTime), tm())
+        gmtime_r(&clock, &parts)
+        func digits(_ value: Int32) -> String { value < 10 ? "0\(value)" : "\(value)" }
+        let day = "\(parts.tm_year + 1900)-\(digits(parts.tm_mon + 1))-\(digits(parts.tm_mday))"
+        return Name("auto-\(day)-\(digits(parts.tm_hour))\(digits(parts.tm_min))")
+    }
+}
+

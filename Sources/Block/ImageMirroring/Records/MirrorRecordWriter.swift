@@ -1,0 +1,95 @@
+import Protocol
+import RADOS
+import RBD
+import Storage
+import Wire
+
+/// Replaces the mirror record of an image under its `ChangeLease`. When it returns, every writer has applied the new
+/// record or is blocklisted.
+struct MirrorRecordWriter: Sendable {
+    private let images: Images
+
+    init(_ images: Images) { self.images = images.acting(as: .mirror) }
+
+    /// Replaces the record in `info`; nil ends mirroring. See `MirroredImage.transition`.
+    func storeMirror(
+        _ next: ImageMirror?, of info: ImageInfo, excluding exclusion: MirroredImage.Exclusion = .nobody,
+        isWitnessed: Bool? = nil
+    ) async throws(RBDError) {
+        try await refuseOpeners(of: info, exclusion)
+        let lease = try await images.takeLease(on: info, pausing: true)
+        do throws(RBDError) {
+            try await storeMirror(next, of: info, exclusion, isWitnessed, lease)
+            try await images.end(lease, info.name)
+        } catch {
+            try? await images.end(lease, info.name)
+            throw error
+        }
+    }
+
+    private func storeMirror(
+        _ next: ImageMirror?, of seen: ImageInfo, _ exclusion: MirroredImage.Exclusion, _ isWitnessed: Bool?,
+        _ lease: ChangeLease
+    ) async throws(RBDError) {
+        guard let header = try await images.header(of: seen.id, seen.name) else { throw .notFound(images.shown(seen.name)) }
+        let before = (mirror: seen.header.mirror, features: header.features)
+        var features = header.features & ~(ImageFeature.mirrored | ImageFeature.witnessed)
+        if next != nil {
+            features |= ImageFeature.mirrored | (isWitnessed ?? header.isWitnessed ? ImageFeature.witnessed : 0)
+        }
+        func replace(_ old: ImageMirror?, with new: ImageMirror?, _ features: UInt64) async throws(RBDError) {
+            let steps: [ObjectOperation] = [
+                lease.guardStep, .compareOmap(key: ImageNaming.mirror, expected: old?.encoded),
+                .setOmap(entries: [KeyValue(ImageNaming.features, ImageNaming.number(features))]),
+                new.map { .setOmap(entries: [KeyValue(ImageNaming.mirror, $0.encoded)]) }
+                    ?? .removeOmap(keys: [ImageNaming.mirror, ImageNaming.mirrorOffset]),
+            ]
+            guard try await images.performGuarded(steps, on: seen.headerObject, seen.name) else {
+                throw .contended(images.shown(seen.name))
+            }
+        }
+        // Only jobs of the mirror open a copy. Theirs may wait for a site that is gone, and would never close it.
+        if before.mirror?.isCopy == true {
+            let jobs = try await images.openers(of: seen)
+            try await images.shutOut(jobs, of: seen, for: lease)
+            try await replace(before.mirror, with: next, features)
+            // Another job may have opened the image just now. It finds the new record before it writes.
+            return try await removeRecords(jobs, of: seen)
+        }
+        try await replace(before.mirror, with: next, features)
+        do throws(RBDError) {
+            // A Ceph client may have opened the image just now. It cannot follow the change.
+            if exclusion != .nobody { try await refuseOpeners(of: seen, .cephClients) }
+            let silent = try await images.notifyOpeners(of: seen, for: lease, nil, undone: "image '\(images.shown(seen.name))'")
+            let writers = silent.filter(\.mayHaveWritten)
+            if before.mirror == nil {
+                try await images.interrupt(writers, of: seen, for: lease)
+            } else {
+                try await images.shutOut(writers, of: seen, for: lease)
+            }
+        } catch {
+            // A gateway of an earlier release does not answer, and would write on.
+            if before.mirror == nil { try? await replace(next, with: nil, before.features) }
+            throw error
+        }
+    }
+
+    private func removeRecords(_ jobs: [Images.Opener], of info: ImageInfo) async throws(RBDError) {
+        guard !jobs.isEmpty else { return }
+        let steps: [ObjectOperation] = [.assertExists, .removeOmap(keys: jobs.map(\.key))]
+        _ = try await images.performGuarded(steps, on: info.headerObject, info.name)
+    }
+
+    /// Throws EBUSY, naming an excluded client that has the image open. Readers of snapshots do not count.
+    func refuseOpeners(of info: ImageInfo, _ exclusion: MirroredImage.Exclusion) async throws(RBDError) {
+        guard exclusion != .nobody else { return }
+        let watchers = try await images.openers(of: info).filter { exclusion == .everybody || $0.isOfCeph }.compactMap(
+            \.watcher)
+        guard let user = try await images.liveWatchers(watchers, ofHeader: info.id, info.name).first else { return }
+        let reason = exclusion == .cephClients ? ", and Ceph's clients cannot ask a witness" : ""
+        throw RBDError(
+            errno: Errno.busy,
+            "image '\(images.shown(info.name))' is in use by \(await images.describeWatchers([user], ofHeader: info.id, info.name))"
+                + "\(reason): close it there first")
+    }
+}

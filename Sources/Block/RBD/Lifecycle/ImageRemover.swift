@@ -1,0 +1,164 @@
+import Protocol
+import RADOS
+import Storage
+import Wire
+
+/// Removes images, and the remains of interrupted creations.
+///
+/// Each object is removed before the one that refers to it: data, header, name. So a repeated command finds whatever a
+/// crash has left.
+struct ImageRemover: Sendable {
+    private let images: Images
+
+    init(_ images: Images) { self.images = images }
+
+    /// Removes an image and all its data, with the snapshots that schedules have taken.
+    ///
+    /// 1. The header is marked as being removed, in a request that also checks that no client watches it. A client that
+    ///    opens an image checks that there is no mark, in the request that creates its watch. So one of the two fails,
+    ///    and an image in use never has the mark.
+    /// 2. The data objects that exist are removed.
+    /// 3. The header is removed, which contains what step 2 needs.
+    /// 4. The entries of the directory and then `rbd_id.NAME` are removed, if they still belong to this id.
+    ///
+    /// A crash leaves an image that cannot be opened. The repeated command goes through the same steps, and skips what
+    /// is already done.
+    func remove(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
+        try ImageSpec.checkName(name)
+        let listed = try await ImageNames(images).listedID(name)
+        guard let claim = try await images.claim(name) else {
+            if let listed, try await ImageNames(images).removeFromDirectory(name, listed) { return }
+            throw .notFound(images.shown(name))
+        }
+        try await removeContent(of: claim, name, progress)
+        try await removeNames(of: claim, name)
+        progress?(1, 1)
+    }
+
+    /// Steps 1 to 3. If `confirm` throws after the first, the image is left as it was.
+    func removeContent(
+        of claim: Images.Claim, _ name: Name, _ progress: Progress?, confirm: () async throws(RBDError) -> Void = {}
+    ) async throws(RBDError) {
+        if let header = try await images.header(of: claim.id, name) {
+            let info = ImageInfo(name: name, id: claim.id, header: header)
+            let operation: ImagePolicy.Operation =
+                claim.isCreating ? .removeIncomplete : header.isBeingRemoved ? .resumeRemoval : .remove
+            try await images.require(operation, on: images.leavingRemovedGroup(info))
+            // The snapshots of an incomplete image were never visible.
+            if !claim.isCreating { try await refuseSnapshots(of: info, exceptScheduled: true) }
+            if !claim.isCreating { try await images.settleClients(of: info) }
+            try await markAsRemoving(claim.id, name, ImageNaming.number(header.snapshotSequence))
+            do throws(RBDError) {
+                // A snapshot may have been cloned or protected before the mark.
+                if !claim.isCreating, !header.snapshots.isEmpty {
+                    try await refuseSnapshots(of: info, exceptScheduled: true)
+                }
+                if !header.isBeingRemoved { try await confirm() }
+            } catch {
+                let unmark: [ObjectOperation] = [.assertExists, .removeOmap(keys: [ImageNaming.removing])]
+                if [Errno.busy, Errno.notEmpty].contains(error.errno) {
+                    _ = try await images.performGuarded(unmark, on: ImageNaming.header(claim.id), name)
+                }
+                throw error
+            }
+            if !claim.isCreating { try await ImageNames(images).refuseRenamed(claim.id, name, ImageNaming.removing) }
+            if claim.isCreating {
+                try await images.releaseSnapshotIDs(header.snapshots, of: header, name)
+            } else if !header.snapshots.isEmpty {
+                try await ScheduledSnapshots(images).removeScheduledSnapshots(ofID: claim.id, name)
+            }
+            try await images.removeData(of: header, name, progress)
+            try await images.clearFormerNames(of: claim.id, name)
+            try await removeHeader(claim.id, name)
+        }
+    }
+
+    /// Step 4.
+    private func removeNames(of claim: Images.Claim, _ name: Name) async throws(RBDError) {
+        _ = try await ImageNames(images).removeFromDirectory(name, claim.id)
+        _ = try await images.performGuarded(
+            [.compareOmap(key: ImageNaming.claimedID, expected: Bytes(claim.id)), .remove],
+            on: ImageNaming.idObject(name), name)
+    }
+
+    /// Step 1.
+    private func markAsRemoving(_ id: String, _ name: Name, _ sequence: Bytes) async throws(RBDError) {
+        let steps: [ObjectOperation] = [
+            .tryWhenFull, .assertExists, .assertUnwatched, .compareOmap(key: ImageNaming.group, expected: nil),
+            .compareOmap(key: ImageNaming.snapshotSequence, expected: sequence),
+            .setOmap(entries: [KeyValue(ImageNaming.removing, Bytes("1"))]),
+        ]
+        for _ in 0..<ImageLimits.attempts {
+            do {
+                try await images.pool.perform(steps, on: ImageNaming.header(id))
+                return
+            } catch {
+                // Another removal is further ahead.
+                if error.isAnswer, error.errno == Errno.noEntry { return }
+                // The image was snapshotted in the meantime.
+                if error.isAnswer, error.errno == Errno.canceled { throw .contended(images.shown(name)) }
+                guard error.isAnswer, error.errno == Errno.busy else { throw RBDError(error, images.shown(name)) }
+            }
+            // The watcher may have gone in the meantime.
+            try await images.refuseWatchers(id, name)
+        }
+        throw .contended(images.shown(name))
+    }
+
+    /// Throws ENOTEMPTY while an image has snapshots, and names the clones that need them. With `exceptScheduled`,
+    /// the snapshots of schedules and services are allowed unless they have clones or protection.
+    func refuseSnapshots(of info: ImageInfo, exceptScheduled: Bool = false) async throws(RBDError) {
+        guard !info.header.snapshots.isEmpty else { return }
+        try await ImageSnapshots(images).removeUnusedHiddenSnapshots(info.id, info.name)
+        try await ImageSnapshots(images).removeStaleCopySnapshots(of: info)
+        guard let header = try await images.header(of: info.id, info.name) else { return }
+        var left = header.snapshots
+        if exceptScheduled {
+            let scheduled = try await ScheduledSnapshots(images).scheduledSnapshots(of: ImageInfo(name: info.name, id: info.id, header: header))
+            let cloned = Set(try await ImageClones(images).clones(of: info.id, info.name, at: nil).children.map(\.snap))
+            let free = Set(scheduled.map(\.snapshot).filter { !$0.isProtected }.map(\.id)).subtracting(cloned)
+            left.removeAll { free.contains($0.id) || $0.service != nil && !cloned.contains($0.id) }
+        }
+        guard !left.isEmpty else { return }
+        // A client that is copying the image will finish soon, so report the image as busy.
+        if left.contains(where: \.isOfCopy) { try await images.refuseWatchers(info.id, info.name) }
+        let children = try await images.children(of: info)
+        guard children.isEmpty else {
+            throw RBDError(
+                errno: Errno.notEmpty,
+                "image '\(images.shown(info.name))' has snapshots with clones: remove or flatten \(await ImageClones(images).describeClones(children)) first"
+            )
+        }
+        let advice =
+            left.allSatisfy(\.isOfGroup)
+            ? "'group snap rm', which also removes those of the group's other images. 'trash mv' keeps them"
+            : "'snap purge'"
+        throw RBDError(
+            errno: Errno.notEmpty,
+            "image '\(images.shown(info.name))' has \(left.count) snapshots: remove them first with \(advice)")
+    }
+
+    /// Removes an image that was never complete, and its name if that still refers to it.
+    func removeUnfinished(_ id: String, _ name: Name) async throws(RBDError) {
+        try await removeIncompleteContent(of: id, name)
+        _ = try await ImageNames(images).removeFromDirectory(name, id)
+        _ = try await images.performGuarded(
+            [.compareOmap(key: ImageNaming.claimedID, expected: Bytes(id)), .remove], on: ImageNaming.idObject(name),
+            name)
+    }
+
+    /// Removes the header of an image that was never complete. First removes everything that only the header refers to.
+    func removeIncompleteContent(of id: String, _ name: Name) async throws(RBDError) {
+        guard let header = try await images.header(of: id, name) else { return }
+        try await images.releaseSnapshotIDs(header.snapshots, of: header, name)
+        try await images.removeData(of: header, name, nil)
+        try await removeHeader(id, name)
+    }
+
+    /// Removes the header of an image that cannot be opened any more. Before that, it is removed from its parents'
+    /// lists of children.
+    func removeHeader(_ id: String, _ name: Name) async throws(RBDError) {
+        for parent in try await images.header(of: id, name)?.parents ?? [] { try await ImageClones(images).detachFromParent(parent, id, name) }
+        try await images.removeObject(ImageNaming.header(id), name)
+    }
+}

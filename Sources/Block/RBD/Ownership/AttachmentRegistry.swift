@@ -1,0 +1,207 @@
+import Protocol
+import RADOS
+import Storage
+import Wire
+
+/// Maintains the attachments of images: the list of those who may write. An image that requires attachments refuses the
+/// writes of all other clients. Commands such as `resize` and `rollBack` need none.
+struct AttachmentRegistry: Sendable {
+    private let images: Images
+
+    init(_ images: Images) { self.images = images }
+
+    /// The attachments of an image, and whether it requires them.
+    func attachments(of name: Name) async throws(RBDError) -> (all: [ImageAttachment], areRequired: Bool) {
+        let attachments = try await images.leading(to: name).info.header.attachments
+        return (attachments.all, attachments.areRequired)
+    }
+
+    /// Sets whether only clients with an attachment may write.
+    func requireAttachments(_ areRequired: Bool, of name: Name) async throws(RBDError) {
+        let seen = try await images.leading(to: name).info
+        guard seen.header.attachments.areRequired != areRequired else { return }
+        if let reason = await images.pool.level.refusal(of: .attachments) { throw RBDError(errno: Errno.notSupported, reason) }
+        try await images.settleClients(of: seen)
+        let lease = try await images.takeLease(on: seen)
+        do throws(RBDError) {
+            guard let header = try await images.header(of: seen.id, name) else { throw .notFound(images.shown(name)) }
+            try await store(areRequired, in: ImageInfo(name: name, id: seen.id, header: header), lease)
+            try await images.end(lease, name)
+        } catch {
+            try? await images.end(lease, name)
+            throw error
+        }
+    }
+
+    private func store(_ areRequired: Bool, in info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
+        var attachments = info.header.attachments
+        guard attachments.areRequired != areRequired else { return }
+        guard attachments.all.isEmpty else {
+            throw RBDError(errno: Errno.busy, "image '\(images.shown(info.name))' has attachments: remove them first")
+        }
+        let writers = try await images.openers(of: info).filter(\.mayHaveWritten)
+        if let writer = try await images.liveWatchers(writers.compactMap(\.watcher), ofHeader: info.id, info.name).first {
+            let user = await images.describeWatchers([writer], ofHeader: info.id, info.name)
+            throw RBDError(
+                errno: Errno.busy,
+                "image '\(images.shown(info.name))' is in use by \(user): close it there first")
+        }
+        try await fence(writers, of: info, by: lease.client)
+        attachments.areRequired = areRequired
+        let steps: [ObjectOperation] = [
+            lease.guardStep, .compareOmap(key: ImageNaming.owner, expected: info.header.owner?.encoded),
+            .compareOmap(key: ImageNaming.attachments, expected: info.header.attachments.stored),
+            .removeOmap(keys: [ImageNaming.owner, ImageNaming.pausedOwner, ImageNaming.attachments]),
+            .setOmap(entries: attachments.headerEntries(features: info.header.features)),
+        ]
+        guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name) else {
+            throw .contended(images.shown(info.name))
+        }
+        // A client may have joined those that share the image meanwhile.
+        try await endWrites(under: nil, to: info)
+    }
+
+    // MARK: Adding
+
+    /// Adds an attachment, or returns the one that the holder has.
+    func addAttachment(
+        for holder: Name, isReadOnly: Bool = false, to name: Name
+    ) async throws(RBDError) -> ImageAttachment {
+        guard (1...OwnershipLimits.maxHolderBytes).contains(holder.utf8.count) else {
+            throw .invalid("the name of a holder has 1 to \(OwnershipLimits.maxHolderBytes) bytes: give another one")
+        }
+        for _ in 0..<ImageLimits.attempts {
+            let (active, info) = try await images.leading(to: name)
+            var attachments = info.header.attachments
+            guard attachments.areRequired else {
+                try await requireAttachments(true, of: name)
+                continue
+            }
+            if let known = attachments.all.first(where: { $0.holder == holder }) {
+                try refuseOther(than: known, isReadOnly: isReadOnly, of: name)
+                return known
+            }
+            guard attachments.all.count < OwnershipLimits.maxAttachments else {
+                throw RBDError(
+                    errno: Errno.quota,
+                    "image '\(images.shown(name))' has \(attachments.all.count) attachments, which is the limit: remove some")
+            }
+            let added = attachments.add(holder, isReadOnly: isReadOnly)
+            if info.header.hasExclusiveLock { try refuseSeveralWriters(among: attachments.all, of: name) }
+            if try await AttachmentRegistry(active).replaceAttachments(of: info, by: attachments) { return added }
+        }
+        throw .contended(images.shown(name))
+    }
+
+    private func refuseOther(than known: ImageAttachment, isReadOnly: Bool, of name: Name) throws(RBDError) {
+        let place = "attachment \(known.number) of image '\(images.shown(name))'"
+        guard !known.isBeingRemoved else {
+            throw RBDError(errno: Errno.busy, "\(place) is being removed: repeat 'rbd attachment rm' first")
+        }
+        guard known.isReadOnly == isReadOnly else {
+            throw RBDError(
+                errno: Errno.exists,
+                "'\(ImageSpec.shown(known.holder))' has \(place), which is \(known.isReadOnly ? "read-only" : "writable"): "
+                    + "remove it first")
+        }
+    }
+
+    func refuseSeveralWriters(among attachments: [ImageAttachment], of name: Name) throws(RBDError) {
+        let writers = attachments.filter { !$0.isReadOnly }
+        guard writers.count > 1 else { return }
+        try refuseOther(than: writers[0], isReadOnly: false, of: name)
+        throw RBDError(
+            errno: Errno.busy,
+            "'\(ImageSpec.shown(writers[0].holder))' may write to image '\(images.shown(name))', and exclusive-lock allows one "
+                + "writer: remove attachment \(writers[0].number) first")
+    }
+
+    /// False if the header has changed.
+    private func replaceAttachments(
+        of info: ImageInfo, by attachments: ImageAttachments, and more: [ObjectOperation] = []
+    ) async throws(RBDError) -> Bool {
+        let steps: [ObjectOperation] = [
+            .assertExists, .compareOmap(key: ImageNaming.attachments, expected: info.header.attachments.stored),
+            .compareOmap(key: ImageNaming.features, expected: ImageNaming.number(info.header.features)),
+            .compareOmap(key: ImageNaming.move, expected: info.header.move?.encoded),
+            .setOmap(entries: attachments.headerEntries(features: info.header.features)),
+        ]
+        return try await images.performGuarded(more + steps, on: ImageNaming.header(info.id), info.name)
+    }
+
+    // MARK: Removing
+
+    /// Removes an attachment.
+    ///
+    /// 1. The attachment is marked, so that no client can take the image over with it.
+    /// 2. Its sessions confirm that their writes have ended, or are blocklisted.
+    /// 3. The attachment is removed, which makes room for another writer.
+    func removeAttachment(_ number: UInt64, of name: Name) async throws(RBDError) {
+        for _ in 0..<ImageLimits.attempts {
+            let (active, info) = try await images.leading(to: name)
+            var attachments = info.header.attachments
+            guard number > 0, number <= attachments.lastNumber else {
+                throw RBDError(
+                    errno: Errno.noEntry, "image '\(images.shown(name))' has no attachment \(number): see 'rbd attachment ls'")
+            }
+            guard let attachment = attachments[number] else { return }
+            guard attachment.isBeingRemoved else {
+                attachments.beginRemoval(of: number)
+                _ = try await AttachmentRegistry(active).replaceAttachments(of: info, by: attachments)
+                continue
+            }
+            if !attachment.isReadOnly { try await AttachmentRegistry(active).endWrites(under: number, to: info) }
+            attachments.remove(number)
+            let owner = try await active.header(of: info.id, info.name)?.owner
+            let release: [ObjectOperation] = [
+                .compareOmap(key: ImageNaming.owner, expected: owner?.encoded), .removeOmap(keys: [ImageNaming.owner]),
+            ]
+            let isOwner = owner?.seat == Seat.attachment(number)
+            if try await AttachmentRegistry(active).replaceAttachments(of: info, by: attachments, and: isOwner ? release : []) { return }
+        }
+        throw .contended(images.shown(name))
+    }
+
+    /// Ends the writes of the sessions with this attachment, or with none, which the header no longer allows.
+    private func endWrites(under attachment: UInt64?, to info: ImageInfo) async throws(RBDError) {
+        var confirmed: Set<Bytes> = []
+        var left: [Images.Opener] = []
+        for _ in 0..<ImageLimits.fencingNotices {
+            confirmed.formUnion(try await images.notifyHeaderChanged(of: info).aware)
+            left = try await images.openers(of: info).filter {
+                $0.mayHaveWritten && $0.record.attachment == attachment && !confirmed.contains($0.key)
+            }
+            guard left.contains(where: { $0.watcher != nil }) else { break }
+            await images.pause(.milliseconds(ImageLimits.noticePauseMilliseconds))
+        }
+        let client: UInt64
+        do { client = try await images.pool.client() } catch { throw RBDError(error, images.shown(info.name)) }
+        try await fence(left, of: info, by: client)
+    }
+
+    /// Blocklists sessions, and waits until every PG with data of the image refuses their requests.
+    private func fence(_ sessions: [Images.Opener], of info: ImageInfo, by client: UInt64) async throws(RBDError) {
+        guard !sessions.isEmpty else { return }
+        for session in sessions { try await images.shutOut(session.client, by: client, info.name) }
+        let (data, prefix) = (try await images.usingDataPool(info.header, info.name), Bytes(info.header.objectPrefix))
+        try await data.forEachPart(info.name, nil) { part throws(RBDError) in
+            do throws(RADOSError) {
+                _ = try await data.pool.list(from: ListingPosition(part.lowerBound), prefix: prefix)
+            } catch {
+                throw RBDError(error, images.shown(info.name))
+            }
+        }
+        let forget: [ObjectOperation] = [.assertExists, .removeOmap(keys: sessions.map(\.key))]
+        _ = try await images.performGuarded(forget, on: ImageNaming.header(info.id), info.name)
+    }
+}
+
+
+extension ImageAttachments {
+    /// The entries of a header with these attachments, and otherwise these features.
+    func headerEntries(features: UInt64) -> [KeyValue] {
+        let bits = features & ~ImageFeature.attached | (areRequired ? ImageFeature.attached : 0)
+        return [KeyValue(ImageNaming.features, ImageNaming.number(bits))]
+            + (stored.map { [KeyValue(ImageNaming.attachments, $0)] } ?? [])
+    }
+}

@@ -1,0 +1,72 @@
+import Protocol
+import RADOS
+import Wire
+
+/// Checks for commands that need an image to be unused.
+extension Images {
+    /// Takes an image out of its group if that group no longer exists. Returns the updated image.
+    func leavingRemovedGroup(_ info: ImageInfo) async throws(RBDError) -> ImageInfo {
+        var info = info
+        if info.header.isInGroup, try await ImageGroups(self, pool: poolID).detachFromRemovedGroup(info) {
+            info.header.isInGroup = false
+        }
+        return info
+    }
+
+    /// Settles who uses an image, for a command that needs it to be unused. Dead clients are dropped. A client that has just
+    /// lost its connection, as happens when its gateway restarts, gets time to reconnect.
+    package func settleClients(of info: ImageInfo) async throws(RBDError) {
+        try await dropDeadClients(of: info)
+        if info.header.mirror != nil { _ = await endRounds(among: try await watchers(of: info)) }
+        for _ in 0..<2 * ImageLimits.returnSeconds {
+            guard let owner = try await header(of: info.id, info.name)?.owner, owner.leftAt != 0,
+                UInt64(now().seconds) < owner.leftAt + ImageLimits.returnSeconds, try await watchers(of: info).isEmpty
+            else { return }
+            await pause(.milliseconds(500))
+        }
+    }
+
+    /// Blocklists the sessions with which another site copies an image, and returns the other watchers. That site
+    /// continues later where it has stopped.
+    private func endRounds(among watchers: [Watcher]) async -> [Watcher] {
+        var others: [Watcher] = []
+        for watcher in watchers {
+            let isOfPeer = watcher.name.hasPrefix(SiteConnections.clientKind + "@")
+            if isOfPeer, (try? await pool.blocklist(watcher.client, seconds: ImageLimits.endedExclusionSeconds)) != nil
+            {
+                continue
+            }
+            others.append(watcher)
+        }
+        return others
+    }
+
+    /// Performs steps on an image's header, in a request that also checks that no client watches it. Throws EBUSY,
+    /// naming the watchers. The watch `own` does not count.
+    func performUnwatched(
+        _ steps: [ObjectOperation], _ info: ImageInfo, but own: UInt64? = nil
+    ) async throws(RBDError) {
+        for _ in 0..<ImageLimits.attempts {
+            do throws(RBDError) {
+                if try await performGuarded(steps, on: ImageNaming.header(info.id), info.name) { return }
+                break
+            } catch { guard error.errno == Errno.busy else { throw error } }
+            // The watcher may have gone in the meantime.
+            try await refuseWatchers(info.id, info.name, but: own)
+        }
+        throw .contended(shown(info.name))
+    }
+
+    func refuseWatchers(_ id: String, _ name: Name, but own: UInt64? = nil) async throws(RBDError) {
+        let all = try await watchers(ofHeader: id, name).filter { $0.cookie != own }
+        let watchers = try await liveWatchers(await endRounds(among: all), ofHeader: id, name)
+        guard !watchers.isEmpty else { return }
+        let names = await describeWatchers(Array(watchers.prefix(4)), ofHeader: id, name)
+        let more = watchers.count > 4 ? " and \(watchers.count - 4) more" : ""
+        throw RBDError(
+            errno: Errno.busy,
+            "image '\(shown(name))' is in use by \(names)\(more): close it there, or wait "
+                + "\(ImageLimits.watchTimeoutMilliseconds / 1000) seconds if the client has crashed. 'rbd disconnect' "
+                + "drops a client of a gateway")
+    }
+}

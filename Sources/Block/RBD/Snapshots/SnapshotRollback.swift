@@ -1,0 +1,103 @@
+import Protocol
+import RADOS
+import Storage
+import Wire
+
+/// One rollback of an image to a snapshot.
+///
+/// It alone sets and clears the header's rollback mark, which prevents all opens. After a crash the mark stays, until a
+/// repeated rollback completes.
+struct SnapshotRollback: Sendable {
+    private let images: Images
+    private let name: Name
+    private let snapshotName: Name
+    private let progress: Progress?
+
+    init(of name: Name, in images: Images, to snapshotName: Name, progress: Progress?) {
+        (self.images, self.name, self.snapshotName, self.progress) = (images, name, snapshotName, progress)
+    }
+
+    /// Restores an image to its state at a snapshot, including its size, and returns the sizes before and after.
+    func run() async throws(RBDError) -> (before: ByteCount, after: ByteCount) {
+        let seen = try await images.info(name)
+        _ = try images.find(snapshotName, seen)
+        try await images.settleClients(of: seen)
+        let lease = try await images.takeLease(on: seen)
+        do throws(RBDError) {
+            let info = try await images.info(name)
+            guard info.id == seen.id else { throw .contended(images.shown(name)) }
+            let snapshot = try images.find(snapshotName, info)
+            try await beginRollback(to: snapshot, info, lease)
+            // The image cannot be opened now.
+            try await images.shutOut(try await images.openers(of: info), of: info, for: lease)
+            try await rollObjectsBack(to: snapshot, info, lease)
+            let steps: [ObjectOperation] = [
+                lease.guardStep, .removeOmap(keys: [ImageNaming.rollingBack]),
+                .removeOmapRange(from: ImageNaming.openerPrefix, to: ImageNaming.openerEnd),
+            ]
+            guard try await images.performGuarded(steps + lease.endSteps, on: ImageNaming.header(info.id), name) else {
+                throw .contended(images.shown(name))
+            }
+            try await ImageClones(images).detachFromParent(info.header.parents, info.id, name)
+            try await images.requireWithVote(.write, on: info)
+            progress?(1, 1)
+            return (info.header.size, snapshot.size)
+        } catch {
+            try? await images.end(lease, name)
+            throw error
+        }
+    }
+
+    /// Sets the mark, in a request that also checks that only this command watches the image. A client that opens an
+    /// image checks that there is no mark, in the request that creates its watch. So an image in use never has the
+    /// mark.
+    private func beginRollback(
+        to snapshot: ImageSnapshot, _ info: ImageInfo, _ lease: ChangeLease
+    ) async throws(RBDError) {
+        guard !snapshot.isBeingRemoved else {
+            throw RBDError(
+                errno: Errno.noEntry,
+                "snapshot '\(images.shown(info.name))@\(ImageSpec.shown(snapshot.name))' is being removed: repeat the removal")
+        }
+        let before = info.header.rollingBack.map { ImageNaming.number($0.rawValue) }
+        let steps: [ObjectOperation] =
+            [
+                .assertExists, lease.guardStep, .compareOmap(key: ImageNaming.removing, expected: nil),
+                .compareOmap(key: ImageNaming.rollingBack, expected: before),
+                .compareOmap(key: ImageNaming.snapshotKey(snapshot.id), expected: snapshot.encoded),
+                .unwatch(cookie: lease.cookie), .assertUnwatched,
+                .setOmap(entries: [
+                    KeyValue(ImageNaming.rollingBack, ImageNaming.number(snapshot.id.rawValue)),
+                    // The mark is removed at the end. This value remains, for clients that had the image open before
+                    // and come back only then.
+                    KeyValue(ImageNaming.lastRollback, ImageNaming.number(lease.cookie)),
+                    KeyValue(ImageNaming.size, ImageNaming.number(snapshot.size.rawValue)),
+                ]),
+                // A device that is away has cached the content from before, so the rollback displaces it.
+                .removeOmap(
+                    keys: [ImageNaming.flattened, ImageNaming.lastDevice]
+                        + (snapshot.parent == nil ? [ImageNaming.parent] : [])),
+                lease.watchStep,
+            ] + (snapshot.parent.map { [.setOmap(entries: [KeyValue(ImageNaming.parent, $0.encoded)])] } ?? [])
+        try await images.performUnwatched(steps, info, but: lease.cookie)
+    }
+
+    private func rollObjectsBack(
+        to snapshot: ImageSnapshot, _ info: ImageInfo, _ lease: ChangeLease
+    ) async throws(RBDError) {
+        let scope = SnapshotScope(context: info.header.context)
+        let prefix = info.header.objectPrefix
+        let dataImages = try await images.usingDataPool(info.header, name)
+        try await dataImages.forEachPart(name, progress) { part throws(RBDError) in
+            // Roll back existing objects first, because the objects that the rollback creates already have the
+            // snapshot's state.
+            for snap in [SnapID.head, snapshot.id] {
+                try await dataImages.forEachObject(
+                    prefix: prefix, in: part, name, lease, at: snap
+                ) { object throws(RBDError) in
+                    try await dataImages.perform([.rollback(to: snapshot.id)], on: object, name, in: scope)
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,82 @@
+import Protocol
+import RADOS
+import Wire
+
+/// Gives a copy or an export a temporary snapshot to read from, and removes it afterwards, even after cancellation.
+struct ConsistentView: Sendable {
+    private let images: Images
+
+    init(_ images: Images) { self.images = images }
+
+    /// Calls `body` with the name of a temporary snapshot, or with nil if none can be taken.
+    func read<Result>(
+        _ name: Name, in radosPool: RADOSPool, report: (String) -> Void, _ body: (Name?) async throws -> Result
+    ) async throws -> Result {
+        let info = try await images.info(name)
+        // Only the mirror writes to such an image, and a copy is consistent only in its base.
+        if let mirror = info.header.mirror, mirror.role != .primary {
+            return try await body(mirror.isCopy ? mirror.base : nil)
+        }
+        let watch: ObjectWatch
+        do { watch = try await radosPool.watch(info.headerObject) { $0.nonOwnerReply } } catch {
+            guard mayCopyWithoutSnapshot(error.errno) else { throw RBDError(error, images.shown(name)) }
+            try await warnOfWriters(report, info, error.description)
+            return try await body(nil)
+        }
+        do {
+            let result = try await withSnapshot(info, watch, report, body)
+            await watch.close()
+            return result
+        } catch {
+            await watch.close()
+            throw error
+        }
+    }
+
+    private func withSnapshot<Result>(
+        _ info: ImageInfo, _ watch: ObjectWatch, _ report: (String) -> Void, _ body: (Name?) async throws -> Result
+    ) async throws -> Result {
+        let name = ImageSnapshot.nameOfCopy(watch.cookie)
+        do throws(RBDError) {
+            try await ImageSnapshots(images).removeStaleCopySnapshots(of: info)
+            try await ImageSnapshots(images).makeSnapshot(name, of: info.name)
+        } catch {
+            guard mayCopyWithoutSnapshot(error.errno) else { throw error }
+            try await warnOfWriters(report, info, error.description)
+            return try await body(nil)
+        }
+        // This also runs when this task was cancelled.
+        let cleanUp: @Sendable () async -> Void = {
+            guard let header = try? await images.header(of: info.id, info.name),
+                let made = header.snapshots.first(where: { $0.name == name })
+            else { return }
+            try? await images.removeSnapshot(made, of: ImageInfo(name: info.name, id: info.id, header: header))
+        }
+        do {
+            let result = try await body(name)
+            await Task { await cleanUp() }.value
+            return result
+        } catch {
+            await Task { await cleanUp() }.value
+            throw error
+        }
+    }
+
+    /// A client that may not make snapshots can still read. The same applies when there is no space for them, or when
+    /// another client prevents them.
+    private func mayCopyWithoutSnapshot(_ errno: Int32) -> Bool {
+        [
+            Errno.notPermitted, Errno.accessDenied, Errno.noSpace, Errno.quota, Errno.busy, Errno.timedOut,
+            Errno.notSupported,
+        ].contains(errno)
+    }
+
+    private func warnOfWriters(_ report: (String) -> Void, _ info: ImageInfo, _ why: String) async throws(RBDError) {
+        let users = try await images.openers(of: info).compactMap(\.watcher)
+        guard let user = users.first else { return }
+        report(
+            "image '\(images.shown(info.name))' is copied while "
+                + "\(await images.describeWatchers([user], ofHeader: info.id, info.name)) may write to it, so the copy may "
+                + "be inconsistent: no snapshot could be made for it (\(why))")
+    }
+}

@@ -1,0 +1,202 @@
+import Protocol
+import RADOS
+import Storage
+import Wire
+
+/// The trash of a pool: images without a name, which can be restored or permanently removed by their ids.
+///
+/// `rbd_trash` has an entry for each. While an image is moved there, its header has a mark, so that it cannot be
+/// opened. `ImageNames` removes and restores its name. Every operation completes when it is repeated after a crash.
+struct ImageTrash: Sendable {
+    private let images: Images
+
+    init(_ images: Images) { self.images = images }
+
+    /// Moves an image to the trash, where it must not be removed before `keptUntil` unless this is forced.
+    ///
+    /// 1. The header gets the mark, in a request that checks that no client watches it.
+    /// 2. The trash gets its entry.
+    /// 3. The image is removed from the directory: from here on, it is in the trash. Then `rbd_id.NAME` is removed.
+    ///
+    /// The command has the image's `ChangeLease` during this. Repeated after a crash, it completes.
+    func moveToTrash(_ name: Name, keptUntil: Timestamp) async throws(RBDError) {
+        let info = try await images.info(name)
+        try await images.require(.moveToTrash, on: images.leavingRemovedGroup(info))
+        try await images.settleClients(of: info)
+        // An OSD of an earlier version creates no object when it is full. Then nothing has changed yet.
+        try await images.perform([.create(exclusive: false)], on: ImageNaming.trash, name)
+        let lease = try await images.takeLease(on: info)
+        do throws(RBDError) {
+            try await moveToTrash(info, keptUntil: keptUntil, lease)
+            try await images.end(lease, name)
+        } catch {
+            try? await images.end(lease, name)
+            throw error
+        }
+    }
+
+    private func moveToTrash(
+        _ info: ImageInfo, keptUntil: Timestamp, _ lease: ChangeLease
+    ) async throws(RBDError) {
+        let name = info.name
+        try await markTrashed(info, lease)
+        try await ImageNames(images).refuseRenamed(info.id, name, ImageNaming.trashed)
+        try await ImageNames(images).markName(name, of: info.id)
+        let entry = TrashEntry(name: name, deleted: images.now(), keptUntil: keptUntil)
+        try await images.perform(
+            [
+                .create(exclusive: false),
+                .setOmap(entries: [KeyValue(ImageNaming.idKey(info.id), entry.encoded)]),
+            ], on: ImageNaming.trash, name)
+        try await images.keep(lease, name)
+        let steps: [ObjectOperation] = [
+            .compareOmap(key: ImageNaming.idKey(info.id), expected: ImageNaming.string(name)),
+            .removeOmap(keys: [ImageNaming.nameKey(name), ImageNaming.idKey(info.id)]),
+        ]
+        guard try await images.performGuarded(steps, on: ImageNaming.directory, name) else { throw .contended(images.shown(name)) }
+        try await images.removeName(name, of: info.id)
+    }
+
+    private func markTrashed(_ info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
+        let steps: [ObjectOperation] = [
+            .assertExists, lease.guardStep, .compareOmap(key: ImageNaming.removing, expected: nil),
+            .compareOmap(key: ImageNaming.group, expected: nil), .compareOmap(key: ImageNaming.move, expected: nil),
+            .unwatch(cookie: lease.cookie), .assertUnwatched,
+            .setOmap(entries: [KeyValue(ImageNaming.trashed, Bytes("1"))]), lease.watchStep,
+        ]
+        try await images.performUnwatched(steps, info, but: lease.cookie)
+    }
+
+    /// The images in the trash, by id.
+    func trash() async throws(RBDError) -> [(id: String, entry: TrashEntry)] {
+        let prefix = ImageNaming.idKey("")
+        return try await images.entries(of: ImageNaming.trash, prefix: prefix, "the trash") { entry throws(WireError) in
+            (String(entry.key[prefix.count..<entry.key.count]), try TrashEntry(decoding: entry.value))
+        }
+    }
+
+    /// The entry of an image in the trash.
+    func trashEntry(_ id: String) async throws(RBDError) -> TrashEntry {
+        guard let found = try await trash().first(where: { $0.id == id }) else {
+            throw RBDError(
+                errno: Errno.noEntry,
+                "the trash of pool '\(images.pool.name)' has no image with the id '\(ImageSpec.shown(id))': see 'trash ls'")
+        }
+        return found.entry
+    }
+
+    /// Restores an image from the trash, with its old name or another one.
+    func restore(_ id: String, as other: Name? = nil) async throws(RBDError) {
+        let entry = try await trashEntry(id)
+        let name = other ?? entry.name
+        try ImageSpec.checkName(name)
+        guard !entry.isBeingRemoved, let header = try await images.header(of: id, name), !header.isBeingRemoved else {
+            throw RBDError(
+                errno: Errno.noEntry, "image '\(images.shown(name))' was being removed from the trash: repeat the removal")
+        }
+        let info = ImageInfo(name: name, id: id, header: header)
+        let lease = try await images.takeLease(on: info)
+        do throws(RBDError) {
+            // Ceph's `rbd` does not take the lease before it removes an image.
+            try await setTrashState(.restoring, of: id, entry)
+            // A name that an interrupted command has given to the image.
+            let old = try await images.name(of: id)
+            if let old, old != name { try await ImageNames(images).markName(old, of: id) }
+            try await ImageNames(images).takeName(name, for: id)
+            if old != name { try await ImageNames(images).renameInDirectory(name, of: id, instead: old) }
+            try await ImageNames(images).unmarkName(name, of: id)
+            if let old, old != name { try await images.removeName(old, of: id) }
+            try await images.end(lease, name, after: [.removeOmap(keys: [ImageNaming.trashed])])
+        } catch {
+            var restoring = entry
+            restoring.state = .restoring
+            try? await setTrashState(.normal, of: id, restoring)
+            try? await images.end(lease, name)
+            throw error
+        }
+        try await forgetTrash(id, name)
+    }
+
+    /// Removes an image from the trash with all its data.
+    func removeFromTrash(_ id: String, isForced: Bool = false, progress: Progress? = nil) async throws(RBDError)
+    {
+        let entry = try await trashEntry(id)
+        guard isForced || entry.keptUntil <= images.now() else {
+            throw RBDError(
+                errno: Errno.notPermitted,
+                "image '\(ImageSpec.shown(entry.name))' with the id \(id) has not expired yet: see 'trash ls "
+                    + "-l', or give --force")
+        }
+        if let header = try await images.header(of: id, entry.name), !header.isBeingRemoved,
+            let named = try await images.name(of: id)
+        {
+            // The image was restored by a command that did not reach this step, or did not complete it.
+            let steps: [ObjectOperation] = [.assertExists, .compareOmap(key: ImageNaming.trashed, expected: nil)]
+            if try await images.performGuarded(steps, on: ImageNaming.header(id), named) {
+                return try await forgetTrash(id, named)
+            }
+            throw RBDError(
+                errno: Errno.busy,
+                "image '\(images.shown(named))' is only partly in the trash: repeat 'trash mv' or 'trash restore' first")
+        }
+        do throws(RBDError) {
+            // A command that restores the image watches it, and changes the entry first.
+            try await ImageRemover(images).removeContent(of: Images.Claim(id: id, isCreating: false), entry.name, progress) { () throws(RBDError) in
+                guard try await images.name(of: id) == nil else { throw .contended(images.shown(entry.name)) }
+                try await setTrashState(.removing, of: id, entry)
+            }
+        } catch {
+            guard error.errno == Errno.notEmpty else { throw error }
+            throw RBDError(
+                errno: error.errno,
+                "\(error.description); its snapshots can be removed after 'rbd trash restore \(images.pool.name)/\(id)'")
+        }
+        try await forgetTrash(id, entry.name)
+        progress?(1, 1)
+    }
+
+    /// Throws EBUSY when the entry has changed since it was read.
+    private func setTrashState(_ state: TrashEntry.State, of id: String, _ entry: TrashEntry) async throws(RBDError) {
+        var changed = entry
+        changed.state = state
+        let key = ImageNaming.idKey(id)
+        for expected in [entry, changed] {
+            let steps: [ObjectOperation] = [
+                .compareOmap(key: key, expected: expected.encoded), .setOmap(entries: [KeyValue(key, changed.encoded)]),
+            ]
+            if try await images.performGuarded(steps, on: ImageNaming.trash, entry.name) { return }
+        }
+        throw .contended(images.shown(entry.name))
+    }
+
+    private func forgetTrash(_ id: String, _ name: Name) async throws(RBDError) {
+        _ = try await images.performGuarded(
+            [.assertExists, .removeOmap(keys: [ImageNaming.idKey(id)])], on: ImageNaming.trash, name)
+    }
+
+    /// Removes these images from the trash, and returns why some cannot be removed.
+    func purge(
+        _ chosen: [(id: String, entry: TrashEntry)], isForced: Bool = true, progress: Progress? = nil
+    ) async -> [RBDError] {
+        var (left, failures) = (chosen, [RBDError]())
+        var (removed, before) = (0, -1)
+        // An image can be removed only after its clones, which may come later in the list. So while images are being
+        // removed, the others are tried again.
+        while !left.isEmpty, removed > before {
+            before = removed
+            let all = left
+            (left, failures) = ([], [])
+            for image in all {
+                do throws(RBDError) {
+                    try await removeFromTrash(image.id, isForced: isForced)
+                    removed += 1
+                    progress?(UInt64(removed), UInt64(chosen.count) + 1)
+                } catch {
+                    failures.append(error)
+                    left.append(image)
+                }
+            }
+        }
+        return failures
+    }
+}
