@@ -132,6 +132,7 @@ public enum ImageLimits {
 
     /// Ends the program when the limits contradict each other.
     static func check() {
+        precondition(MirrorTimes.leaseSeconds < MirrorTimes.fenceSeconds, "a vote outlasts a forced promotion")
         precondition(renewalMilliseconds * 4 <= Int(watchTimeoutMilliseconds), "a watch must survive lost renewals")
         precondition(
             renewalMilliseconds < leaseMilliseconds && leaseMilliseconds * 2 <= Int(watchTimeoutMilliseconds),

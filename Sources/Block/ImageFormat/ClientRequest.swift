@@ -30,11 +30,11 @@ package enum ClientRequest: Hashable, Sendable {
     }
 }
 
-/// The clients of one session that a `ClientRequest` has concerned.
+/// One session's reply to a `ClientRequest`: the clients that it has listed or dropped.
 package struct ServedClients: Hashable, Sendable {
     package struct Client: Hashable, Sendable {
         package var name: String
-        /// False if it learns the size of the image only when it connects.
+        /// False if the client sees a new image size only after it reconnects.
         package var followsSize: Bool
 
         package init(name: String, followsSize: Bool) { (self.name, self.followsSize) = (name, followsSize) }

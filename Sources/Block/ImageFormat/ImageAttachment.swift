@@ -25,7 +25,7 @@ package struct ImageAttachments: Hashable, Sendable {
 
     package subscript(number: UInt64) -> ImageAttachment? { all.first { $0.number == number } }
 
-    /// Whether a client may write that presents this number, or none.
+    /// Whether a client with this attachment number may write. Nil stands for a client without an attachment.
     package func allowWrites(of number: UInt64?) -> Bool {
         guard let number else { return !areRequired }
         return self[number].map { !$0.isReadOnly && !$0.isBeingRemoved } ?? false

@@ -1,6 +1,6 @@
 import Wire
 
-/// The part that an image plays in a mirror, as its header records it.
+/// An image's mirror record, which is stored in its header.
 package struct ImageMirror: Hashable, Sendable {
     package enum Role: UInt8, Sendable {
         /// Clients write to the image, and the other site copies it.
@@ -15,10 +15,10 @@ package struct ImageMirror: Hashable, Sendable {
         case split
     }
 
-    /// What the data of a copy equals. Both sites know a snapshot by the time at which it was taken.
+    /// Which snapshot a copy's data matches. Snapshots are identified across sites by their creation time.
     package enum Content: Hashable, Sendable {
         case unknown
-        /// A snapshot; nil for a new image.
+        /// The data matches this snapshot; nil for a new image.
         case equal(Timestamp?)
         /// Some of the difference between two snapshots has been copied.
         case between(Timestamp?, Timestamp)
@@ -29,9 +29,9 @@ package struct ImageMirror: Hashable, Sendable {
     package var role: Role
     /// See `SiteTerm`. A copy has the term of its source.
     package var term: UInt64
-    /// The generation of the `WitnessChoice` that all writers of the primary are known to ask; 0 for none.
+    /// The generation of the `WitnessChoice` that all writers of the primary have applied; 0 for none.
     package var witness: UInt64 = 0
-    /// The snapshot that a promotion begins with: the newest complete one of a copy, or the last of a demoted image.
+    /// The snapshot that a promotion uses: a copy's newest complete one, or a demoted image's last one.
     package var base: Name?
     /// The only job that may write to a copy; 0 for none.
     package var worker: UInt64 = 0
@@ -41,7 +41,7 @@ package struct ImageMirror: Hashable, Sendable {
         (self.globalID, self.role, self.term) = (globalID, role, term)
     }
 
-    /// True if the image itself may hold half of a difference, so that only its snapshots can be read.
+    /// True if the image itself may contain a partly applied diff, so that only its snapshots can be read.
     package var isCopy: Bool { role == .secondary || role == .takingOver }
 
     package init(decoding bytes: Bytes) throws(WireError) {
@@ -95,13 +95,13 @@ package struct ImageMirror: Hashable, Sendable {
 extension ImageNaming {
     /// Header: the image's `ImageMirror`.
     package static let mirror = Bytes("nacre_mirror")
-    /// Header: the offset up to which a copy has the difference that it is receiving.
+    /// Header: the checkpoint offset of the diff that a copy is receiving.
     package static let mirrorOffset = Bytes("nacre_mirror_offset")
     /// The mirrored images, the schedules and the services of a pool or namespace.
     package static let mirrorDirectory = ObjectName("nacre_mirror")
     /// In `mirrorDirectory`: when a service last knew that no image here had been taken over, in seconds since 1970.
     package static let mirrorPresence = Bytes("present")
 
-    /// Header: what a service has noted about a snapshot. It is removed with the snapshot.
+    /// Header: a service's annotation of a snapshot. It is removed with the snapshot.
     package static func noteKey(_ snap: SnapID) -> Bytes { Bytes("nacre_note_" + hexadecimal(snap.rawValue)) }
 }

@@ -135,7 +135,7 @@ package enum ImageNaming {
 
     /// Images that were moved to the trash, by id.
     package static let trash = ObjectName("rbd_trash")
-    /// Trash: the image with this id is in a group. Ceph's clients ask nothing else before they move it there.
+    /// Trash: the image with this id is in a group. Ceph's clients do not check the header before they trash an image.
     package static func groupedKey(_ id: String) -> Bytes { Bytes("nacre_grouped_" + id) }
     /// The snapshot schedules of a pool or namespace.
     package static let schedules = ObjectName("nacre_schedules")

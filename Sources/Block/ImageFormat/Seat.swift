@@ -1,4 +1,4 @@
-/// The forms of a seat: the identity of a writer that stays the same when it reconnects.
+/// The formats of a seat: the identity of a writer that stays the same when it reconnects.
 ///
 /// | writer | seat |
 /// |---|---|
@@ -32,7 +32,7 @@ package enum Seat {
         return one.count > 2 && other.count > 2 && one[..<2] == other[..<2]
     }
 
-    /// The seat without the id of the boot.
+    /// The seat without its boot id, for display.
     package static func shown(_ seat: String) -> String {
         var words = words(seat)
         let boot = isRemote(seat) ? 3 : 1

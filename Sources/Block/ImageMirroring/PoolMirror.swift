@@ -6,7 +6,7 @@ import Wire
 
 /// The mirror of a pool or namespace, as one command or one job of the service sees it.
 ///
-/// Every change is a sequence of guarded requests. Repeated after a crash between any two of them, it completes.
+/// Every change is a sequence of guarded requests, and can be repeated after a crash at any point.
 package struct PoolMirror: Sendable {
     let sites: any MirrorSites
     let local: any MirrorSite
@@ -48,7 +48,7 @@ package struct PoolMirror: Sendable {
         return mode
     }
 
-    /// The link with its keys, and its peer. Throws ENOTCONN if there is none.
+    /// The pool's mirror configuration, including its keys, and its peer. Throws ENOTCONN without a peer.
     func pairedLink() async throws(RBDError) -> (link: MirrorLink, peer: SiteToken) {
         guard let link = try await network.link(), let peer = link.peer else {
             throw RBDError(

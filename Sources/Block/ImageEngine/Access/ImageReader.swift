@@ -25,7 +25,7 @@ public final class ImageReader {
     private var bytes: UInt64 = 0
     private var pieces: [Piece] = []
     private var isScanComplete = false
-    /// Set for a reader at the other end of a link, with a clock in seconds.
+    /// Set when reading from a remote site: the readahead window, and a clock in seconds.
     private var window: ReadWindow?
     private var now: () -> Double = { 0 }
 
@@ -82,7 +82,7 @@ public final class ImageReader {
     private func begin(with first: Range<UInt64>) {
         let objectEnd = (first.lowerBound / image.objectSize + 1) * image.objectSize
         let end = min(objectEnd, first.lowerBound + (window?.requestBytes ?? image.objectSize))
-        // On a link, the bytes of a gap cost more than another request.
+        // Over a slow link, reading a gap costs more than sending another request.
         let gap = window == nil ? Self.maxGapBytes : 0
         var wanted: [Range<UInt64>] = []
         var next: Range<UInt64>? = first

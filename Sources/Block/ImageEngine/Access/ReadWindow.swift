@@ -5,23 +5,23 @@
 package struct ReadWindow {
     package private(set) var bytes: UInt64
     private let limit: UInt64
-    /// The least time that a read has taken, in seconds. Other readers may have inflated it, so it has a bound.
+    /// The lowest read latency so far, in seconds. It is capped, because other traffic may have inflated it.
     private var baseDelay = 1.0
 
     private static let smallest: UInt64 = 128 << 10
-    /// The window aims at a queue between these times, in seconds.
+    /// The target range for the queueing delay, in seconds.
     private static let (shortQueue, longQueue) = (0.3, 0.6)
 
-    /// With a rate limit, the window holds at most half a second of it, so that the limit also holds on the wire.
+    /// With a rate limit, the window is at most half a second of data, so that readahead does not exceed the limit.
     package init(bytesPerSecond: UInt64) {
         limit = max(Self.smallest, min(ImageReader.bytesAhead, bytesPerSecond == 0 ? .max : bytesPerSecond / 2))
         bytes = min(limit, 2 * Self.smallest)
     }
 
-    /// The size of one read: whole blocks, and so small that the window has several.
+    /// The size of one read: whole blocks, and small enough that several reads fit in the window.
     package var requestBytes: UInt64 { (bytes / 4) & ~4095 }
 
-    /// A read of `count` bytes has ended. Within one window, the size at most doubles or halves.
+    /// Records a completed read of `count` bytes. The window at most doubles or halves per round trip.
     package mutating func ended(_ count: UInt64, after seconds: Double) {
         baseDelay = min(baseDelay, max(0, seconds))
         if seconds < baseDelay + Self.shortQueue {

@@ -4,9 +4,8 @@ import Wire
 extension ImageLayout {
     /// The snapshots under which a missing object of a clone gets its parent's data.
     ///
-    /// A new object belongs to all snapshots that are newer than those of its first write. So the parent's data goes
-    /// into as many snapshots as possible, and these no longer need the parent for this object. That ends at the newest
-    /// snapshot that shows more or less of the parent there than the image does now.
+    /// The copy-up uses the oldest possible snap context, so that the newer snapshots get the data, too, and no longer
+    /// need the parent. It cannot include a snapshot whose parent overlap in this object differs from the image's.
     ///
     /// - Parameters:
     ///   - overlap: how much of the parent the image shows.

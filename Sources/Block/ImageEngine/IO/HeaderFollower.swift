@@ -31,7 +31,7 @@ struct HeaderFollower<Change> {
     /// The snapshot ids of the images that this one has replaced. In this image, the same ids may mean other snapshots.
     private(set) var formerSnapshots: Set<SnapID> = []
 
-    /// Starts from the header of an image that is being opened. Changes need no ownership unless `own` is called.
+    /// Starts from the header of an image that is being opened. Initially, writes need no ownership.
     init(_ header: ImageHeader, client: UInt64, isWritable: Bool) {
         ownership = Ownership(ImageOwner(client: client, name: "", seat: ""), isFree: true)
         self.isWritable = isWritable
@@ -263,13 +263,13 @@ struct HeaderFollower<Change> {
         handover = Handover(to: place, waiting: waiting + takeHeld())
     }
 
-    /// True from when this instance was found to be blocklisted until another one continues, or none may.
+    /// True while a blocklisted session is trying to reopen the image as a new client instance.
     var isReopening: Bool { handover.map { $0.to == nil } ?? false }
 
     /// Records that another client instance will execute the waiting operations.
     mutating func beginReopening() { handover = Handover(to: nil, waiting: takeHeld()) }
 
-    /// Records that no other instance may continue, and returns the operations that have waited for one.
+    /// Records that reopening has failed, and returns the operations that were waiting for it.
     mutating func cancelReopening() -> [Change] {
         defer { handover = nil }
         return takeHandedOver()

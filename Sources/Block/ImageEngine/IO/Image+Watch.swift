@@ -86,8 +86,7 @@ extension Image {
                 return unregisterWatch(isUrgent: false)
             }
             if errno == Errno.canceled, follower.handleFailedGuard() { return unregisterWatch(isUrgent: true) }
-            // A client that took the image while we were suspended waits for a message from our client. `ImageObjects`
-            // can send it for us.
+            // A client that took over while we were suspended may still wait for our reply. `ImageObjects` can send it.
             if errno == Errno.blocklisted { shutOut() }
             objects.closed()
         }

@@ -73,7 +73,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     package var onClientRequest: ((ClientRequest) -> ServedClients)?
     /// Called on the loop when this session has lost the image, or was refused it.
     package var onLoss: (() -> Void)?
-    /// Called on the loop when the user's device has written through a later connection, before changes fail.
+    /// Called on the loop when the block device has switched to a newer connection. Writes on this one then fail.
     package var onSuperseded: (() -> Void)?
     /// Lists the data objects of the image; nil if that is not worthwhile. Without it, every discard is sent.
     package var objectLister: (@Sendable (Images, ImageInfo) async -> [UInt64]?)?
@@ -234,7 +234,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
 
     /// True while no other client changes the image, see `Image.isOnlyWriter`.
     public var isOnlyWriter: Bool { image.isOnlyWriter }
-    /// For how many nanoseconds no change has failed because this session may not write; nil if none ever has.
+    /// Nanoseconds since a write was last refused for lack of ownership; nil if none was.
     package var timeSinceRefusal: UInt64? { image.lastRefusal.map { now &- $0 } }
     package var longestWait: ImageWait? { image.longestWait }
     /// The I/O statistics since the image was opened.
@@ -403,7 +403,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         guard let term = image.termInQuestion else { return false }
         poll = poll ?? SharedPoll.of(connection)
         poll?.ask(term) { [weak self, loop, cookie] vote in
-            // A vote counts from its question, which a reopened image has not asked.
+            // Ignore a vote that was requested before the image was reopened, because the lease counts from the
+            // request.
             loop.execute { [weak self] in if self?.cookie == cookie { self?.image.voted(vote) } }
         }
         return true

@@ -3,7 +3,7 @@ import RADOS
 import Storage
 import Wire
 
-/// Names that images are getting or losing.
+/// Resolves and cleans up the names that a rename has marked.
 extension Images {
     /// The `rbd_id` entry for this name. Nil if there is none, or if its image does not have the name yet or any more.
     package func claim(_ name: Name) async throws(RBDError) -> Claim? {

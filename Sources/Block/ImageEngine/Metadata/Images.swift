@@ -217,7 +217,7 @@ public struct Images: Sendable {
     package struct Claim {
         package var id: String
         package var isCreating: Bool
-        /// The image is getting or losing this name: see `claim`.
+        /// A rename has marked this name, so the directory decides whether it is valid.
         package var isMoving = false
 
         package init(id: String, isCreating: Bool, isMoving: Bool = false) {

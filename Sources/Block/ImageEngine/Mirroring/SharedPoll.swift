@@ -18,7 +18,7 @@ final class SharedPoll: Sendable {
     }
 
     private struct State {
-        /// Nil while a task has it, and asks.
+        /// Nil while a task is running the poll.
         var poll: VotePoll?
         var questions: [Question] = []
     }
@@ -46,7 +46,8 @@ final class SharedPoll: Sendable {
 
     deinit { Task { [network] in await network.close() } }
 
-    /// Calls `answer` on any thread. A poll in progress began before the question, so the question waits for the next.
+    /// Requests a vote, and calls `answer` on any thread. A poll that is already running may be stale, so the request
+    /// waits for the next one.
     func ask(_ term: VotePoll.Term, _ answer: @escaping @Sendable (Vote) -> Void) {
         let idle = state.withLock { state in
             state.questions.append(Question(term: term, answer: answer))

@@ -52,7 +52,7 @@ package final class SiteConnections: SiteNetwork {
     /// A connection, or the attempt to make it, for each address.
     private let clusters = Mutex<[SiteAddress: Task<Result<Cluster, RBDError>, Never>]>([:])
 
-    /// What the clients of another site are called.
+    /// The client kind under which another site connects to this cluster.
     package static let clientKind = "mirror-peer"
 
     /// The other clusters see this process as a client of this kind.

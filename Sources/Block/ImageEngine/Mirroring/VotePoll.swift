@@ -5,8 +5,8 @@ import Wire
 
 /// Asks whether this site is still the primary of some images.
 ///
-/// A forced promotion fences at the other site and at the witness, so the answer of either is enough. Each poll begins
-/// with the choice of witness that the monitors have then, because the vote of a former witness does not count.
+/// A forced promotion stores its fence at the other site and at the witness, so a reply from either is enough. Each
+/// poll first reads the current witness configuration, because a former witness's vote is not valid.
 package struct VotePoll: Sendable {
     package typealias Term = (image: UniqueID, number: UInt64)
 
@@ -27,7 +27,7 @@ package struct VotePoll: Sendable {
         }
     }
 
-    /// The fences that apply to these images; nil if nobody can tell.
+    /// The fences that apply to these images; nil if neither the peer nor the witness replies.
     private mutating func fences(of ids: [UniqueID], at site: UniqueID) async throws(RBDError) -> [SiteTerm]? {
         guard let link = try await network.link(.voters), let peer = link.peer else { return [] }
         if link.witness.token == nil, (try? await images.isSitePresent()) == true { return [] }
@@ -43,7 +43,7 @@ package struct VotePoll: Sendable {
 }
 
 extension Images {
-    /// False if this site has been away for so long that a person may have promoted the other one.
+    /// False if this site was down for so long that an operator may have promoted the other one.
     package func isSitePresent() async throws(RBDError) -> Bool {
         let times = try await entries(of: ImageNaming.mirrorDirectory, prefix: ImageNaming.mirrorPresence, "the mirror")
         {

@@ -1,6 +1,6 @@
 import Wire
 
-/// The answer of a voter to the question whether a site is still the primary of an image.
+/// The reply of the peer or the witness on whether this site is still the primary of an image.
 package enum Vote: Hashable, Sendable {
     case granted
     /// The other site was promoted by force.
@@ -8,10 +8,10 @@ package enum Vote: Hashable, Sendable {
     case unanswered
 }
 
-/// Whether a mirror lets an open image change, and the changes and acknowledgements that wait for a vote.
+/// Decides whether a mirrored image may be written, and queues the writes and acknowledgements that wait for a vote.
 ///
-/// With a witness, a vote counts for `MirrorTimes.leaseSeconds` from the question. Without one, the first vote counts
-/// until the header names another role. A state machine without I/O.
+/// With a witness, a vote is a lease that lasts `MirrorTimes.leaseSeconds` from the request. Without one, the first
+/// vote is valid until the image's role changes. A state machine without I/O.
 struct WritePermit<Change, Reply> {
     enum Verdict { case allowed, waits, refused }
 
@@ -29,13 +29,13 @@ struct WritePermit<Change, Reply> {
     }
 
     private var state = State.free { didSet { isChecked = state != .free } }
-    /// False if changes need no check. Every change reads this.
+    /// False if writes need no check. Stored, because it is on the hot path.
     private(set) var isChecked = false
     private var standing = Standing.unrestricted
     private let worker: UInt64?
-    /// The question that has no answer yet.
+    /// The vote request in flight.
     private var question: (standing: Standing, askedAt: UInt64)?
-    /// True once a change was wanted. Readers ask for no votes.
+    /// True after the first write. Readers request no votes.
     private var isWanted = false
     private(set) var changes: [Change] = []
     private var replies: [Reply] = []
@@ -56,7 +56,7 @@ struct WritePermit<Change, Reply> {
         if case .primary(let image, let term, _)? = question?.standing { (image, term) } else { nil }
     }
 
-    /// Applies the header. True if the image's standing has changed.
+    /// Applies the header. True if the image's write access has changed.
     mutating func follow(_ header: ImageHeader) -> Bool {
         let actor = worker.map(ImageActor.mirrorWorker) ?? .user
         let next: Standing =
@@ -68,7 +68,7 @@ struct WritePermit<Change, Reply> {
                 .unrestricted
             }
         guard next != standing else { return false }
-        // A client that had the image open while it was no primary may have cached data from before.
+        // Once read-only, always read-only: the client's cache may be older than the other site's writes.
         guard standing != .readOnly else { return false }
         standing = next
         state =
@@ -104,17 +104,18 @@ struct WritePermit<Change, Reply> {
         return (changes, replies)
     }
 
-    /// Starts a question. False if none is needed, or one is in progress.
+    /// Starts a vote request. False if none is needed, or one is in flight.
     mutating func ask(now: UInt64) -> Bool {
         guard isWanted, question == nil, case .leased = state else { return false }
         question = (standing, now)
         return true
     }
 
-    /// Ends the question. False if it was about an earlier standing, so that another one is needed at once.
+    /// Handles a vote. False if the role or term has changed since the request, so that a new vote is needed.
     mutating func answer(_ vote: Vote) -> Bool {
         guard let (asked, askedAt) = question.take(), asked == standing, case .primary(_, _, let isWitnessed) = asked
         else { return false }
+        precondition(state != .refused, "a vote would undo the fencing of \(standing)")
         switch vote {
         case .granted: state = isWitnessed ? .leased(until: askedAt + MirrorTimes.leaseSeconds * 1_000_000_000) : .free
         case .refused: state = .refused
@@ -124,11 +125,11 @@ struct WritePermit<Change, Reply> {
     }
 }
 
-/// The times on which the promise of one writer rests.
+/// The timeouts that guarantee that only one site writes.
 package enum MirrorTimes {
-    /// How long a vote counts.
+    /// How long a vote is valid.
     package static let leaseSeconds: UInt64 = 20
-    /// How long a forced promotion waits after it has fenced the other site. The margin is for the rates of clocks.
+    /// How long a forced promotion waits after it has fenced the other site. The margin allows for clock drift.
     package static let fenceSeconds: UInt64 = 30
     /// After a site without a witness was away for this long, it asks the other site before it writes.
     package static let absenceSeconds: UInt64 = 60

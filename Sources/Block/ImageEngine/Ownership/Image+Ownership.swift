@@ -9,7 +9,7 @@ public enum OwnershipEvent: Hashable, Sendable {
     case taken(from: ImageOwner)
     /// Another client has taken over the image, or a command has taken it away (nil). Changes fail from now on.
     case lost(to: ImageOwner?)
-    /// Changes fail because this owner has the image. It took the image from a client that seems to have reconnected.
+    /// Writes fail because this owner has displaced the session's client, which seems to have reconnected since.
     case refused(by: ImageOwner)
     /// This session is blocklisted, because it was unresponsive for so long that it counted as dead.
     case shutOut
@@ -58,7 +58,7 @@ extension Image {
     func changeOwnership<Result>(_ change: (inout HeaderFollower<HeldChange>) -> Result) -> Result {
         let wasOnlyWriter = isOnlyWriter
         defer {
-            // What is known about the objects is valid only under the previous rule.
+            // The cached object state is not valid after a change of ownership.
             if isOnlyWriter != wasOnlyWriter {
                 layering?.forget()
                 absentObjects.forget()

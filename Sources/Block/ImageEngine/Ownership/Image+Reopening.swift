@@ -3,7 +3,7 @@ import RADOS
 import Storage
 import Wire
 
-/// How an open image continues after a command has blocklisted it, only because it did not answer for a while.
+/// Reopens an image after a command has blocklisted its session for being unresponsive.
 ///
 /// The requests in flight are refused, and wait with all new ones. Then a new client instance opens the image, and
 /// executes them in the order of their arrival. So the image's clients notice only a pause.
@@ -55,8 +55,8 @@ extension Images {
         return records.first { $0.mayReopen }
     }
 
-    /// Gives a new instance, which has opened the image, the place of the blocklisted one in the header. Returns the
-    /// owner after that. All requests of the old instance must have been answered.
+    /// Replaces the blocklisted client instance with the new one in the header, and returns the resulting owner. All
+    /// requests of the old instance must have completed.
     package func replaceInstance(
         _ old: UInt64, by entry: ImageOwner, in info: ImageInfo
     ) async throws(RBDError) -> ImageOwner? {

@@ -3,7 +3,7 @@ import RADOS
 import Storage
 import Wire
 
-/// A session that wants to write, as the rule of ownership sees it.
+/// A session that wants to become the owner.
 package struct Claimant: Sendable {
     /// The header's entry while it owns the image.
     package var entry: ImageOwner
@@ -13,7 +13,7 @@ package struct Claimant: Sendable {
     package var now: UInt64
     /// True for the name of a process that has certainly ended.
     package var hasEnded: @Sendable (String) -> Bool
-    /// True for an owner that the session did not know of when its waiting change arrived.
+    /// True for an owner that took over after the session's waiting write had arrived.
     package var isUnreported: @Sendable (ImageOwner) -> Bool
 
     package init(
@@ -28,7 +28,7 @@ package struct Claimant: Sendable {
     }
 }
 
-/// Who may take an image over: the rule of ownership, on the header's entries as one request has read them.
+/// Decides who may take an image over, from one atomic read of the header's ownership entries.
 ///
 /// `verdict` decides, and `claim` records the new owner if none of these entries has changed. `Takeover` then ends the
 /// writes of earlier owners, and `Ownership` keeps a session from writing at any other time. Together they ensure:
@@ -46,7 +46,7 @@ struct OwnershipRecords {
         case displaced(by: ImageOwner)
         /// The claimant may never write again.
         case barred
-        /// The claimant is a connection that its device has given up.
+        /// The claimant is an old connection of a block device that has reconnected since.
         case superseded
     }
 
@@ -54,13 +54,13 @@ struct OwnershipRecords {
         ImageNaming.owner, ImageNaming.pausedOwner, ImageNaming.attachments, ImageNaming.devices,
         ImageNaming.lastDevice,
     ]
-    /// How many marks of other seats one claim updates or removes.
+    /// The maximum number of displacement records that one claim updates or removes.
     private static let updatedMarks = 8
 
     private let stored: [Bytes: Bytes]
     let watchers: [Watcher]
     let owner: ImageOwner?
-    /// The Ceph client that has only paused, if it still watches.
+    /// The Ceph client that has released the lock temporarily, if it still has a watch.
     private let pausedOwner: ImageOwner?
     private let attachments: ImageAttachments
     private let devices: DeviceHistory
@@ -139,7 +139,7 @@ struct OwnershipRecords {
     /// for a while, and would then be locked out by itself.
     private func mayBeFormerConnection(_ owner: ImageOwner, of claimant: Claimant) -> Bool {
         guard Seat.areOnOneMachine(owner.seat, claimant.entry.seat) else { return false }
-        // Of a gateway on another host, only the watch is known.
+        // For a gateway on another host, only its watch shows whether it is alive.
         return claimant.hasEnded(owner.process) || Seat.isRemote(owner.seat) && !isWatching(owner)
     }
 
@@ -176,7 +176,8 @@ struct OwnershipRecords {
         if let former = displacedOwner(by: claimant) {
             entries.append(KeyValue(ImageNaming.displacedKey(former.seat), ImageNaming.number(former.leftAt)))
         }
-        // A gateway that was killed leaves its mark at 0. Such a mark begins to expire when the image has been free.
+        // A killed gateway never records when its clients left. Their record starts to expire once the image has had no
+        // owner.
         let outdated = marks.filter {
             $0.key != own && ($0.leftAt == 0 ? owner == nil : !Self.mayReturn($0.leftAt, now: claimant.now))
         }

@@ -4,22 +4,23 @@ import RBD
 import Storage
 import Wire
 
-/// Applies differences to a copy, as the only job that may write to it.
+/// Applies diffs to a copy. The copy's header names this job as its only writer.
 ///
-/// 1. The copy is rolled back, unless it equals the first snapshot, or has a part of the same difference.
-/// 2. The header names both snapshots, and from time to time the offset that was reached.
-/// 3. One request gives the copy the second snapshot, and records that it equals this.
+/// 1. The copy is rolled back to the diff's start snapshot, unless an interrupted attempt can be resumed.
+/// 2. The header records the start and end snapshots. Checkpoints add the offset that has been reached.
+/// 3. One request creates the end snapshot on the copy, and records that the copy's data matches it.
 struct CopyJob {
     private let mirror: PoolMirror
     private(set) var copy: MirroredImage
     private let actor: ImageActor
-    /// Receives the offset, the size, and the bytes copied so far.
+    /// Called with the current offset, the image size, and the bytes copied so far.
     var progress: (_ offset: UInt64, _ size: UInt64, _ bytes: UInt64) async -> Void = { _, _, _ in }
-    /// The bytes of all complete differences.
+    /// The total size of the diffs that have been applied.
     private(set) var bytes: UInt64 = 0
 
-    /// Takes the copy from the job that had it. `term` is that of the source.
+    /// Makes this job the copy's writer, and fences the previous job. `term` is the source's term.
     init(_ copy: MirroredImage, of mirror: PoolMirror, worker: UInt64, term: UInt64) async throws(RBDError) {
+        precondition(worker != 0, "a job on \(copy.label) has the id that means no job")
         guard copy.mirror.role == .secondary else { throw .contended(copy.label) }
         (self.mirror, actor) = (mirror, .mirrorWorker(worker))
         self.copy = try await copy.transition(isWitnessed: false) {
@@ -27,21 +28,31 @@ struct CopyJob {
         }
     }
 
+    /// Every change verifies the record that it has stored, so a job that has lost the copy throws before this fails.
+    private func checkInvariants() {
+        precondition(
+            ImagePolicy.State(copy.mirror, for: actor) == .ownCopy, "\(actor) does not own \(copy.label): \(copy.mirror)")
+    }
+
     private var images: Images { copy.images.acting(as: actor) }
 
-    /// Makes the copy equal its counterpart of a snapshot, or an empty image.
+    /// Rolls the copy back to the given snapshot of the source. With nil, empties the copy.
     mutating func reset(to snapshot: ImageSnapshot?) async throws(RBDError) {
+        checkInvariants()
         let own = snapshot.flatMap(copy.counterpart)
         guard (own == nil) == (snapshot == nil) else { throw .contended(copy.label) }
         copy = try await copy.reset(to: own, as: actor)
     }
 
-    /// `read` passes the difference to the writer. Without `isResumable`, nothing counts until all of it has arrived,
-    /// for data that is checked only at its end.
+    /// Applies one diff, which `read` passes to the writer. If its checksum comes at the end, `isResumable` must be
+    /// false, so that an interrupted attempt starts again from the beginning.
     mutating func apply(
         _ difference: Difference, isResumable: Bool = true, read: (DifferenceWriter) async throws(RBDError) -> Void
     ) async throws(RBDError) {
         let start = try await prepare(difference, isResumable)
+        checkInvariants()
+        if case .equal = copy.mirror.content { preconditionFailure("\(copy.label) is written while marked as complete") }
+        precondition(isResumable || start == 0, "an unverified diff for \(copy.label) resumes at \(start)")
         let (copy, size, progress, before) = (copy, difference.to.size, progress, bytes)
         let limit = try await rateLimit()
         await progress(start, size.rawValue, before)
@@ -60,7 +71,7 @@ struct CopyJob {
         try await seal(difference)
     }
 
-    /// Steps 1 and 2. Returns the offset at which the difference continues.
+    /// Steps 1 and 2. Returns the offset at which the diff continues.
     private mutating func prepare(_ difference: Difference, _ isResumable: Bool) async throws(RBDError) -> UInt64 {
         let content = ImageMirror.Content.between(difference.from?.created, difference.to.created)
         if difference.from == nil, !difference.sharesParent, copy.inherits {
@@ -72,7 +83,7 @@ struct CopyJob {
             return (try? offset.readU64()) ?? 0
         }
         try await reset(to: difference.from)
-        // The reset has cut the copy off from its parent.
+        // A reset to an empty image removes the parent overlap, which this diff needs.
         guard !difference.sharesParent || copy.inherits else { throw .contended(copy.label) }
         copy = try await copy.store(with: [.removeOmap(keys: [ImageNaming.mirrorOffset])]) {
             $0.content = isResumable ? content : .unknown
@@ -80,7 +91,7 @@ struct CopyJob {
         return 0
     }
 
-    /// Step 3.
+    /// Step 3: takes the diff's end snapshot on the copy.
     private mutating func seal(_ difference: Difference) async throws(RBDError) {
         let (copy, to) = (copy, difference.to)
         var next = copy.mirror
@@ -92,14 +103,16 @@ struct CopyJob {
             return copy.steps(storing: next)
                 + [difference.note?.step(for: snapshot), mark.map { .setOmap(entries: [$0]) }].compactMap(\.self)
         }
-        self.copy = try await copy.reloaded()
-        guard self.copy.mirror == next else { throw .contended(copy.label) }
+        let sealed = try await copy.reloaded()
+        guard sealed.mirror == next else { throw .contended(copy.label) }
+        self.copy = sealed
+        checkInvariants()
     }
 
-    /// Lets any other job have the copy at once.
+    /// Releases the copy, so that another job can start without waiting.
     func end() async throws(RBDError) -> MirroredImage { try await copy.store { $0.worker = 0 } }
 
-    /// The setting of the image, or else that of the pool.
+    /// The rate limit in bytes per second, from the image's settings or else the pool's; 0 for none.
     private func rateLimit() async throws(RBDError) -> UInt64 {
         let name = ImageSetting.mirrorRate.name
         var value = try await images.settings(of: copy.info)[name]
@@ -113,10 +126,10 @@ struct CopyJob {
 }
 
 extension MirroredImage {
-    /// True if the image shows data of a parent.
+    /// True if the image still reads some data from a parent.
     var inherits: Bool { info.header.parent?.overlap ?? .zero > .zero }
 
-    /// Renames this site's snapshot whose name one of the source needs.
+    /// Renames a local snapshot with this name, so that a snapshot of the source can have the name.
     func freeName(_ name: Name, as actor: ImageActor) async throws(RBDError) {
         guard let other = info.header.snapshots.first(where: { $0.name == name }) else { return }
         guard !other.isBeingRemoved else { return try await remove([other]) }

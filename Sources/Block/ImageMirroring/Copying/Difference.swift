@@ -4,9 +4,9 @@ import RBD
 import Storage
 import Wire
 
-/// One step of a copy: what has changed between two snapshots of the source.
+/// A diff between two snapshots of the source.
 struct Difference: Sendable {
-    /// Nil for all data.
+    /// The start snapshot; nil for a full copy.
     var from: ImageSnapshot?
     var to: ImageSnapshot
     /// Set if a schedule has taken the snapshot.
@@ -27,7 +27,7 @@ extension Difference {
     }
 }
 
-/// Writes a difference into a copy, and records how far it has got.
+/// Writes a diff to a copy, and stores checkpoints of its progress.
 final class DifferenceWriter {
     /// The open copy.
     let image: any ImageAccess
@@ -42,7 +42,7 @@ final class DifferenceWriter {
     let bytesPerSecond: UInt64
     private let onCheckpoint: (_ offset: UInt64, _ bytes: UInt64) async -> Void
     private var position: UInt64
-    /// Times in seconds: of the last checkpoint, and until which the rate limit is used up.
+    /// The time of the last checkpoint, and the time at which the rate limit allows more data. Both in seconds.
     private var (lastCheckpoint, limitedUntil): (Double, Double)
 
     init(
@@ -76,7 +76,7 @@ final class DifferenceWriter {
         }
     }
 
-    /// Makes a range read as zeros. It may lie ahead of the parts that follow.
+    /// Zeroes a range without advancing the checkpoint position.
     func erase(_ range: Range<UInt64>) async throws(RBDError) {
         try await writer.zero(offset: range.lowerBound, range.upperBound - range.lowerBound)
     }
@@ -84,7 +84,7 @@ final class DifferenceWriter {
     private func pace(_ count: Int) async {
         guard bytesPerSecond > 0 else { return }
         let (now, cost) = (now, Double(count) / Double(bytesPerSecond))
-        // The upper bound is for a clock that was set back.
+        // The upper bound prevents a long pause after the clock was set back.
         limitedUntil = min(max(limitedUntil, now - 0.1), now + 0.1) + cost
         if limitedUntil - now > 0.02 { await copy.images.pause(.seconds(limitedUntil - now)) }
     }

@@ -3,13 +3,13 @@ import RADOS
 import RBD
 import Wire
 
-/// Reads a difference at the source.
+/// Reads a diff at the source.
 struct DifferenceReader {
     let source: MirroredImage
     let site: any MirrorSite
     let difference: Difference
 
-    /// Passes the difference to a writer, from its offset on.
+    /// Passes the diff to a writer, starting at the writer's resume offset.
     func read(into writer: DifferenceWriter) async throws(RBDError) {
         try await withSnapshot(from: writer.start) { image, ranges throws(RBDError) in
             guard difference.sharesParent else {
@@ -22,7 +22,7 @@ struct DifferenceReader {
 
     private var query: ImageQuery { difference.from.map { .hasChanged(since: $0.id) } ?? .hasData }
 
-    /// Opens the second snapshot. `body` also gets the ranges from `start` on that can differ.
+    /// Opens the diff's end snapshot. `body` also gets the ranges from `start` on that may have changed.
     func withSnapshot(
         from start: UInt64 = 0, _ body: (any ImageAccess, [Range<UInt64>]) async throws(RBDError) -> Void
     ) async throws(RBDError) {
@@ -34,7 +34,7 @@ struct DifferenceReader {
             else { throw .contended(source.label) }
             try await body(image, ranges)
         }
-        // The answers about a snapshot that was removed meanwhile may be incomplete.
+        // If either snapshot was removed during the read, the diff may be incomplete.
         let left = Set(try await source.reloaded().info.header.snapshots.filter { !$0.isBeingRemoved }.map(\.id))
         guard left.isSuperset(of: ids) else {
             throw RBDError(errno: Errno.stale, "a snapshot of '\(source.label)' was removed while it was copied")
@@ -55,7 +55,7 @@ struct DifferenceReader {
 
     // MARK: Clones
 
-    /// Copies what a clone does not inherit, in the next part of the image. Returns the end of that part.
+    /// Copies the clone's own data in the next 256 objects. Returns the offset after them.
     private static func copyOwnData(_ image: any ImageAccess, at start: UInt64, to writer: DifferenceWriter)
         async throws(RBDError) -> UInt64
     {
@@ -71,7 +71,7 @@ struct DifferenceReader {
             if extent.depth == 1 { own.append(offset..<offset + extent.length) }
             offset += extent.length
         }
-        // The parent shows through in the copy where the source has discarded its data.
+        // Zero the ranges that the source has discarded. Otherwise, the copy would read them from its parent.
         let shown = ExtentScan(of: writer.image, .hasData, in: holes)
         do {
             while let found = try await shown.next() {

@@ -4,14 +4,13 @@ import RBD
 import Storage
 import Wire
 
-/// What a copy takes over from its source apart from data: its name, settings, group, the fate of its snapshots, and
-/// its removal.
+/// Syncs everything but data from a source to its copy: name, settings, group, snapshot changes and removal.
 extension PoolMirror {
-    /// Makes a copy follow its source. Throws the first failure after it has tried everything.
+    /// Syncs a copy's metadata with its source. Runs all steps, and then throws the first failure.
     func follow(_ source: MirroredImage, _ seen: MirroredImage) async throws(RBDError) {
         try Self.refuseOlder(source, than: seen)
         let copy = try await followSettings(source, seen).store {
-            // A job compares the whole record, so it is left alone while one runs.
+            // Changing the record would abort a running copy job, so only a new witness justifies that.
             if $0.worker == 0 || $0.witness != source.mirror.witness {
                 ($0.term, $0.witness) = (source.mirror.term, source.mirror.witness)
             }
@@ -35,7 +34,7 @@ extension PoolMirror {
         let gone = Set(present.map(\.key)).subtracting(wanted.map(\.key)).sorted().map(ImageNaming.metadataKey)
         let changed = Set(wanted).subtracting(present).sorted { $0.key < $1.key }
             .map { KeyValue(ImageNaming.metadataKey($0.key), Bytes($0.value)) }
-        // A request has a limited size.
+        // Send the changes in batches, because the size of a request is limited.
         var steps: [ObjectOperation] = stride(from: 0, to: gone.count, by: 1024).map {
             .removeOmap(keys: Array(gone[$0...].prefix(1024)))
         }
@@ -53,13 +52,13 @@ extension PoolMirror {
     private func followSnapshots(_ source: MirroredImage, _ copy: MirroredImage) async throws(RBDError) {
         let own = copy.snapshots.filter { $0.service == nil }
         let gone = own.filter { source.counterpart(of: $0) == nil }
-        // A schedule of this site has its own retention.
+        // If this site has a snapshot schedule, its retention decides when scheduled snapshots are removed.
         let isScheduled = !gone.isEmpty ? try await images.hasSnapshotSchedule(copy.info) : false
         let scheduled = isScheduled ? try await images.scheduledTimes(of: copy.info) : [:]
         for var snapshot in gone where scheduled[snapshot.id] == nil {
             guard try await copy.note(of: snapshot) != .kept else { continue }
             if snapshot.isProtected {
-                // Clones of this site still need it.
+                // Keep the snapshot if local clones depend on it.
                 guard try await images.children(of: copy.info, at: snapshot.id).isEmpty else { continue }
                 try await images.protectSnapshot(snapshot, of: copy.info, false)
                 snapshot.isProtected = false
@@ -131,21 +130,21 @@ extension PoolMirror {
         try await moveToTrash(copy, as: .mirrorWorker(copy.mirror.worker), expires: true)
     }
 
-    /// Removes the copies that `discard` has moved to the trash, once their time is over. Returns why some stay.
+    /// Removes the expired copies that `discard` has moved to the trash. Returns the failures.
     func purgeDiscardedCopies() async throws(RBDError) -> [RBDError] {
         var chosen: [(id: String, entry: TrashEntry)] = []
         for (id, entry) in try await images.trash() where entry.keptUntil <= images.now() {
-            // An image that was restored and trashed again has another time.
+            // If a user has restored the image and trashed it again, the expiry times differ, and it stays.
             let note = try await images.note(Self.expiryNote, ofID: id, entry.name)
             if note == Bytes("\(entry.keptUntil.seconds)") { chosen.append((id, entry)) }
         }
         return await images.purge(chosen, isForced: false)
     }
 
-    /// The note of a discarded copy with the end of its time in the trash.
+    /// The header annotation that holds the expiry time of a discarded copy.
     private static let expiryNote = "copy_expires"
 
-    /// A copy that has never been complete is removed instead.
+    /// Moves a mirrored image to the trash. A copy whose initial sync never finished is removed instead.
     func moveToTrash(_ image: MirroredImage, as actor: ImageActor, expires: Bool = false) async throws(RBDError) {
         let (name, groups) = (image.info.name, ImageGroups(images, pool: images.poolID))
         if let group = try await groups.group(of: image.info)?.name { try await groups.remove(name, from: group) }
@@ -161,7 +160,7 @@ extension PoolMirror {
         try await images.acting(as: actor).remove(name)
     }
 
-    /// Completes the end of an image's mirroring. True if its entry is not needed any more.
+    /// Cleans up after an image has left the mirror. True if its directory entry can be removed.
     func clean(_ info: ImageInfo?, of globalID: UniqueID) async throws(RBDError) -> Bool {
         guard let info else { return true }
         if let mirror = info.header.mirror {

@@ -3,15 +3,16 @@ import RADOS
 import RBD
 import Wire
 
-/// Brings a copy up to the newest round of its source.
+/// Copies data until a copy matches the newest mirror snapshot of its source.
 extension PoolMirror {
-    /// True if a copy lacks the source's newest round, or does not equal it.
+    /// True if the copy's data does not match the source's newest mirror snapshot.
     static func isBehind(_ copy: MirroredImage, _ source: MirroredImage) -> Bool {
         source.rounds.last.map { copy.counterpart(of: $0) == nil || copy.mirror.content != .equal($0.created) } ?? false
     }
 
-    /// Throws if following the source would replace data of the copy with older data.
+    /// Throws ESTALE if the source is older than the copy, so that a sync would lose data.
     static func refuseOlder(_ source: MirroredImage, than copy: MirroredImage) throws(RBDError) {
+        precondition(source.mirror.globalID == copy.mirror.globalID, "\(source.label) is not the source of \(copy.label)")
         let hasBase = copy.round(copy.mirror.base).map { source.counterpart(of: $0) != nil } ?? true
         guard !hasBase || source.mirror.term < copy.mirror.term else { return }
         throw RBDError(
@@ -20,7 +21,8 @@ extension PoolMirror {
                 + "here to follow it, which keeps that state as a snapshot")
     }
 
-    /// Copies the users' snapshots in order, and then the newest round. Returns the copy and the bytes that travelled.
+    /// Copies the user snapshots in order, and then the newest mirror snapshot. Returns the copy and the bytes
+    /// transferred.
     func receive(
         _ source: MirroredImage, at site: any MirrorSite, into seen: MirroredImage,
         progress: @escaping (UInt64, UInt64, UInt64) async -> Void
@@ -35,7 +37,7 @@ extension PoolMirror {
         while true {
             let from = chain.last { job.copy.counterpart(of: $0) != nil }
             let rest = chain.filter { $0.id > from?.id ?? .none }
-            // A difference that was begun is completed. Otherwise, rounds before the newest are skipped.
+            // Finish an interrupted diff first. Otherwise, skip all mirror snapshots but the newest.
             let begun = rest.first { job.copy.mirror.content == .between(from?.created, $0.created) }
             guard let to = begun ?? rest.first(where: { $0.service == nil || $0.id == newest.id }) else { break }
             var difference = try await Difference(of: source, from: from, to: to)
@@ -60,7 +62,7 @@ extension PoolMirror {
 
     // MARK: Bases
 
-    /// The newest round that a promotion can begin with. The round of a group counts once all its images have it.
+    /// The newest mirror snapshot that a promotion can use. In a group, all members must have received it.
     func newestCompleteRound(of copy: MirroredImage) async throws(RBDError) -> ImageSnapshot? {
         for round in copy.rounds.reversed() {
             guard round.name != copy.mirror.base else { return round }
@@ -74,7 +76,7 @@ extension PoolMirror {
         return nil
     }
 
-    /// Makes the newest complete round the base, and removes those before it that nobody reads.
+    /// Makes the newest complete mirror snapshot the base, and removes older ones that no client has open.
     func advanceBase(of seen: MirroredImage) async throws(RBDError) -> MirroredImage {
         guard let base = try await newestCompleteRound(of: seen) else { return seen }
         let copy = try await seen.store { $0.base = base.name }
@@ -87,7 +89,7 @@ extension PoolMirror {
 
     // MARK: Clones
 
-    /// The snapshot that a snapshot of the source was cloned from, if it is mirrored from the same pool and namespace.
+    /// The parent of a source snapshot; nil unless that parent is mirrored and in the same pool and namespace.
     private func parent(of snapshot: ImageSnapshot?, of source: MirroredImage) async throws(RBDError) -> (
         image: MirroredImage, snapshot: ImageSnapshot
     )? {
@@ -100,7 +102,8 @@ extension PoolMirror {
         return (image, found)
     }
 
-    /// The copy of a clone's parent; nil if the clone needs all its data. Throws EAGAIN while the parent is on its way.
+    /// The local copy of a clone's parent; nil if the clone must be copied in full. Throws EAGAIN while the parent is
+    /// still being copied.
     func parentCopy(for source: MirroredImage) async throws(RBDError) -> Parent? {
         guard let (parent, snapshot) = try await parent(of: source.snapshots.first, of: source) else { return nil }
         let copy = try await ListedImage(parent.mirror.globalID, in: images).image

@@ -4,10 +4,10 @@ import RBD
 import Storage
 import Wire
 
-/// The first copy of an image as a file, for images that are too large for the link.
+/// The header of a seed file. A seed replaces the initial sync of an image that is too large for the network link.
 ///
-/// The file has a banner, the length and the bytes of a head, and then one diff for each snapshot in the head, as `rbd
-/// export-diff` writes it. The head and each diff are followed by their CRC-32C.
+/// The file has a banner, this header with its length, and one diff in the format of `rbd export-diff` for each listed
+/// snapshot. The header and each diff are followed by their CRC-32C.
 private struct SeedHead {
     static let banner = Bytes("nacre mirror seed v1\n")
     static let limit = 16 << 20
@@ -68,7 +68,7 @@ private struct SeedHead {
 }
 
 extension PoolMirror {
-    /// Writes the seed of a primary image: its newest round, and the users' snapshots before it.
+    /// Writes the seed of a primary image: its newest mirror snapshot, and the user snapshots before it.
     package func exportSeed(_ name: Name, progress: Progress?, write: (Bytes) throws(RBDError) -> Void)
         async throws(RBDError)
     {
@@ -111,7 +111,7 @@ extension PoolMirror {
         progress?(1, 1)
     }
 
-    /// Fills the copy of an image from its seed, in place of a first copy over the link. Returns the image's name.
+    /// Imports a seed in place of the initial sync. Returns the image's name.
     package func importSeed(read: @escaping () throws(RBDError) -> Bytes?) async throws(RBDError) -> Name {
         try await requireMode()
         let seed = SeedReader(read)
@@ -137,7 +137,7 @@ extension PoolMirror {
 
     private func takeCopy(if known: MirroredImage?, _ description: CopyDescription) async throws(RBDError) -> CopyJob {
         let copy = if let known { known } else { try await createCopy(description) }
-        // The service may be beginning its own copy just now.
+        // Retry, because the mirror service may be starting a job on the same copy.
         for _ in 1..<ImageLimits.attempts {
             do {
                 return try await CopyJob(

@@ -4,20 +4,20 @@ import RBD
 import Storage
 import Wire
 
-/// What a site's service has last found about one image.
+/// The status of one image, as a site's mirror service last reported it.
 package struct MirrorReport: Hashable, Sendable {
     /// Nil if the site has no copy yet.
     package var role: ImageMirror.Role?
-    /// The newest round that the site has.
+    /// The newest mirror snapshot that the site has.
     var newest: Name?
-    /// The round that a promotion would begin with, and its time. The primary needs no older one.
+    /// The mirror snapshot that a promotion would roll back to, and its time. The primary may remove older ones.
     var base: Name?
     package var baseTime: UInt64 = 0
-    /// The time of the other site's newest round.
+    /// The time of the other site's newest mirror snapshot.
     package var sourceTime: UInt64 = 0
-    /// How much of the present difference has been copied; nil if none is being copied.
+    /// How much of the current diff has been copied; nil if none is being copied.
     package var percent: UInt8?
-    /// The size and the duration of the last difference, or of the present one so far.
+    /// The size and the duration of the last diff, or of the current one so far.
     package var bytes: UInt64 = 0
     package var milliseconds: UInt64 = 0
     /// Why the last attempt failed; empty if it did not.
@@ -26,7 +26,7 @@ package struct MirrorReport: Hashable, Sendable {
 
     init() {}
 
-    /// Takes over what the header says.
+    /// Updates the role and the snapshots from the image's header.
     mutating func follow(_ image: MirroredImage) {
         role = image.mirror.role
         newest = image.rounds.last?.name
@@ -65,11 +65,11 @@ package struct MirrorReport: Hashable, Sendable {
     }
 }
 
-/// The object `nacre_mirror.` + global id at one site. It is all that the other site may write, so nothing in it can
-/// make this site lose or change data.
+/// The object `nacre_mirror.GLOBAL_ID`, in which the sites exchange status reports on an image. The other site may
+/// write only to these objects, so their contents must never cause data to be changed or lost.
 struct ImageExchange: Sendable {
     enum Author: String {
-        /// The service of the site that has the object.
+        /// The service of the site that stores the object.
         case own
         case peer
     }
@@ -106,13 +106,13 @@ struct ImageExchange: Sendable {
         return words.count == 2 && words[0] == demotion.text ? UniqueID(String(words[1])) : nil
     }
 
-    /// Makes a site the successor of a demoted image, unless the other site was first. False in that case.
+    /// Claims the right to be promoted after a demotion. False if the other site has claimed it first.
     func claim(_ demoted: MirroredImage, for site: UniqueID) async throws(RBDError) -> Bool {
         guard let demotion = demoted.mirror.base else { return false }
         for _ in 0..<ImageLimits.attempts {
             let old = try await images.value(Self.successorKey, of: object)
             if let successor = Self.site(old, demotion) { return successor == site }
-            // The old value must be from an earlier demotion, and not from a later one.
+            // Check that this demotion is still current, so that the claim for a later one is not overwritten.
             let now = try await demoted.reloaded().mirror
             guard now.role == .demoted, now.base == demotion else { return false }
             let steps: [ObjectOperation] = [

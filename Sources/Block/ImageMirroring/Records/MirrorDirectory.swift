@@ -9,7 +9,7 @@ import Wire
 /// | key | value |
 /// |---|---|
 /// | `mode` | `MirrorMode`; absent while mirroring is disabled |
-/// | `image_` + global id | `Entry`. It outlives its image until the other site has seen that |
+/// | `image_` + global id | `Entry`. It stays as a tombstone until the other site has seen a removal |
 /// | `schedule_` + image id, or nothing | the schedules of an image, or of all |
 /// | `service_` + name | a service's last heartbeat |
 /// | `contact` | `Contact` |
@@ -17,14 +17,14 @@ import Wire
 package struct MirrorDirectory: Sendable {
     package struct Entry: Hashable, Sendable {
         package var id: String
-        /// Changes whenever the other site has something new to look at.
+        /// Changes whenever the other site must reconcile the image again.
         var revision: UInt64
     }
 
     /// The last time that a service reached the other site.
     package struct Contact: Hashable, Sendable {
         package var time: UInt64
-        /// Whether a service ran there.
+        /// True if a mirror service was running at the other site.
         package var hasService: Bool
     }
 
@@ -74,7 +74,7 @@ package struct MirrorDirectory: Sendable {
         try await values(Self.key(image), Self.entry)[""]
     }
 
-    /// Lists an image, or gives its entry a new revision. An entry for another image stays.
+    /// Adds an image's entry, or gives it a new revision. Does nothing if the global id belongs to another image.
     func announce(_ image: UniqueID, id: String) async throws(RBDError) {
         let old = try await entry(of: image)
         guard old == nil || old?.id == id else { return }
@@ -83,7 +83,7 @@ package struct MirrorDirectory: Sendable {
             .create(exclusive: false), .compareOmap(key: key, expected: old.map(Self.value)),
             .setOmap(entries: [KeyValue(key, Self.value(Entry(id: id, revision: images.randomID())))]),
         ]
-        // Otherwise, someone else has just changed the revision.
+        // If the guard fails, another client has just changed the revision, which has the same effect.
         _ = try await images.performGuarded(steps, on: ImageNaming.mirrorDirectory, "")
     }
 
@@ -98,7 +98,7 @@ package struct MirrorDirectory: Sendable {
 
     // MARK: Schedules
 
-    /// The schedules by the ids of their images. Those for all images have the empty id.
+    /// The schedules by image id. The empty id stands for the whole pool or namespace.
     package func schedules() async throws(RBDError) -> [String: [Schedule]] {
         try await values("schedule_", Self.schedules)
     }
@@ -140,7 +140,7 @@ package struct MirrorDirectory: Sendable {
     /// The schedules that apply to an image: its own, or else those of its namespace, of its pool, or the default.
     package func schedules(applyingTo id: String) async throws(RBDError) -> [Schedule] {
         for key in [id, ""] {
-            // The key of all images is a prefix of the others.
+            // Read the exact key, because the pool-wide key is a prefix of every image's key.
             if let own = try await value("schedule_" + key, Self.schedules) { return own }
         }
         guard !images.namespace.isEmpty else { return [MirrorLimits.defaultSchedule] }
@@ -163,7 +163,7 @@ package struct MirrorDirectory: Sendable {
     /// Seconds since a time on another host's clock, which may be ahead.
     package func age(of time: UInt64) -> UInt64 { max(time, now) - min(time, now) }
 
-    /// Records that a service runs, and forgets those that have long been silent.
+    /// Records a service's heartbeat, and removes the entries of services that have long been down.
     func beat(_ service: String) async throws(RBDError) {
         let gone = try await heartbeats().filter { age(of: $0.value) > MirrorLimits.forgetSeconds }.keys.sorted()
         try await change([
@@ -189,7 +189,7 @@ package struct MirrorDirectory: Sendable {
         try await change([.setOmap(entries: [KeyValue(Bytes("contact"), value)])])
     }
 
-    /// See `Images.isSitePresent`. `time` is from before this was found to be true.
+    /// Records that no takeover had gone unnoticed at `time`; see `Images.isSitePresent`.
     func notePresence(at time: Timestamp) async throws(RBDError) {
         try await change([
             .setOmap(entries: [KeyValue(ImageNaming.mirrorPresence, ImageNaming.number(UInt64(time.seconds)))])
@@ -207,7 +207,7 @@ package struct MirrorDirectory: Sendable {
         return try reader.versioned("entry of a mirror", supported: 1) { r, _ throws(WireError) in try read(&r) }
     }
 
-    /// The values whose keys have a prefix, by the rest of their keys.
+    /// The values whose keys start with `prefix`. The result's keys omit the prefix.
     private func values<Value>(
         _ prefix: String, _ read: (inout ByteReader) throws(WireError) -> Value
     ) async throws(RBDError) -> [String: Value] {
@@ -233,7 +233,7 @@ package struct MirrorDirectory: Sendable {
         try await images.perform(steps, on: ImageNaming.mirrorDirectory, "")
     }
 
-    /// Does nothing once mirroring is disabled.
+    /// Changes the directory. Does nothing if mirroring has been disabled.
     private func change(_ steps: [ObjectOperation]) async throws(RBDError) {
         _ = try await images.performGuarded([.assertExists] + steps, on: ImageNaming.mirrorDirectory, "")
     }
@@ -241,9 +241,9 @@ package struct MirrorDirectory: Sendable {
 
 /// Which images of a pool or namespace are mirrored.
 package enum MirrorMode: String, CaseIterable, Sendable {
-    /// Those for which it is enabled.
+    /// Only the images for which a user has enabled mirroring.
     case image
-    /// All.
+    /// All images.
     case pool
 }
 

@@ -48,7 +48,7 @@ struct MirrorRecordWriter: Sendable {
                 throw .contended(images.shown(seen.name))
             }
         }
-        // Only jobs of the mirror open a copy. Theirs may wait for a site that is gone, and would never close it.
+        // Only mirror jobs open a copy. Blocklist them, because they may wait forever for an unreachable site.
         if before.mirror?.isCopy == true {
             let jobs = try await images.openers(of: seen)
             try await images.shutOut(jobs, of: seen, for: lease)
@@ -58,7 +58,7 @@ struct MirrorRecordWriter: Sendable {
         }
         try await replace(before.mirror, with: next, features)
         do throws(RBDError) {
-            // A Ceph client may have opened the image just now. It cannot follow the change.
+            // A Ceph client may have opened the image just now, and it would ignore the new record.
             if exclusion != .nobody { try await refuseOpeners(of: seen, .cephClients) }
             let silent = try await images.notifyOpeners(of: seen, for: lease, nil, undone: "image '\(images.shown(seen.name))'")
             let writers = silent.filter(\.mayHaveWritten)
@@ -68,7 +68,7 @@ struct MirrorRecordWriter: Sendable {
                 try await images.shutOut(writers, of: seen, for: lease)
             }
         } catch {
-            // A gateway of an earlier release does not answer, and would write on.
+            // Undo the enabling: a gateway of an earlier release does not reply, and would keep writing.
             if before.mirror == nil { try? await replace(next, with: nil, before.features) }
             throw error
         }

@@ -6,7 +6,8 @@ import Wire
 
 /// A mirrored image at one site, as its header was when it was read.
 ///
-/// A **round** is a hidden snapshot that the primary takes for the mirror. Both sites give it the same name.
+/// A **round**, or mirror snapshot, is a hidden snapshot that the primary takes for the mirror. It has the same name at
+/// both sites. The **base** of a copy is the newest one that it has received completely.
 package struct MirroredImage: Sendable {
     package let images: Images
     package let info: ImageInfo
@@ -28,7 +29,7 @@ package struct MirroredImage: Sendable {
 
     package var label: String { images.shown(info.name) }
 
-    /// The present state. Throws EBUSY if the image is not the same any more.
+    /// Rereads the header. Throws EBUSY if the image was removed, or has left this mirror.
     func reloaded() async throws(RBDError) -> MirroredImage {
         let name = try await images.name(of: info.id) ?? info.name
         guard let header = try await images.header(of: info.id, name), header.mirror?.globalID == mirror.globalID,
@@ -37,12 +38,12 @@ package struct MirroredImage: Sendable {
         return image
     }
 
-    /// Tells the services of both sites to look at the image.
+    /// Makes the services of both sites reconcile the image.
     func announce() async throws(RBDError) { try await MirrorDirectory(images).announce(mirror.globalID, id: info.id) }
 
     // MARK: Snapshots
 
-    /// The snapshots that the other site gets, the oldest first: rounds, and those of users.
+    /// The snapshots that are replicated, oldest first: mirror snapshots and user snapshots.
     var snapshots: [ImageSnapshot] {
         info.header.snapshots.filter {
             !$0.isBeingRemoved && !$0.isHidden && !$0.isOfGroup && ($0.service == .mirror || !$0.isTemporary)
@@ -53,10 +54,10 @@ package struct MirroredImage: Sendable {
 
     func round(_ name: Name?) -> ImageSnapshot? { rounds.first { $0.name == name } }
 
-    /// This site's snapshot that has the same content as one of the other site.
+    /// The snapshot of this image that corresponds to one at the other site. They match by creation time.
     func counterpart(of other: ImageSnapshot) -> ImageSnapshot? { snapshots.first { $0.created == other.created } }
 
-    /// The note that the mirror has stored with a snapshot.
+    /// The annotation that the mirror has stored with a snapshot.
     func note(of snapshot: ImageSnapshot) async throws(RBDError) -> SnapshotNote? {
         guard let value = try await images.value(ImageNaming.noteKey(snapshot.id), of: info.headerObject) else {
             return nil
@@ -64,7 +65,7 @@ package struct MirroredImage: Sendable {
         do { return try SnapshotNote(decoding: value) } catch { throw images.unreadable(error) }
     }
 
-    /// Removes snapshots. Those that another command is changing stay until the next time.
+    /// Removes snapshots, and skips those that another command is changing.
     func remove(_ snapshots: [ImageSnapshot]) async throws(RBDError) {
         for snapshot in snapshots {
             do throws(RBDError) {
@@ -73,7 +74,7 @@ package struct MirroredImage: Sendable {
         }
     }
 
-    /// The rounds before one that both sites have, and those whose removal was interrupted.
+    /// The mirror snapshots that are older than `base`, or whose removal was interrupted.
     func rounds(before base: ImageSnapshot) -> [ImageSnapshot] {
         info.header.snapshots.filter { $0.service == .mirror && ($0.id < base.id || $0.isBeingRemoved) }
     }
@@ -82,13 +83,17 @@ package struct MirroredImage: Sendable {
 
     /// The steps that replace the record in the header, unless it has changed since it was read.
     func steps(storing next: ImageMirror) -> [ObjectOperation] {
-        [
+        precondition(next.globalID == mirror.globalID, "\(label) changes its global id: \(mirror) to \(next)")
+        precondition(
+            (next.role == .primary) == (mirror.role == .primary),
+            "\(label) changes from \(mirror.role) to \(next.role) without notifying its writers")
+        return [
             .assertExists, .compareOmap(key: ImageNaming.mirror, expected: mirror.encoded),
             .setOmap(entries: [KeyValue(ImageNaming.mirror, next.encoded)]),
         ]
     }
 
-    /// Changes something that no client of the image depends on.
+    /// Changes the mirror record without notifying clients. Use `transition` to change who may write.
     @discardableResult
     func store(with more: [ObjectOperation] = [], _ change: (inout ImageMirror) -> Void) async throws(RBDError)
         -> MirroredImage
@@ -105,9 +110,9 @@ package struct MirroredImage: Sendable {
     }
 }
 
-/// What a site's directory says about a global id.
+/// The result of looking up a global id in a site's mirror directory.
 enum ListedImage {
-    /// The site has never had the image, or has lost its pool. That proves nothing.
+    /// The site has no entry. It may have lost its pool, so this does not prove that the image was removed.
     case unknown
     case present(MirroredImage)
     /// The image was removed or moved to the trash, or is not mirrored any more. `info` is what is left of it.
@@ -135,11 +140,11 @@ enum ListedImage {
     var image: MirroredImage? { if case .present(let image) = self { image } else { nil } }
 }
 
-/// What the mirror notes about a snapshot.
+/// Extra information that the mirror stores with a snapshot.
 enum SnapshotNote: Hashable, Sendable {
-    /// A round of all images of a group, taken at one moment.
+    /// The snapshot is part of a crash-consistent snapshot of a group.
     case group(Name, members: [UniqueID])
-    /// The snapshot has writes that only this site has, so it stays although the other site lacks it.
+    /// The snapshot preserves writes that only this site has, so a sync must not remove it.
     case kept
 
     init(decoding bytes: Bytes) throws(WireError) {

@@ -4,7 +4,8 @@ import RBD
 import Sites
 import Wire
 
-/// The services notice changes after some seconds. A command for a whole pool must not miss the images in between.
+/// The mirror service notices changes only after some seconds. Pool-wide commands use these methods to catch up first,
+/// so that they miss no image.
 extension PoolMirror {
     /// In the mode `pool`, mirrors the images that are not mirrored yet. Returns the failures.
     package func enableNewImages(where isChosen: (_ id: String) -> Bool = { _ in true }) async throws(RBDError)
@@ -15,7 +16,7 @@ extension PoolMirror {
         var failures: [RBDError] = []
         for (name, id) in all where !listed.contains(id) && isChosen(id) && !Task.isCancelled {
             do { try await enable(name) } catch {
-                // An image that is being created or removed does not exist.
+                // Skip an image that is being created or removed.
                 guard error.errno != Errno.noEntry else { continue }
                 failures.append(RBDError(errno: error.errno, "'\(images.shown(name))' is not mirrored: \(error)"))
             }
@@ -35,14 +36,14 @@ extension PoolMirror {
         for image in own {
             let (id, source) = (image.mirror.globalID, try await ListedImage(image.mirror.globalID, in: remote).image)
             do { _ = try await yieldIfSuperseded(image, by: source, fence: byImage[id]) } catch {
-                // The service may have been faster.
+                // Ignore the error if the mirror service has already changed the role.
                 if try await image.reloaded().isSource { throw error }
             }
         }
     }
 
-    /// Waits until each image that the other site has demoted has a copy here. Returns a failure for each of its
-    /// images that has none; nothing if it does not answer.
+    /// Waits until each image that the other site has demoted has a local copy. Returns an error for each remote image
+    /// without a copy, or no errors if that site is unreachable.
     package func awaitNewCopies() async throws(RBDError) -> [RBDError] {
         guard let peer = try await network.link()?.peer, let remote = try? await sites.remote(at: peer.address).images,
             let theirs = try? await MirrorDirectory(remote).entries()

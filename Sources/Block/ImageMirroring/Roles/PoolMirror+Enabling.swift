@@ -6,7 +6,7 @@ import Wire
 
 /// Starts and ends the mirroring of pools and images.
 extension PoolMirror {
-    /// Sets the mode. `siteName` names this site; by default, it keeps its name, or has the cluster's id.
+    /// Sets the mirror mode. Without `siteName`, the site keeps its name, which is initially the cluster's id.
     package func enable(_ mode: MirrorMode, siteName: String? = nil) async throws(RBDError) {
         if let siteName {
             guard (1...SiteLimits.nameBytes).contains(siteName.utf8.count), !siteName.contains(where: \.isNewline)
@@ -38,12 +38,12 @@ extension PoolMirror {
         try await directory.remove()
     }
 
-    /// Makes an image the primary of a new mirror, and takes its first round.
+    /// Makes an image the primary of a new mirror, and takes its first mirror snapshot.
     package func enable(_ name: Name) async throws(RBDError) {
         let mode = try await requireMode()
         let info = try await images.info(name)
         if info.header.mirror == nil {
-            // The copy of a clone shares the data of its parent only if that is mirrored first.
+            // Mirror the parent first, so that the clone's copy can share its data.
             if mode == .pool, let parent = info.header.parent, parent.pool == images.poolID,
                 parent.namespace == images.namespace, let name = try await images.name(of: parent.id)
             {
@@ -63,8 +63,8 @@ extension PoolMirror {
         if image.rounds.isEmpty { try await takeRound(of: [image]) }
     }
 
-    /// Makes an image an ordinary one. If it was the primary, the other site moves its copy to the trash. A copy
-    /// returns to its last complete state.
+    /// Disables mirroring for an image. For a primary, the other site then moves its copy to the trash. A copy is
+    /// rolled back to its base.
     package func disable(_ name: Name, isForced: Bool) async throws(RBDError) {
         let info = try await images.info(name)
         guard var image = MirroredImage(info, in: images) else { return try await removeRounds(of: info) }
@@ -81,11 +81,11 @@ extension PoolMirror {
         if image.mirror.isCopy { image = try await settle(image) }
         try await MirrorRecordWriter(images).storeMirror(nil, of: image.info)
         do { try await removeRounds(of: try await images.info(ofID: info.id)) } catch {
-            // The service does the same.
+            // The mirror service may be removing the same snapshots.
             guard error.errno == Errno.busy else { throw error }
         }
         guard let entry = try await directory.entry(of: image.mirror.globalID) else { return }
-        // Only a primary leaves its entry, as the note that makes the other site give up its copy.
+        // A primary keeps its directory entry as a tombstone, which tells the other site to discard its copy.
         if isPrimary { try await image.announce() } else { try await forget(entry, of: image.mirror.globalID) }
     }
 
@@ -96,7 +96,7 @@ extension PoolMirror {
         return try await image.reset(to: image.round(image.mirror.base), as: .mirrorWorker(worker))
     }
 
-    /// Removes the rounds of an image that is not mirrored any more.
+    /// Removes the mirror snapshots of an image that is not mirrored any more.
     func removeRounds(of info: ImageInfo) async throws(RBDError) {
         for round in info.header.snapshots where round.service == .mirror {
             try await images.removeSnapshot(round, of: info)
@@ -109,7 +109,7 @@ extension PoolMirror {
     }
 }
 
-/// The ids of the jobs that write to copies. A service takes a copy from another service, but waits for a command.
+/// The ids of the jobs that write to copies. The top bit marks a command's job, which a service must not preempt.
 enum MirrorWorker {
     private static let commandBit: UInt64 = 1 << 63
 

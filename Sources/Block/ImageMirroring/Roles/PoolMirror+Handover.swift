@@ -4,10 +4,10 @@ import RBD
 import Sites
 import Wire
 
-/// An orderly change of the primary: one site demotes its image, and then either site is promoted.
+/// Planned failover: one site demotes its image, and then either site is promoted.
 extension PoolMirror {
-    /// Stops all writes to an image, and takes its last round. Throws EBUSY while a client has it open. An image that
-    /// is split stays so.
+    /// Stops all writes to an image, and takes its last mirror snapshot. Throws EBUSY while a client has it open. Does
+    /// nothing to an image in split-brain.
     package func demote(_ name: Name) async throws(RBDError) {
         var image = try await MirroredImage(name, in: images)
         switch image.mirror.role {
@@ -28,7 +28,7 @@ extension PoolMirror {
         guard image.round(image.mirror.base) == nil else { return image }
         try await MirrorRecordWriter(images).refuseOpeners(of: image.info, .cephClients)
         do { try await takeRound(of: [image], named: image.mirror.base) } catch {
-            // The service does the same.
+            // The mirror service may have taken the snapshot already.
             guard error.errno == Errno.exists else { throw error }
         }
         return try await image.reloaded()
@@ -43,8 +43,11 @@ extension PoolMirror {
         return true
     }
 
-    /// Promotes a copy whose source is demoted, as soon as it has the last round.
+    /// Promotes a copy whose source is demoted, as soon as it has the last mirror snapshot.
     func promote(_ copy: MirroredImage, after source: MirroredImage, at site: String) async throws(RBDError) {
+        precondition(
+            copy.mirror.role == .secondary && source.mirror.role == .demoted,
+            "a planned promotion of \(copy.mirror) after \(source.mirror)")
         var (image, waited, progress) = (copy, 0, MirrorReport?.none)
         while image.mirror.base != source.mirror.base
             || image.mirror.content != .equal(image.round(image.mirror.base)?.created)
@@ -66,7 +69,7 @@ extension PoolMirror {
             throw RBDError(
                 errno: Errno.busy, "image '\(image.label)' has been promoted at \(site) again: demote it there first")
         }
-        // The service may still be finishing its round.
+        // Retry, because the mirror service may still be finishing its copy job.
         for attempt in 1... {
             do {
                 return try await becomePrimary(
@@ -81,11 +84,11 @@ extension PoolMirror {
         }
     }
 
-    /// The demoted site will follow this one, so it would lose each setting that has not arrived here.
+    /// Syncs the metadata a last time. After the promotion, this site's settings overwrite those of the demoted site.
     private func followLastState(of source: MirroredImage, _ copy: MirroredImage) async throws(RBDError)
         -> MirroredImage
     {
-        // A name that is taken here must not prevent the promotion.
+        // A local name conflict must not prevent the promotion.
         try? await follow(source, copy)
         for _ in 0..<ImageLimits.attempts {
             let now = try await copy.reloaded()
@@ -98,9 +101,10 @@ extension PoolMirror {
     }
 
     func becomePrimary(_ image: MirroredImage, term: UInt64, isWitnessed: Bool = false) async throws(RBDError) {
+        precondition(image.mirror.role != .primary, "\(image.label) is promoted twice")
         let choice = try await network.link(.voters)?.witness
         let generation = choice?.token == nil ? 0 : choice?.generation ?? 0
-        // No client can write to the image now, so all later ones see the feature.
+        // The image has no writers now, so every future writer will see the witness feature.
         let primary = try await image.transition(isWitnessed: generation != 0 || isWitnessed) {
             $0 = ImageMirror(globalID: $0.globalID, role: .primary, term: term)
             $0.witness = generation

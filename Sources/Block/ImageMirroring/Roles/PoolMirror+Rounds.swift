@@ -3,11 +3,12 @@ import RADOS
 import RBD
 import Wire
 
-/// The rounds of primary images.
+/// Takes and prunes the mirror snapshots of primary images.
 ///
-/// A round stays until the other site reports a newer one as its base. So the sites always have one in common.
+/// A mirror snapshot stays until the other site reports a newer one as its base. So the sites always have one in
+/// common.
 extension PoolMirror {
-    /// Takes a round now, with the other images of the group if there is one. Returns its snapshot.
+    /// Takes a mirror snapshot now, of the whole group if the image is in one. Returns this image's snapshot.
     package func snapshot(_ name: Name) async throws(RBDError) -> ImageSnapshot {
         let image = try await MirroredImage(name, in: images)
         try images.require(.write, on: image.info)
@@ -32,11 +33,12 @@ extension PoolMirror {
         let taken = try await images.acting(as: .mirror).takeSealedSnapshots(of: members.map(\.info), as: name ?? newRoundName()) { _, snapshot in
             note.map { [$0.step(for: snapshot)] } ?? []
         }
+        precondition(taken.count == members.count, "\(taken.count) snapshots of \(members.count) images")
         for member in members { try await member.announce() }
         return taken
     }
 
-    /// The primary images whose rounds are taken together with this one, in the order of their ids.
+    /// The image's group and its primary members, sorted by id. They are snapshotted together.
     private func group(of image: MirroredImage) async throws(RBDError) -> (name: Name?, members: [MirroredImage]) {
         guard let group = try await ImageGroups(images, pool: images.poolID).group(of: image.info),
             group.images.contains(image.info.id)
@@ -49,14 +51,14 @@ extension PoolMirror {
         return (group.name, members)
     }
 
-    /// Removes the rounds that the other site does not need any more.
+    /// Removes the mirror snapshots that the other site does not need any more.
     func pruneRounds(of image: MirroredImage) async throws(RBDError) {
         guard let base = image.round(try await exchange(image).report(by: .peer)?.base) else { return }
         try await image.remove(image.rounds(before: base))
     }
 
-    /// Takes a round if one is due and none is on its way. Returns when the next one is due, in seconds since 1970; nil
-    /// while that depends on the other site or on another image of the group.
+    /// Takes a mirror snapshot if one is due and the previous one has been copied. Returns the next due time, in
+    /// seconds since 1970; nil while that depends on the other site or on another image of the group.
     func takeRoundIfDue(of image: MirroredImage) async throws(RBDError) -> UInt64? {
         let (group, members) = try await group(of: image)
         guard members.first?.info.id == image.info.id || image.rounds.isEmpty else { return nil }
@@ -68,7 +70,7 @@ extension PoolMirror {
                 break
             }
             guard try await exchange(member).report(by: .peer)?.newest == newest.name else { return nil }
-            // A round from the future was taken by a wrong clock.
+            // A creation time in the future comes from a wrong clock, and must not delay the schedule.
             let time = UInt64(newest.created.seconds)
             for schedule in try await directory.schedules(applyingTo: member.info.id) {
                 due = min(due, time > now + schedule.interval ? 0 : schedule.next(after: time))

@@ -6,10 +6,10 @@ import Sites
 import Storage
 import Wire
 
-/// A former primary, after the other site was promoted.
+/// Split-brain handling: what happens to a former primary after the other site was promoted.
 extension PoolMirror {
-    /// Makes a primary or demoted image give way if the other site has a later term. It becomes a copy if the other
-    /// site has all its writes. Otherwise it is split, and keeps them until a person decides.
+    /// Makes a primary or demoted image step down if the other site has a later term. The image becomes a copy if the
+    /// other site has all its writes. Otherwise, it is in split-brain until an operator resyncs it.
     func yieldIfSuperseded(_ image: MirroredImage, by source: MirroredImage?, fence: SiteTerm?) async throws(RBDError)
         -> MirroredImage
     {
@@ -27,7 +27,7 @@ extension PoolMirror {
         } else {
             let isFenced = !SiteTerm(image: own.globalID, number: own.term, site: try await network.site()).passes(
                 fence)
-            // A demoted image takes no writes, so it can wait to see what the other site has.
+            // A fence alone does not put a demoted image in split-brain: the other site may have all its writes.
             guard isOvertaken || isFenced && own.role == .primary else { return image }
             next = try await image.transition { ($0.role, $0.base) = (.split, nil) }
         }
@@ -37,13 +37,13 @@ extension PoolMirror {
 
     /// What `resync` has done.
     package enum Resync: Equatable, Sendable {
-        /// The value is the snapshot that keeps what only this site had, if there is one.
+        /// The image is a copy again. The value names the snapshot that preserves its divergent writes, if any.
         case follows(keeping: Name?)
-        /// The other site has removed the image after its promotion.
+        /// The image was moved to the trash, because the new primary has been removed.
         case trashed
     }
 
-    /// Makes an image a copy of the other site's primary again. Only the difference travels.
+    /// Makes an image a copy of the other site's primary again. Only the differences are transferred.
     package func resync(_ name: Name) async throws(RBDError) -> Resync {
         let peer = try await pairedLink().peer
         var image = try await MirroredImage(name, in: images)
@@ -88,7 +88,8 @@ extension PoolMirror {
         return name
     }
 
-    /// A copy whose base the source has lost may be newer than the source. It keeps that base.
+    /// Resyncs a copy. If the source has lost the copy's base, that base may hold newer data, and is kept as a user
+    /// snapshot.
     private func resync(copy: MirroredImage, from source: MirroredImage) async throws(RBDError) -> Name? {
         let image = try await withoutOwnRounds(try await copy.transition { $0.worker = 0 }, source)
         guard var base = image.round(image.mirror.base), source.counterpart(of: base) == nil else {
@@ -103,7 +104,7 @@ extension PoolMirror {
         return base.name
     }
 
-    /// Removes the rounds that the source lacks, except the base. A promotion must not begin with them.
+    /// Removes the mirror snapshots that only this site has, except the base, so that no promotion rolls back to them.
     private func withoutOwnRounds(_ image: MirroredImage, _ source: MirroredImage) async throws(RBDError)
         -> MirroredImage
     {
@@ -122,13 +123,13 @@ extension PoolMirror {
         return next
     }
 
-    /// The steps that keep the users' snapshots that the source lacks.
+    /// The operations that protect local-only user snapshots from removal by the next sync.
     private func keepingSteps(_ image: MirroredImage, _ source: MirroredImage) -> [ObjectOperation] {
         let own = image.snapshots.filter { $0.service == nil && source.counterpart(of: $0) == nil }
         return [.setOmap(entries: own.map { KeyValue(ImageNaming.noteKey($0.id), SnapshotNote.kept.encoded) })]
     }
 
-    /// `only-here-2026-12-22`, with a number if that is taken.
+    /// An unused name for the snapshot of divergent writes, such as `only-here-2026-12-22`.
     private func keptName(in image: MirroredImage) -> Name {
         let stem = "only-here-" + Text.time(UInt64(images.now().seconds)).prefix(10)
         let taken = Set(image.info.header.snapshots.map(\.name))

@@ -40,7 +40,7 @@ extension PoolMirror {
             guard token.address.pool == nil, token.address.cluster != peer.address.cluster,
                 token.address.cluster != (try await network.site())
             else { throw .invalid("the witness must be a third cluster: see 'nacre rbd mirror witness token'") }
-            // Find out now whether it answers. It knows no enrolment yet.
+            // Check that the witness is reachable. ENOTCONN is expected, because this pool is not enrolled yet.
             do { _ = try await network.send(.askWitness(newID(), []), to: token.address) } catch {
                 guard error.errno == Errno.notConnected else { throw error.at("the witness") }
             }
@@ -55,13 +55,14 @@ extension PoolMirror {
             let request = MirrorRequest.enrol(choice.enrolment, fences, replacing: link.witness.enrolment)
             do { _ = try await network.send(request, to: token.address) } catch { throw error.at("the witness") }
         } else {
-            // Nobody can fence under an enrolment that the witness does not know. Only now may writers stop asking.
+            // Both sites now use an enrolment unknown to the witness, so neither can fence there. Writers may stop
+            // asking for votes.
             (choice.generation, choice.token) = (choice.generation + 1, nil)
             _ = try await agree(on: choice, with: peer)
         }
     }
 
-    /// Stores a choice at both sites, and returns their fences.
+    /// Stores the witness configuration at both sites, and returns the fences of both.
     private func agree(on choice: WitnessChoice, with peer: SiteToken) async throws(RBDError) -> [SiteTerm] {
         let theirs: [SiteTerm]
         do { theirs = try await network.fences(.setWitness(choice), at: peer.address) } catch {
@@ -75,11 +76,11 @@ extension PoolMirror {
         for image in try await mirroredImages() { try await MirrorRecordWriter(images).refuseOpeners(of: image.info, .cephClients) }
     }
 
-    /// Makes the writers of all primary images here ask the pool's witness, or stop asking.
+    /// Applies the pool's witness configuration to all local primary images.
     package func followWitness() async throws(RBDError) {
         let choice = try await network.link(.voters)?.witness
         for image in try await mirroredImages() where image.mirror.role == .primary {
-            // The service does the same.
+            // Retry, because the mirror service may be making the same change.
             for attempt in 1... {
                 do {
                     try await follow(choice, try await image.reloaded())
@@ -89,15 +90,15 @@ extension PoolMirror {
         }
     }
 
-    /// Makes the writers of a primary image ask the pool's witness, or stop asking. The header names the witness only
-    /// when all of them do, because a forced promotion relies on that.
+    /// Applies a witness configuration to a primary image. The header records the witness only after all writers use
+    /// it, because a forced promotion relies on that record.
     @discardableResult
     func follow(_ choice: WitnessChoice?, _ primary: MirroredImage) async throws(RBDError) -> MirroredImage {
         let generation = choice?.token == nil ? 0 : choice?.generation ?? 0
         guard primary.mirror.witness != generation || primary.info.header.isWitnessed != (generation != 0) else {
             return primary
         }
-        // A choice that was read long ago must not undo a later one.
+        // A stale configuration must not overwrite a newer one.
         guard try await network.link(.voters)?.witness.generation == choice?.generation else {
             throw .contended(primary.label)
         }
@@ -111,7 +112,7 @@ extension PoolMirror {
         return image
     }
 
-    /// Tells the witness that a primary stops asking for votes. It then refuses to fence that image for the other site.
+    /// Tells the witness that a primary is leaving the mirror. The witness then refuses a forced promotion of its copy.
     func endTerm(of primary: MirroredImage) async throws(RBDError) {
         guard primary.info.header.isWitnessed, let witness = try await network.link()?.witness,
             let address = witness.token?.address
@@ -131,7 +132,8 @@ extension PoolMirror {
         _ = try await network.send(.resume(true), to: nil)
     }
 
-    /// Forgets the other site. With a witness, that needs a person's word, because this site stops asking.
+    /// Removes the peer. With a witness, the operator must confirm that the peer is off, because this site stops asking
+    /// for votes.
     package func removePeer(_ name: String, siteIsOff: String?, withdrawKeys: () async throws -> Void) async throws {
         let (link, peer) = try await pairedLink()
         guard [peer.name, peer.address.cluster.description].contains(name) else {
@@ -150,7 +152,7 @@ extension PoolMirror {
         _ = try await network.send(.removePeer, to: nil)
     }
 
-    /// Throws EINVAL unless a person has named the other site.
+    /// Throws EINVAL unless the value of `--site-is-off` is the peer's name.
     static func check(_ name: String, _ peer: SiteToken) throws(RBDError) {
         guard name == peer.name else {
             throw .invalid("the other site is \(peer.name), not '\(ImageSpec.shown(name))': correct --site-is-off")
@@ -159,6 +161,6 @@ extension PoolMirror {
 }
 
 extension RBDError {
-    /// The same error, as one of another site or of the witness.
+    /// This error, prefixed with the name of the site or witness that caused it.
     func at(_ site: String) -> RBDError { RBDError(errno: errno, "\(site): \(description)") }
 }

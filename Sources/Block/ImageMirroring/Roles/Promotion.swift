@@ -7,12 +7,13 @@ import Wire
 
 /// Makes images the primaries of their mirrors.
 ///
-/// If the other site does not answer, that needs force. With a witness, the other site is then fenced at both voters
-/// that it can ask, and its votes expire before this site writes. Without one, a person says that the site is off.
+/// If the other site is unreachable, the promotion must be forced. With a witness, the old primary is fenced here and
+/// at the witness, and its write lease expires before this site writes. Without a witness, the operator must confirm
+/// that the other site is off.
 package struct Promotion {
     private let mirror: PoolMirror
     private let isForced: Bool
-    /// The name of the other site, if a person says that it is off.
+    /// The value of `--site-is-off`, with which the operator confirms that the other site does not write.
     private let siteIsOff: String?
     private let say: (String) -> Void
     private var link: MirrorLink?
@@ -20,14 +21,14 @@ package struct Promotion {
     private var remote: Images?
     private var silence = ""
 
-    /// `say` receives lines about what is lost, and about the wait.
+    /// `log` receives messages for the operator about data loss and waiting times.
     package init(_ mirror: PoolMirror, isForced: Bool, siteIsOff: String?, say: @escaping (String) -> Void) {
         (self.mirror, self.isForced, self.siteIsOff, self.say) = (mirror, isForced, siteIsOff, say)
     }
 
     private var peerName: String { link?.peer?.name ?? "the other site" }
 
-    /// Promotes the images, and waits only once for all of them. Returns the failures of single images.
+    /// Promotes the images, with one fencing delay for all of them. Returns the errors of individual images.
     package mutating func promote(_ images: [MirroredImage]) async throws(RBDError) -> [RBDError] {
         guard isForced || siteIsOff == nil else { throw .invalid("--site-is-off needs --force") }
         link = try await mirror.network.link()
@@ -50,7 +51,7 @@ package struct Promotion {
         }
     }
 
-    /// The image at the other site; nil if that has none, or does not answer.
+    /// The image at the other site; nil if it does not exist there, or the site is unreachable.
     private mutating func source(of image: MirroredImage) async -> MirroredImage? {
         guard let remote else { return nil }
         do { return try await ListedImage(image.mirror.globalID, in: remote).image } catch {
@@ -61,7 +62,7 @@ package struct Promotion {
 
     // MARK: Without force
 
-    /// Promotes an image in order if that is possible. True if it must be forced, and may be.
+    /// Tries a planned promotion. True if force is needed and was requested. Throws if it is needed but not allowed.
     private mutating func needsForce(_ image: MirroredImage) async throws(RBDError) -> Bool {
         switch image.mirror.role {
         case .primary: throw .invalid("image '\(image.label)' is the primary already")
@@ -96,7 +97,8 @@ package struct Promotion {
         return true
     }
 
-    /// The copies whose disks must agree with this one. Throws if any of them has no complete state.
+    /// The image and the copies in its group, which must be promoted together. Throws if any has not finished its
+    /// initial sync.
     private func withGroup(_ image: MirroredImage) async throws(RBDError) -> [MirroredImage] {
         guard image.mirror.isCopy else { return [image] }
         var all = [image]
@@ -121,9 +123,12 @@ package struct Promotion {
     // MARK: With force
 
     private mutating func force(_ chosen: [MirroredImage]) async throws(RBDError) -> [RBDError] {
+        precondition(isForced, "a promotion is forced without --force")
         let site = try await mirror.network.site(), ids = chosen.map(\.mirror.globalID)
         var fences = try await mirror.network.fences(.ask(ids, by: nil), at: nil)
         let witness = try await askWitness(about: chosen, adding: &fences)
+        precondition(
+            witness != nil || siteIsOff != nil || link?.peer == nil, "nothing stops the writes at \(peerName)")
         try await describeLoss(chosen)
         if siteIsOff != nil, remote == nil, link?.peer != nil { try await confirmSilence(chosen) }
 
@@ -150,7 +155,8 @@ package struct Promotion {
         return await finish(images, terms)
     }
 
-    /// Adds the witness's fences, and returns the witness if it answers. Throws if only a person's word can help.
+    /// Adds the witness's fences to `fences`, and returns the witness if it can fence the other site. If it cannot,
+    /// throws unless `--site-is-off` was given.
     private func askWitness(about images: [MirroredImage], adding fences: inout [SiteTerm]) async throws(RBDError)
         -> WitnessChoice?
     {
@@ -196,7 +202,7 @@ package struct Promotion {
 
     private static func text(_ seconds: UInt64) -> String { Layout.time(seconds) }
 
-    /// Waits until the other site has been away for so long that it asks before it writes again.
+    /// Waits for `MirrorTimes.absenceSeconds`. A site that was down for that long asks its peer before it writes again.
     private mutating func confirmSilence(_ images: [MirroredImage]) async throws(RBDError) {
         say("Waiting \(MirrorTimes.absenceSeconds) s, in case \(peerName) is only restarting ...")
         try await mirror.wait(.seconds(MirrorTimes.absenceSeconds))
@@ -221,11 +227,11 @@ package struct Promotion {
         throw .contended(seen.label)
     }
 
-    /// A term above all that the other site can have. An interrupted promotion keeps the term that it has fenced.
+    /// A term higher than any that the other site can have. A repeated promotion reuses the term of its own fence.
     private func nextTerm(of image: MirroredImage, at site: UniqueID, after fences: [SiteTerm]) async throws(RBDError)
         -> SiteTerm
     {
-        // The successor of a demoted image has the next term.
+        // Skip one term for a demoted image, because the other site may already have been promoted with it.
         var number = image.mirror.term + (image.mirror.role == .demoted ? 2 : 1)
         for fence in fences where fence.image == image.mirror.globalID {
             number = max(number, fence.site == site ? fence.number : fence.number + 1)
@@ -234,8 +240,10 @@ package struct Promotion {
     }
 
     private func finish(_ images: [MirroredImage], _ terms: [SiteTerm]) async -> [RBDError] {
+        precondition(images.map(\.mirror.globalID) == terms.map(\.image), "the fences \(terms) are for other images")
         var failures: [RBDError] = []
         for (var image, term) in zip(images, terms) {
+            precondition(term.number > image.mirror.term, "\(term) does not supersede \(image.mirror)")
             do throws(RBDError) {
                 if image.mirror.isCopy {
                     guard let base = try await mirror.newestCompleteRound(of: image) else {

@@ -4,25 +4,26 @@ import RBD
 import Sites
 import Wire
 
-/// One look of the service at one image: it does what the roles at both sites call for, and reports the result.
+/// One reconciliation of an image: compares its state at both sites, takes or copies snapshots as needed, and reports
+/// the result.
 struct ImageLook: Sendable {
-    /// What the look has found.
+    /// The result of a reconciliation.
     struct Outcome: Sendable {
-        /// Nil if this site has nothing to show for the image.
+        /// Nil if this site has no status to report for the image.
         var report: MirrorReport?
         var name: Name?
-        /// The time of the newest complete copy at either site, or of the first round if there is none.
+        /// The time of the newest mirror snapshot that was copied completely. Before that, the time of the first one.
         var copiedTime: UInt64?
-        /// The seconds between rounds.
+        /// The seconds between mirror snapshots.
         var interval: UInt64 = 0
         /// True if the other site did not answer.
         var isCutOff = false
         /// True if there is data to copy.
         var isBehind = false
-        /// When the next round is due.
+        /// When the next mirror snapshot is due.
         var due: UInt64?
         var bytes: UInt64 = 0
-        /// True if the look met the work of a command or of another look.
+        /// True if a command or another reconciliation was changing the image at the same time.
         var hasConflict = false
     }
 
@@ -32,9 +33,9 @@ struct ImageLook: Sendable {
     /// Nil while the other site does not answer.
     let remote: (any MirrorSite)?
     let fence: SiteTerm?
-    /// True if the look may copy data, which can take hours.
+    /// True if this reconciliation may copy data, which can take hours.
     let copies: Bool
-    /// True if the last looks have all had conflicts, for longer than a command takes.
+    /// True if conflicts have persisted for longer than a command normally takes.
     let isConflictOld: Bool
     /// Called every few seconds while data arrives.
     let onData: @Sendable () -> Void
@@ -49,10 +50,10 @@ struct ImageLook: Sendable {
         outcome.report = report
         do { try await look(&outcome) } catch {
             outcome.isBehind = false
-            // A command at the other site blocklists the reader of an image that it needs.
+            // Blocklisting is a conflict, too: commands at the other site evict this site's reader that way.
             outcome.hasConflict = [Errno.busy, Errno.tryAgain, Errno.blocklisted].contains(error.errno)
-            // Programs act on the state `error`, so a conflict that passes is not reported. The wait for a
-            // parent (EAGAIN) has a limit of its own.
+            // Hide transient conflicts, because programs react to the state `error`. The wait for a parent (EAGAIN) has
+            // its own timeout.
             let isQuiet = outcome.hasConflict && (!isConflictOld || error.errno == Errno.tryAgain)
             outcome.report?.problem = isQuiet ? "" : error.description
         }
@@ -65,7 +66,7 @@ struct ImageLook: Sendable {
         let isOld = mirror.directory.age(of: final.time) >= MirrorLimits.silenceSeconds - 5
         if final != stored || isOld || copies {
             let isPublished = await publish(final)
-            // The primary takes its next round when it sees the report.
+            // The primary takes its next mirror snapshot when it sees the report.
             if isPublished, final.newest != stored?.newest || final.base != stored?.base {
                 try? await ListedImage(globalID, in: mirror.images).image?.announce()
             }
@@ -73,7 +74,7 @@ struct ImageLook: Sendable {
         return outcome
     }
 
-    /// Stores a report at both sites. False if the other site has not got it.
+    /// Stores a report at both sites. False if it did not reach the other site.
     @discardableResult
     private func publish(_ report: MirrorReport) async -> Bool {
         try? await exchange.store(report, by: .own)
@@ -84,7 +85,8 @@ struct ImageLook: Sendable {
     private func look(_ outcome: inout Outcome) async throws(RBDError) {
         let own = try await ListedImage(globalID, in: mirror.images)
         var theirs = ListedImage.unknown
-        // The header here is read first, so that the source has every snapshot that the copy has, unless it was removed.
+        // Read the remote header after the local one. Then a snapshot that only the copy has was really removed from
+        // the source.
         if let remote {
             do { theirs = try await ListedImage(globalID, in: remote.images) } catch {
                 // A primary does not depend on the other site.
@@ -95,7 +97,7 @@ struct ImageLook: Sendable {
         case .removed(let entry, let info):
             outcome.report = nil
             guard try await mirror.clean(info, of: globalID) else { return }
-            // The other site must see the entry before it gives up its copy.
+            // Keep the tombstone entry until the other site has discarded its copy.
             var hasCopy = link.peer != nil && remote == nil
             if let image = theirs.image {
                 hasCopy = image.isSource ? try await hasFenced(image) : image.mirror.role != .takingOver
@@ -126,7 +128,7 @@ struct ImageLook: Sendable {
         }
     }
 
-    /// True if this site has taken the image over from that term.
+    /// True if this site has fenced the source's term by a forced promotion.
     private func hasFenced(_ source: MirroredImage) async throws(RBDError) -> Bool {
         let fence = try await mirror.network.fences(.ask([globalID], by: nil), at: nil).first
         return fence.map { source.mirror.term < $0.number } ?? false
@@ -145,9 +147,9 @@ struct ImageLook: Sendable {
             outcome.interval =
                 try await mirror.directory.schedules(applyingTo: image.info.id).map(\.interval).min() ?? 0
         }
-        // The command that enables an image takes its first round, unless it has died.
+        // Leave the first mirror snapshot to the enabling command, unless that command seems to have died.
         guard !image.rounds.isEmpty || isConflictOld else { throw .contended(image.label) }
-        // Rounds go on while a Ceph client keeps the witness out.
+        // Keep taking snapshots even if an open Ceph client prevents enabling the witness.
         var failure: RBDError?
         do { image = try await mirror.follow(link.witness, image) } catch { failure = error }
         outcome.due = try await mirror.takeRoundIfDue(of: image)
@@ -160,7 +162,7 @@ struct ImageLook: Sendable {
         outcome.name = source.info.name
         outcome.report?.sourceTime = UInt64(source.rounds.last?.created.seconds ?? 0)
         outcome.copiedTime = outcome.copiedTime ?? source.rounds.first.map { UInt64($0.created.seconds) }
-        // A demoted source gets no more rounds.
+        // A demoted source gets no more mirror snapshots.
         let schedules = try await MirrorDirectory(source.images).schedules(applyingTo: source.info.id)
         outcome.interval = source.mirror.role == .demoted ? 0 : schedules.map(\.interval).min() ?? 0
         var copy: MirroredImage
@@ -175,7 +177,7 @@ struct ImageLook: Sendable {
         if PoolMirror.isBehind(copy, source) {
             outcome.isBehind = !copies
             guard copies, let remote else { return }
-            // Snapshots that the source has removed or renamed give up their names first.
+            // Sync snapshot removals and renames first, so that new snapshots can reuse the names.
             try? await mirror.follow(source, copy)
             copy = try await receive(source, at: remote, into: try await copy.reloaded(), &outcome)
         } else {

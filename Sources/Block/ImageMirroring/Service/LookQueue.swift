@@ -1,9 +1,9 @@
 import Sites
 import Wire
 
-/// Decides which images a service looks at, and when. A state machine without I/O. Times are in seconds since 1970.
+/// Decides which images a service reconciles, and when. A state machine without I/O. Times are in seconds since 1970.
 struct LookQueue {
-    /// Everything that makes a look necessary when it changes.
+    /// An image must be reconciled whenever one of these values changes.
     struct Marks: Hashable {
         var own: MirrorDirectory.Entry?
         var theirs: MirrorDirectory.Entry?
@@ -12,7 +12,7 @@ struct LookQueue {
         var settings: Int
     }
 
-    /// A look that is due. `ImageLook` explains the fields.
+    /// A reconciliation that is due. `ImageReconciler` explains the fields.
     struct Start {
         var image: UniqueID
         var copies: Bool
@@ -20,30 +20,30 @@ struct LookQueue {
     }
 
     private struct Image {
-        /// The marks when the last look began.
+        /// The inputs when the last reconciliation began.
         var marks: Marks?
         var next: UInt64 = 0
         var lastLook: UInt64 = 0
-        /// Set while a look runs; true if it copies.
+        /// Nil while the image is idle. Otherwise, whether the running reconciliation copies data.
         var copies: Bool?
         var outcome = ImageLook.Outcome()
-        /// When the present problem first occurred.
+        /// When the current problem first occurred.
         var failingSince: UInt64?
-        /// Since when each look has had a conflict.
+        /// When the current series of conflicts began.
         var conflictSince: UInt64?
     }
 
     private var images: [UniqueID: Image] = [:]
     private(set) var receivedBytes: UInt64 = 0
 
-    /// The looks to start, given the marks of the images that this service is responsible for. Among the images that
-    /// have data to copy, those that are furthest behind go first.
+    /// The reconciliations to start now. `inputs` has the images that this service is responsible for. Among the images
+    /// with data to copy, those with the largest lag go first.
     mutating func start(_ marks: [UniqueID: Marks], now: UInt64) -> [Start] {
         images = images.filter { marks[$0.key] != nil || $0.value.copies != nil }
         var idle: [(id: UniqueID, key: (UInt64, UInt64, UInt64))] = []
         for id in marks.keys where images[id]?.copies == nil {
             let image = images[id] ?? Image()
-            // The last look may be in the future after the clock was set back.
+            // The last run may be in the future after the clock was set back.
             guard image.outcome.isBehind || image.marks != marks[id] || image.next <= now || image.lastLook > now else {
                 continue
             }
@@ -62,21 +62,24 @@ struct LookQueue {
             let isConflictOld = images[id]?.conflictSince.map { now >= $0 + MirrorLimits.conflictSeconds } ?? false
             started.append(Start(image: id, copies: copies, isConflictOld: isConflictOld))
         }
+        precondition(free.values.allSatisfy { $0 >= 0 }, "more reconciliations run than the limits allow: \(free)")
         return started
     }
 
     mutating func end(_ id: UniqueID, _ outcome: ImageLook.Outcome, now: UInt64) {
-        guard var image = images[id] else { return }
+        guard var image = images[id], image.copies != nil else {
+            preconditionFailure("a reconciliation of \(id) ends that has not started")
+        }
         var outcome = outcome
-        // While the other site is away, a copy cannot ask for its schedule.
+        // The source's schedule cannot be read while its site is unreachable, so keep the last known interval.
         if outcome.interval == 0, outcome.isCutOff { outcome.interval = image.outcome.interval }
-        // A look that only finds the copy behind does not show that copying works again.
+        // Keep the previous error until a run that copies data has succeeded.
         if image.copies == false, outcome.isBehind, outcome.report?.problem.isEmpty == true {
             outcome.report?.problem = image.outcome.report?.problem ?? ""
         }
         let hasFailed = outcome.report?.problem.isEmpty == false
         image.failingSince = hasFailed ? image.failingSince ?? now : nil
-        // A problem that lasts is not retried at the short interval for ever.
+        // Only a recent failure is retried at the short interval.
         let isNew = hasFailed && now < (image.failingSince ?? 0) + 4 * MirrorLimits.lookSeconds
         image.conflictSince = outcome.hasConflict ? image.conflictSince ?? now : nil
         let isWaiting = outcome.hasConflict && !hasFailed

@@ -4,8 +4,8 @@ import RBD
 import Reports
 import Wire
 
-/// The service that runs the mirrors of a cluster: it takes the rounds of primary images, and pulls those of the other
-/// site. It is idle while no pool is mirrored.
+/// The service that runs the mirrors of a cluster: it takes the mirror snapshots of primary images, and pulls those of
+/// the other site. It is idle while no pool is mirrored.
 package struct MirrorService: Sendable {
     private struct Place: Hashable {
         var pool: PoolID
@@ -32,7 +32,7 @@ package struct MirrorService: Sendable {
     private let name: String
     private let log: @Sendable (String) -> Void
 
-    /// `name` tells this instance from the others of the cluster.
+    /// `name` identifies this instance within the cluster.
     package init(_ cluster: Cluster, name: String, log: @escaping @Sendable (String) -> Void) {
         (self.cluster, self.name, self.log) = (cluster, name, log)
     }

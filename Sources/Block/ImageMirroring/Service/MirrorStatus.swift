@@ -4,21 +4,21 @@ import RBD
 import Reports
 import Wire
 
-/// The state of a mirrored image at one site, in the words of `rbd mirror`.
+/// The state of a mirrored image at one site, as `rbd mirror` shows it.
 package struct SiteState: Sendable {
     package enum Activity: String, Sendable, CaseIterable {
         case unknown, error, syncing, replaying, stopped
         case starting = "starting_replay"
     }
 
-    /// True if a service runs there, and was heard lately.
+    /// True if the site's mirror service has sent a recent heartbeat.
     package var isUp: Bool
     package var activity: Activity
     package var description: String
     /// When the service last reported; 0 for never.
     package var time: UInt64
 
-    /// `up+replaying`.
+    /// The state as text, such as `up+replaying`.
     package var text: String { (isUp ? "up+" : "down+") + activity.rawValue }
 
     init(_ report: MirrorReport?, isUp: Bool, peerRole: ImageMirror.Role?) {
@@ -62,7 +62,7 @@ package struct SiteState: Sendable {
     }
 }
 
-/// The state of a mirrored image at both sites. It is read here alone, so it is available while the link is cut.
+/// The state of a mirrored image at both sites. It comes from local records, so it is available while the link is down.
 package struct MirrorStatus: Sendable {
     package var image: MirroredImage
     package var own: SiteState
@@ -71,7 +71,7 @@ package struct MirrorStatus: Sendable {
     /// The time of the newest complete copy; nil if there is none.
     package var copiedTime: UInt64?
 
-    /// The state that counts for the pool: that of the site with the copy, unless this site has a problem.
+    /// The state for the pool's summary. A healthy primary reports the state of its copy.
     package var summary: SiteState { image.mirror.role == .primary && own.activity != .error ? peer ?? own : own }
 }
 

@@ -6,10 +6,10 @@ import Sites
 import Synchronization
 import Wire
 
-/// One service's work on the mirror of one pool or namespace.
+/// Runs the mirror of one pool or namespace within one service.
 ///
-/// The services of a site share the images by a hash of their names. Two of them may briefly work on the same image.
-/// That is safe, because the header names the only job that may write to a copy.
+/// The services of a site divide the images among them by rendezvous hashing. Two of them may briefly work on the same
+/// image. That is safe, because the header names the only job that may write to a copy.
 package final class PlaceWorker: Sendable {
     private struct State {
         var link: MirrorLink?
@@ -22,7 +22,7 @@ package final class PlaceWorker: Sendable {
         var witnessProblem = ""
         /// True while this site must hear from the other one before it writes.
         var isAbsent = false
-        /// The fences of the witness and of the other site.
+        /// The fences that the witness (key true) and the other site (key false) have reported.
         var fences: [Bool: [SiteTerm]] = [:]
         var enablingProblems: [String] = []
         /// Why the last search for due images has failed.
@@ -36,10 +36,10 @@ package final class PlaceWorker: Sendable {
     private let images: Images
     private let started: UInt64
     private let state = Mutex(State())
-    /// Has an element when looks may be due.
+    /// Wakes the main loop when reconciliations may be due.
     private let alarm = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
-    /// `name` is that of the service.
+    /// `name` identifies the service instance.
     package init(_ sites: any MirrorSites, name: String, log: @escaping @Sendable (String) -> Void) {
         (self.sites, self.name, self.log, images) = (sites, name, log, sites.local().images)
         started = UInt64(images.now().seconds)
@@ -48,7 +48,7 @@ package final class PlaceWorker: Sendable {
     private var now: UInt64 { UInt64(images.now().seconds) }
     private var directory: MirrorDirectory { MirrorDirectory(images) }
 
-    /// Works until the task is cancelled. Each loop waits for other daemons, so that none delays another.
+    /// Runs until the task is cancelled. Each periodic job has its own task, so an unreachable daemon delays only one.
     package func run(among jobs: PeriodicJobs = PeriodicJobs()) async {
         await withDiscardingTaskGroup { tasks in
             func start(_ name: String, every seconds: Int, _ body: @escaping @Sendable () async throws -> Void) {
@@ -93,7 +93,7 @@ package final class PlaceWorker: Sendable {
 
     private func isResponsible(for key: String) -> Bool {
         func weight(_ service: String) -> UInt64 {
-            // CRCs are linear, so the product mixes them.
+            // CRCs are linear, so multiply to spread the weights.
             UInt64(Checksum.crc32c(Bytes(key)) ^ Checksum.crc32c(Bytes(service))) &* 0x9e37_79b9_7f4a_7c15
         }
         return state.withLock { ($0.services + [name]).max { (weight($0), $0) < (weight($1), $1) } } == name
@@ -137,7 +137,8 @@ package final class PlaceWorker: Sendable {
         } catch { state.withLock { $0.peerProblem = error.description } }
     }
 
-    /// Gets the other site's fences. Once all images that it has taken over are marked, this site is present.
+    /// Fetches the other site's fences. After an outage, marks the images that were taken over, and then lets the
+    /// others be written again.
     private func askPeer() async {
         guard let link = state.withLock({ $0.link }), let peer = link.peer, let remote else { return }
         let (mirror, time) = (PoolMirror(sites), images.now())
@@ -164,7 +165,7 @@ package final class PlaceWorker: Sendable {
             let ids = Array(try await directory.entries().keys)
             let fences = try await sites.network.fences(.askWitness(witness.enrolment, ids), at: address)
             state.withLock { ($0.fences[true], $0.witnessProblem) = (fences, "") }
-            // A witness whose directory was copied back has lost fences without knowing it.
+            // A witness that was restored from a backup may have lost fences, so send it the missing ones.
             let known = Dictionary(fences.map { ($0.image, $0.number) }) { $1 }
             let lost = try await sites.network.fences(.ask(ids, by: nil), at: nil).filter {
                 $0.number > known[$0.image] ?? 0
@@ -206,7 +207,8 @@ package final class PlaceWorker: Sendable {
         }
     }
 
-    /// Runs a look. A copy is cancelled when the other site falls silent, or another service gets the image.
+    /// Runs a reconciliation. Copying is cancelled if the other site stops responding, or the image is assigned to
+    /// another service.
     private func perform(_ look: ImageLook) async {
         let outcome = await withTaskGroup(of: ImageLook.Outcome?.self) { tasks in
             tasks.addTask { await look.run() }
@@ -229,7 +231,7 @@ package final class PlaceWorker: Sendable {
             defer { state.queue.end(look.globalID, outcome, now: now) }
             return state.queue.problem(of: look.globalID)
         }
-        // This image needs a copy, or the next one can have its turn.
+        // This image has data to copy, or a copy slot has become free.
         if outcome.isBehind || outcome.bytes > 0 { wake() }
         if let problem = outcome.report?.problem, !problem.isEmpty, problem != before, !Task.isCancelled {
             log(problem)
@@ -238,7 +240,7 @@ package final class PlaceWorker: Sendable {
 
     // MARK: Health
 
-    /// What the monitors should know. `isSpaceShort` is asked only while rounds wait for the other site.
+    /// The problems and metrics to report to the monitors. `isSpaceShort` is called only while a primary's copy lags.
     func findings(isSpaceShort: () async -> Bool) async -> (
         problems: [ServiceReport.Problem], samples: [ServiceReport.Sample], bytes: UInt64
     ) {

@@ -42,8 +42,8 @@ private struct ClusterSite: MirrorSite {
         _ name: Name, at snapshot: Name?, as actor: ImageActor,
         _ body: (any ImageAccess, ImageInfo) async throws(RBDError) -> Result
     ) async throws(RBDError) -> Result {
-        // Late writes must not reach a snapshot after it was read. The map that blocklists their clients arrives before
-        // the reply to any command.
+        // Any monitor command fetches the current map first. With its blocklist, no late write can change the snapshot
+        // after we have read it.
         if snapshot != nil { _ = try await SiteConnections(pool).fences(.ask([], by: nil), at: nil) }
         let opened = try await AsyncImage.open(name, at: snapshot, in: pool, as: actor)
         let image = AbortableImage(opened)
@@ -62,7 +62,7 @@ private struct ClusterSite: MirrorSite {
     }
 }
 
-/// An open image whose user can stop waiting. The image stays open until its requests have really ended.
+/// An open image whose pending requests can be abandoned. It is closed only after they have really completed.
 private final class AbortableImage: ImageAccess {
     private struct State {
         var waiting: [UInt64: PendingOutcome] = [:]
@@ -98,6 +98,7 @@ private final class AbortableImage: ImageAccess {
         Task {
             let outcome = await pending.outcome
             let (waiting, closes) = state.withLock { state in
+                precondition(state.inFlight > 0, "request \(number) on \(label) ends twice")
                 state.inFlight -= 1
                 return (state.waiting.removeValue(forKey: number), state.closesAfterLast && state.inFlight == 0)
             }

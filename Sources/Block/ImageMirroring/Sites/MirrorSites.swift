@@ -6,18 +6,18 @@ import Wire
 package protocol MirrorSite: Sendable {
     var images: Images { get }
 
-    /// Opens an image or a snapshot while `body` runs. If the task is cancelled, its requests fail at once, so that a
-    /// site that does not answer holds nothing up.
+    /// Opens an image or a snapshot while `body` runs. If the task is cancelled, its requests fail at once, even if the
+    /// site is unreachable.
     func withImage<Result>(
         _ name: Name, at snapshot: Name?, as actor: ImageActor,
         _ body: (any ImageAccess, ImageInfo) async throws(RBDError) -> Result
     ) async throws(RBDError) -> Result
 }
 
-/// Everything outside that the mirror of a pool or namespace uses. The simulation has its own.
+/// The mirror's access to both clusters and the witness. The simulation replaces it.
 package protocol MirrorSites: Sendable {
     var network: any SiteNetwork { get }
-    /// This site, as a new client instance. If a job stalls and is blocklisted, the others go on.
+    /// The local site, through a new client instance, so that blocklisting one job does not affect the others.
     func local() -> any MirrorSite
     func remote(at address: SiteAddress) async throws(RBDError) -> any MirrorSite
 }

@@ -3,21 +3,21 @@ import RADOS
 import Storage
 import Wire
 
-/// Values that services keep in the header of an image. Users do not see them, and copies do not get them.
+/// Annotations that services keep in the header of an image. Users do not see them, and copies do not get them.
 extension Images {
-    /// The note of a restored image with the ids of the backups that it comes from, separated by blanks.
+    /// The ids of the backups that an image was restored from, separated by spaces.
     package static let originsNote = "restored_from"
 
     package static func noteKey(_ note: String) -> Bytes { Bytes("nacre_" + note) }
 
-    /// Nil if the image has no such note, or does not exist.
+    /// Nil if the image has no such annotation, or does not exist.
     package func note(_ note: String, ofID id: String, _ name: Name) async throws(RBDError) -> Bytes? {
         let key = Self.noteKey(note)
         return try await entries(of: ImageNaming.header(id), prefix: key, "image '\(shown(name))'") { $0 }
             .first { $0.key == key }?.value
     }
 
-    /// False, without a change, if the note is not `old`, or the image does not exist.
+    /// Compares and swaps an annotation. False if its value is not `old`, or the image does not exist.
     package func replaceNote(
         _ note: String, _ old: Bytes?, with new: Bytes, ofID id: String, _ name: Name
     ) async throws(RBDError) -> Bool {

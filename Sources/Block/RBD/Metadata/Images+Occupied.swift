@@ -9,7 +9,7 @@ extension Images {
     static let listingThreshold: UInt64 = 4096
     /// The cost of one full listing request, measured in single-object queries.
     static let listingCost: UInt64 = 128
-    /// The same for the discard of an absent object, which all copies log.
+    /// The cost of discarding an absent object, which all replicas log, in single-object queries.
     static let discardCost: UInt64 = 8
 
     /// The ranges of an image where there are objects, now or at one of `snaps`, in order. This is the whole image if

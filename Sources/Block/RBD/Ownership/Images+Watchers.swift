@@ -13,7 +13,7 @@ extension Images {
         return info
     }
 
-    /// Settles who uses an image, for a command that needs it to be unused. Dead clients are dropped. A client that has just
+    /// Brings the image's client list up to date before an in-use check. Dead clients are dropped. A client that has just
     /// lost its connection, as happens when its gateway restarts, gets time to reconnect.
     package func settleClients(of info: ImageInfo) async throws(RBDError) {
         try await dropDeadClients(of: info)

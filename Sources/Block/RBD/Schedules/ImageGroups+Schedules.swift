@@ -15,7 +15,7 @@ extension ImageGroups {
         }.first { $0.0 == key }?.1
     }
 
-    /// See `Images.snapshotOnSchedule`.
+    /// See `ScheduledSnapshots.snapshotOnSchedule`.
     func snapshotOnSchedule(ofID id: String, _ run: ScheduledJob) async throws(RBDError) {
         guard let name = try await name(ofID: id) else { return }
         let scheduledTime = run.mark.scheduledTime
