@@ -103,5 +103,5 @@ extension ImageNaming {
     package static let mirrorPresence = Bytes("present")
 
     /// Header: a service's annotation of a snapshot. It is removed with the snapshot.
-    package static func noteKey(_ snap: SnapID) -> Bytes { Bytes("nacre_note_" + hexadecimal(snap.rawValue)) }
+    package static func annotationKey(_ snap: SnapID) -> Bytes { Bytes("nacre_note_" + hexadecimal(snap.rawValue)) }
 }

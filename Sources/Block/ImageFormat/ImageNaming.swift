@@ -79,9 +79,9 @@ package enum ImageNaming {
     package static let lastDevice = Bytes("nacre_last_device")
     /// Header: who may write (`ImageAttachments`).
     package static let attachments = Bytes("nacre_attachments")
-    package static let openerPrefix = Bytes("nacre_opener_")
+    package static let openHandlePrefix = Bytes("nacre_opener_")
     /// The end of the key range of `openerKey`.
-    package static let openerEnd = Bytes("nacre_opener`")
+    package static let openHandleEnd = Bytes("nacre_opener`")
     /// Header: the client that has opened the image under this watch (`OpenerRecord`). Exists until the client closes
     /// the image.
     package static func openerKey(_ cookie: UInt64) -> Bytes { Bytes("nacre_opener_" + hexadecimal(cookie)) }
@@ -107,7 +107,7 @@ package enum ImageNaming {
     /// Announces the end of a command for which Ceph clients have paused their writes.
     package static let imageFree = Bytes("image free")
 
-    /// Header: the image is the source or the target of a move (`ImageMove`).
+    /// Header: the image is the source or the target of a migration (`ImageMove`).
     package static let move = Bytes("nacre_move")
     /// Header: the original identity of an image that was moved.
     package static let origin = Bytes("nacre_origin")
@@ -123,7 +123,7 @@ package enum ImageNaming {
     /// `rbd_id.NAME`: exists while the image is being created.
     package static let creating = Bytes("nacre_creating")
     /// `rbd_id.NAME`: the image is getting or losing this name. The directory says which of its names is valid.
-    package static let moving = Bytes("nacre_moving")
+    package static let renaming = Bytes("nacre_moving")
 
     /// A string in the format of RBD's values: u32 length, then the bytes.
     package static func string(_ text: String) -> Bytes { .encoding { $0.writeString(text) } }

@@ -51,11 +51,11 @@ public struct ImageParent: Hashable, Sendable {
 
     /// The parent with its overlap reduced for an image of `size` bytes. Truncated data never comes back. The overlap
     /// is rounded up to a block, so that no block is only partly the parent's.
-    package func cut(to size: ByteCount) -> ImageParent {
-        var cut = self
+    package func truncated(to size: ByteCount) -> ImageParent {
+        var truncated = self
         let block = OwnBlocks.block
-        cut.overlap = min(overlap, ByteCount((size.rawValue + block - 1) / block * block))
-        return cut
+        truncated.overlap = min(overlap, ByteCount((size.rawValue + block - 1) / block * block))
+        return truncated
     }
 }
 

@@ -21,24 +21,24 @@ package enum Seat {
 
     package static func attachment(_ number: UInt64) -> String { "attachment \(number)" }
 
-    package static func isDevice(_ seat: String) -> Bool { seat.hasPrefix("device ") && words(seat).count == 2 }
+    package static func isDevice(_ seat: String) -> Bool { seat.hasPrefix("device ") && fields(seat).count == 2 }
 
     /// True for the clients of a gateway on another machine.
-    package static func isRemote(_ seat: String) -> Bool { words(seat).dropFirst().first == "at" }
+    package static func isRemote(_ seat: String) -> Bool { fields(seat).dropFirst().first == "at" }
 
     /// True if both seats may be one client that has used two gateways.
     package static func areOnOneMachine(_ one: String, _ other: String) -> Bool {
-        let (one, other) = (words(one), words(other))
+        let (one, other) = (fields(one), fields(other))
         return one.count > 2 && other.count > 2 && one[..<2] == other[..<2]
     }
 
     /// The seat without its boot id, for display.
     package static func shown(_ seat: String) -> String {
-        var words = words(seat)
+        var fields = fields(seat)
         let boot = isRemote(seat) ? 3 : 1
-        if words.count > boot + 1 { words.remove(at: boot) }
-        return words.joined(separator: " ")
+        if fields.count > boot + 1 { fields.remove(at: boot) }
+        return fields.joined(separator: " ")
     }
 
-    private static func words(_ seat: String) -> [Substring] { seat.split(separator: " ") }
+    private static func fields(_ seat: String) -> [Substring] { seat.split(separator: " ") }
 }

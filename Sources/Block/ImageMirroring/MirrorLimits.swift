@@ -12,7 +12,7 @@ package enum MirrorLimits {
     /// The maximum number of mirror snapshots that the other site has not copied yet.
     static let waitingRounds = 8
     /// How many images of a pool or namespace one service copies at a time, and how many others it reconciles.
-    static let (copies, looks) = (4, 16)
+    static let (copies, reconciliations) = (4, 16)
     /// How often a service reads the directories of both sites.
     static let pollSeconds = 1
     /// The minimum interval between two reads of the local directory. Events in between are handled together.
@@ -24,7 +24,7 @@ package enum MirrorLimits {
     /// A service that has been silent for this long is forgotten.
     static let forgetSeconds: UInt64 = 86_400
     /// The interval between reconciliations of an unchanged image, and the shorter interval after a failure.
-    static let (lookSeconds, retrySeconds): (UInt64, UInt64) = (30, 5)
+    static let (reconcileSeconds, retrySeconds): (UInt64, UInt64) = (30, 5)
     /// How long a conflict with a command may last before it is reported, and the retry interval until then.
     static let (conflictSeconds, conflictRetrySeconds): (UInt64, UInt64) = (10, 2)
     /// How often a copy job stores a checkpoint.

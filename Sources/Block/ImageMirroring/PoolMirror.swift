@@ -25,8 +25,8 @@ package struct PoolMirror: Sendable {
     package var directory: MirrorDirectory { MirrorDirectory(images) }
     package var network: any SiteNetwork { sites.network }
 
-    func exchange(_ image: MirroredImage) -> ImageExchange {
-        ImageExchange(of: image.mirror.globalID, in: image.images)
+    func mailbox(_ image: MirroredImage) -> StatusMailbox {
+        StatusMailbox(of: image.mirror.globalID, in: image.images)
     }
 
     /// The mirrored images, by name.

@@ -67,7 +67,7 @@ enum CephLockClass {
         classes.register(name, "get_info", changes: false) { context, input throws(ClassFailure) in
             let name = try arguments(input) { r throws(WireError) in try ObjectLock.name(&r) }
             try context.perform(.assertExists)
-            return encode(try shownState(name, context))
+            return encode(try reportedState(name, context))
         }
         classes.register(name, "list_locks", changes: false) { context, _ throws(ClassFailure) in
             try context.perform(.assertExists)
@@ -82,7 +82,7 @@ enum CephLockClass {
         }
         classes.register(name, "assert_locked", changes: false) { context, input throws(ClassFailure) in
             let held = try arguments(input) { r throws(WireError) in try holding(&r) }
-            guard held.index(in: try shownState(held.name, context), of: context.client) != nil else {
+            guard held.index(in: try reportedState(held.name, context), of: context.client) != nil else {
                 throw .errno(Errno.busy)
             }
             return .empty
@@ -90,7 +90,8 @@ enum CephLockClass {
     }
 
     /// The lock state shown to clients: the image's owner if this is the exclusive lock, otherwise the stored lock.
-    private static func shownState(_ name: Name, _ context: any ObjectContext) throws(ClassFailure) -> ObjectLock.State
+    private static func reportedState(_ name: Name, _ context: any ObjectContext) throws(ClassFailure)
+        -> ObjectLock.State
     {
         if let state = try ImageLock(name, of: context)?.state, !state.holders.isEmpty { return state }
         return try state(name, context)

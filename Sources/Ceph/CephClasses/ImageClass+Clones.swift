@@ -34,11 +34,11 @@ extension ImageClass {
             else { throw .errno(Errno.invalid) }
             let header = try StoredHeader(context)
             if let known = try header.parent, !isAgain || !known.isSame(as: parent) { throw .errno(Errno.exists) }
-            var shown = parent
-            shown.overlap = min(parent.overlap, try header.size)
+            var reported = parent
+            reported.overlap = min(parent.overlap, try header.size)
             let features = try header.features | ImageFeature.wholeObjectCloneBits
             try context.set([
-                KeyValue(ImageNaming.parent, shown.encoded),
+                KeyValue(ImageNaming.parent, reported.encoded),
                 KeyValue(ImageNaming.features, ImageNaming.number(features)),
             ])
             try Self.reattachSnapshots(to: parent, context)

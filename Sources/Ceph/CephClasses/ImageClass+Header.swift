@@ -87,12 +87,12 @@ extension ImageClass {
             let header = try StoredHeader(context)
             try header.require(.changeHeader, context)
             // Refuse to grow after an interrupted shrink: that would expose the data left beyond the end.
-            let (before, isCut) = (try header.size, try context.value(ImageNaming.shrinking) != nil)
-            guard size <= before || !isCut else { throw .errno(Errno.busy) }
+            let (before, isDisconnected) = (try header.size, try context.value(ImageNaming.shrinking) != nil)
+            guard size <= before || !isDisconnected else { throw .errno(Errno.busy) }
             var entries = [KeyValue(ImageNaming.size, ImageNaming.number(size.rawValue))]
             if var parent = try header.parent, size < parent.overlap {
                 // The overlap shrinks permanently.
-                if try header.hasOwnBlocks { parent = parent.cut(to: size) } else { parent.overlap = size }
+                if try header.hasOwnBlocks { parent = parent.truncated(to: size) } else { parent.overlap = size }
                 entries.append(KeyValue(ImageNaming.parent, parent.encoded))
             }
             try context.set(entries)
@@ -110,7 +110,7 @@ extension ImageClass {
             }
             let header = try StoredHeader(context)
             try header.require(.lookUp, context)
-            let features = try header.shownFeatures(context)
+            let features = try header.reportedFeatures(context)
             let needed = isReadOnly ? try header.neededToRead : HeaderFeatures.neededToWrite
             return .encoding(capacity: 16) { w in
                 w.writeU64(features)
@@ -120,7 +120,7 @@ extension ImageClass {
         changes("set_features") { context, input throws(ClassFailure) in
             let (value, mask) = try decodeInput(input) { r throws(WireError) in (try r.readU64(), try r.readU64()) }
             let header = try StoredHeader(context)
-            let changed = try (value ^ header.shownFeatures(context)) & mask
+            let changed = try (value ^ header.reportedFeatures(context)) & mask
             let (lock, deep) = (ImageFeature.exclusiveLock.rawValue, ImageFeature.deepFlatten.rawValue)
             guard changed != 0 else { return .empty }
             // Existing snapshots may not have their parent's data.

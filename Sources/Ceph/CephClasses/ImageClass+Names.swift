@@ -20,8 +20,8 @@ extension ImageClass {
 
     private mutating func registerIDs() {
         reads("get_id") { context, _ throws(ClassFailure) in
-            let values = try context.values([ImageNaming.claimedID, ImageNaming.creating, ImageNaming.moving])
-            // The name is still being claimed, or is only the old name of a moved image.
+            let values = try context.values([ImageNaming.claimedID, ImageNaming.creating, ImageNaming.renaming])
+            // The name is still being claimed, or is only the old name of a renamed image.
             guard let id = values[ImageNaming.claimedID], values.count == 1 else { throw .errno(Errno.noEntry) }
             return ImageNaming.string(String(id))
         }

@@ -137,7 +137,7 @@ extension ImageClass {
             guard !snapshot.isProtected, children.isEmpty else { throw .errno(Errno.busy) }
             try context.remove([
                 ImageNaming.snapshotKey(snapshot.id), ImageNaming.scheduledKey(snapshot.id),
-                ImageNaming.noteKey(snapshot.id),
+                ImageNaming.annotationKey(snapshot.id),
             ])
             return .empty
         }

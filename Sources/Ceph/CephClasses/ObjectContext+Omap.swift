@@ -26,14 +26,14 @@ extension ObjectContext {
         while found.count < wanted {
             let count = UInt32(clamping: min(wanted - found.count, Int(OperationLimits.listing)))
             let output = try perform(.listOmap(after: last, prefix: prefix, limit: count))
-            let (page, isCut) = try stored(output) { r throws(WireError) in
+            let (page, isDisconnected) = try stored(output) { r throws(WireError) in
                 (
                     try r.readArray(atMost: Int(count)) { r throws(WireError) in try KeyValue(from: &r) },
                     try r.readBool()
                 )
             }
             found += page.map { KeyValue($0.key[prefix.count..<$0.key.count], $0.value) }
-            guard isCut, let end = page.last else { break }
+            guard isDisconnected, let end = page.last else { break }
             last = end.key
         }
         return found

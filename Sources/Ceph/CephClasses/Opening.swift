@@ -20,7 +20,7 @@ extension ObjectContext {
     func openings() throws(ClassFailure) -> [Opening] {
         let watchers = try watchers()
         var openings: [Opening] = []
-        for entry in try entries(prefix: ImageNaming.openerPrefix) {
+        for entry in try entries(prefix: ImageNaming.openHandlePrefix) {
             guard let cookie = UInt64(String(entry.key), radix: 16) else { continue }
             guard let record = try? OpenerRecord(decoding: entry.value) else { throw .errno(Errno.inputOutput) }
             let watcher = watchers.first { $0.client == record.client }

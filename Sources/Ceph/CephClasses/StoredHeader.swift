@@ -75,7 +75,7 @@ struct StoredHeader {
     }
 
     /// The features reported to clients.
-    func shownFeatures(_ context: any ObjectContext) throws(ClassFailure) -> UInt64 {
+    func reportedFeatures(_ context: any ObjectContext) throws(ClassFailure) -> UInt64 {
         var stored = try features & ~ImageFeature.operations.rawValue
         // While Nacre moves an image, Ceph clients cannot find the data. Keep them out with a feature that they lack.
         if stored & ImageFeature.migrating.rawValue != 0 || values[ImageNaming.move] != nil {
@@ -85,7 +85,7 @@ struct StoredHeader {
         return ImageFeature.shown(for: stored) | operations
     }
 
-    /// The features that a client must support to read the image. No Ceph client can read the destination of a move,
+    /// The features that a client must support to read the image. No Ceph client can read the destination of a migration,
     /// which does not have all its data yet.
     var neededToRead: UInt64 {
         get throws(ClassFailure) {

@@ -67,7 +67,7 @@ final class CloneBench: @unchecked Sendable {
         use { for handle in open where !handle.isClosed { handle.image.renew() } }
     }
 
-    /// Switches the clients of a moved image to the new image.
+    /// Switches the clients of a migrated image to the new image.
     func follow() async throws {
         for handle in open {
             guard let place = handle.place, !handle.isClosed else { continue }

@@ -184,9 +184,9 @@ import RBD
         let clone = try await bench.open("1")
         _ = bench.use { clone.write(4096, [UInt8](repeating: 1, count: 4096)) }
         _ = bench.use { clone.discard(16_384, 4096) }
-        func ask(_ question: ImageQuery) -> [[Int]]? {
+        func ask(_ query: ImageQuery) -> [[Int]]? {
             let answer = OpenClone.Answer(0)
-            bench.use { clone.image.ask(question, offset: 0, length: 1 << 16, isOne: false, reply: answer) }
+            bench.use { clone.image.ask(query, offset: 0, length: 1 << 16, isOne: false, reply: answer) }
             guard case .extents(let extents)? = answer.outcome else { return nil }
             return extents.map { [Int($0.length), Int($0.depth)] }
         }

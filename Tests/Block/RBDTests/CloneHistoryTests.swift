@@ -54,7 +54,7 @@ import RBD
     private struct SnapshotModel {
         var bytes: [UInt8]
         /// True if the snapshot has a parent.
-        var isShown: Bool
+        var hasParent: Bool
         /// The blocks written since the snapshot; nil if anything else has changed the image.
         var written: Set<UInt64>?
     }
@@ -122,7 +122,7 @@ import RBD
             case 5, 6:
                 let name = Name("\(round)")
                 try await bench.images.createSnapshot(name, of: "c")
-                snapshots[name] = SnapshotModel(bytes: model, isShown: !isFlat, written: showsAll ? [] : nil)
+                snapshots[name] = SnapshotModel(bytes: model, hasParent: !isFlat, written: showsAll ? [] : nil)
             case 7, 8:
                 // Prefer large sizes, or the parent overlap would soon shrink to nothing.
                 let size = bench.random(4) == 0 ? 1 + bench.random(110_000) : 60_000 + bench.random(50_000)
@@ -135,8 +135,8 @@ import RBD
                 handle.close()
                 try await bench.images.rollBack("c", to: name)
                 handle = try await open()
-                if isFlat, snapshots[name]!.isShown { seen.insert("parent came back") }
-                (model, isFlat) = (snapshots[name]!.bytes, !snapshots[name]!.isShown)
+                if isFlat, snapshots[name]!.hasParent { seen.insert("parent came back") }
+                (model, isFlat) = (snapshots[name]!.bytes, !snapshots[name]!.hasParent)
                 forget()
             case 10:
                 guard !isFlat, bench.random(2) == 0 else { break }
@@ -153,7 +153,7 @@ import RBD
             try #require(isEqual, comment)
             if try await checkDiff(bench, handle, snapshots, model, comment) { seen.insert("a small diff") }
             guard let name = snapshots.keys.sorted().randomElement(using: &bench.cluster.generator) else { continue }
-            if isFlat, snapshots[name]!.isShown { seen.insert("snapshot read after a flatten") }
+            if isFlat, snapshots[name]!.hasParent { seen.insert("snapshot read after a flatten") }
             let isKept = try await bench.content("c", at: name) == snapshots[name]!.bytes
             try #require(isKept, comment)
         }

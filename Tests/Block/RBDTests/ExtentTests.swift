@@ -9,10 +9,10 @@ import RBD
 /// Extent queries: where an image has data, and what has changed.
 @Suite struct ExtentTests {
     private func ask(
-        _ rig: ImageRig, _ offset: UInt64, _ length: UInt64, isOne: Bool = false, _ question: ImageQuery = .hasData
+        _ rig: ImageRig, _ offset: UInt64, _ length: UInt64, isOne: Bool = false, _ query: ImageQuery = .hasData
     ) -> [ImageExtent]? {
         let reply = rig.next()
-        rig.image.ask(question, offset: offset, length: length, isOne: isOne, reply: reply)
+        rig.image.ask(query, offset: offset, length: length, isOne: isOne, reply: reply)
         rig.cluster.settle()
         guard case .extents(let extents)? = rig.answers[reply.number] else { return nil }
         return extents
@@ -85,7 +85,7 @@ import RBD
     }
 
     /// A fragmented image is reported one part at a time, and little more than that part is queried.
-    @Test func extentReplyIsCutShortForFragmentedImage() {
+    @Test func extentReplyIsTruncatedForFragmentedImage() {
         let object = UInt64(1) << 22
         let rig = ImageRig(seed: 1, size: 1000 * object, order: 22)
         let pieces = (0..<UInt64(512)).map { piece in piece * 8192..<piece * 8192 + 4096 }

@@ -258,8 +258,8 @@ final class ImageRig: ImageObjects {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         // Opening leaves this record. A rollback must not blocklist a client that has closed the image, because it may
         // have others open.
-        let opener = KeyValue(ImageNaming.openerKey(9), ImageNaming.number(7))
-        rig.perform([.setOmap(entries: [opener])], on: "rbd_header.1")
+        let handleRecord = KeyValue(ImageNaming.openerKey(9), ImageNaming.number(7))
+        rig.perform([.setOmap(entries: [handleRecord])], on: "rbd_header.1")
         rig.image.renew()
         rig.image.renew()
         rig.cluster.settle()
@@ -268,7 +268,7 @@ final class ImageRig: ImageObjects {
         rig.image.close()
         rig.cluster.settle()
         #expect(rig.cluster.objects.object("rbd_header.1")?.watchers == [])
-        #expect(rig.cluster.objects.object("rbd_header.1")?.omap[opener.key] == nil)
+        #expect(rig.cluster.objects.object("rbd_header.1")?.omap[handleRecord.key] == nil)
         #expect(rig.events == ["closed"])
     }
 
@@ -327,12 +327,12 @@ final class ImageRig: ImageObjects {
         #expect(rig.cluster.objects.object("rbd_header.1")?.watchers == [])
     }
 
-    /// Closing does not wait forever. The opener record must still be removed, or a resize would blocklist this client
+    /// Closing does not wait forever. The open-handle record must still be removed, or a resize would blocklist this client
     /// instance.
     @Test func watchIsRemovedAfterAbandonedClose() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
-        let opener = KeyValue(ImageNaming.openerKey(9), ImageNaming.number(7))
-        rig.perform([.setOmap(entries: [opener])], on: "rbd_header.1")
+        let handleRecord = KeyValue(ImageNaming.openerKey(9), ImageNaming.number(7))
+        rig.perform([.setOmap(entries: [handleRecord])], on: "rbd_header.1")
         let acting = rig.cluster.newest.acting
         rig.cluster.changeMap { $0.acting = $0.acting.mapValues { _ in [] } }
         rig.cluster.settle()
@@ -342,7 +342,7 @@ final class ImageRig: ImageObjects {
         rig.cluster.onCompleted = { _, _ in }
         rig.cluster.changeMap { $0.acting = acting }
         rig.cluster.settle()
-        #expect(rig.cluster.objects.object("rbd_header.1")?.omap[opener.key] == nil)
+        #expect(rig.cluster.objects.object("rbd_header.1")?.omap[handleRecord.key] == nil)
         #expect(rig.cluster.objects.object("rbd_header.1")?.watchers == [])
     }
 

@@ -398,20 +398,20 @@ import RBD
         let info = try await bench.images.create("x", size: ByteCount(1 << 30))
         try await bench.putData(info, Array(0..<40))
         let (pool, header) = (bench.pool, ImageNaming.header(info.id))
-        let looks = Mutex(0)
+        let polls = Mutex(0)
         // Each worker reads the clock before each change, so suspend it there.
         let images = Images(
             pool: pool, drawID: { 99 },
             now: {
-                looks.withLock { looks in
-                    looks += 1
-                    if looks == moment {
+                polls.withLock { polls in
+                    polls += 1
+                    if polls == moment {
                         var objects = pool.objects
                         objects.objects[pool.id(of: header)]?.omap[ImageNaming.changing] = ImageNaming.number(7)
                         objects.objects[pool.id(of: header)]?.watchers = []
                         pool.objects = objects
                     }
-                    return Timestamp(seconds: looks < moment ? 1 : 41, nanoseconds: 0)
+                    return Timestamp(seconds: polls < moment ? 1 : 41, nanoseconds: 0)
                 }
             })
         let error = await #expect(throws: RBDError.self) {

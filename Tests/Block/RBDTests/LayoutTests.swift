@@ -50,7 +50,7 @@ import RBD
     }
 
     /// The objects' parts of a range cover each of its bytes exactly once.
-    @Test func rangesAreDividedAmongObjects() throws {
+    @Test func rangesAreSplitAmongObjects() throws {
         for seed in testSeeds(50) {
             var generator = SeededGenerator(seed: seed)
             let layout = try ImageLayout(

@@ -20,7 +20,7 @@ import Testing
     }
 
     @Test(arguments: [1.25e6, 12.5e6, 50e6], [0.001, 0.1, 0.6])
-    func linkIsBusyAndItsQueueShort(bytesPerSecond: Double, roundTrip: Double) {
+    func windowSaturatesLinkWithShortQueue(bytesPerSecond: Double, roundTrip: Double) {
         let (busy, delay) = run(bytesPerSecond: bytesPerSecond, roundTrip: roundTrip)
         #expect(busy > 0.8 && delay < 2)
     }

@@ -20,12 +20,12 @@ import Testing
     }
 
     /// Keeps the newest snapshot in each of the most recent periods that have one.
-    private func model(_ moments: [UInt64], _ rules: [(count: Int, seconds: UInt64)]) -> Set<Int> {
+    private func model(_ pointsInTime: [UInt64], _ rules: [(count: Int, seconds: UInt64)]) -> Set<Int> {
         var kept: Set<Int> = []
         for (count, seconds) in rules {
             // The first day of 1970 was a Thursday.
             let shift: UInt64 = seconds == 604_800 ? 259_200 : 0
-            let periods = Dictionary(grouping: moments.indices) { (moments[$0] + shift) / seconds }
+            let periods = Dictionary(grouping: pointsInTime.indices) { (pointsInTime[$0] + shift) / seconds }
             for period in periods.keys.sorted().suffix(count) { kept.insert(periods[period]?.max() ?? 0) }
         }
         return kept
@@ -54,15 +54,15 @@ import Testing
 
     @Test func monthsAndYearsFollowCalendar() throws {
         // The last second of 2027, the first of 2028, the last of that February, and the first of March.
-        let moments: [UInt64] = [1_830_297_599, 1_830_297_600, 1_835_481_599, 1_835_481_600]
-        #expect(try Retention(parsing: "2m").expiredIndices(moments, now: .max) == [0, 1])
-        #expect(try Retention(parsing: "2y").expiredIndices(moments, now: .max) == [1, 2])
+        let pointsInTime: [UInt64] = [1_830_297_599, 1_830_297_600, 1_835_481_599, 1_835_481_600]
+        #expect(try Retention(parsing: "2m").expiredIndices(pointsInTime, now: .max) == [0, 1])
+        #expect(try Retention(parsing: "2y").expiredIndices(pointsInTime, now: .max) == [1, 2])
     }
 
     @Test func eachPeriodKeepsOneSnapshotAndFutureSnapshotsStay() throws {
         let (keep, day) = (try Retention(parsing: "3d"), UInt64(86_400))
-        let moments = [day, 2 * day, 3 * day, 2 * day + 1, 3 * day + 1, 2 * day + 2, 9 * day]
-        #expect(keep.expiredIndices(moments, now: 3 * day + 1) == [1, 2, 3])
+        let pointsInTime = [day, 2 * day, 3 * day, 2 * day + 1, 3 * day + 1, 2 * day + 2, 9 * day]
+        #expect(keep.expiredIndices(pointsInTime, now: 3 * day + 1) == [1, 2, 3])
         #expect(keep.expiredIndices([], now: 0) == [])
     }
 }

@@ -153,8 +153,8 @@ import RBD
         }
     }
 
-    /// The header lists all live openers and a limited number of dead ones. All others are blocklisted.
-    @Test(arguments: [true, false]) func excessDeadOpenersAreBlocklisted(haveDied: Bool) async throws {
+    /// The header lists all live open handles and a limited number of dead ones. All others are blocklisted.
+    @Test(arguments: [true, false]) func excessDeadClientsAreBlocklisted(haveDied: Bool) async throws {
         let bench = ImageBench()
         let info = try await bench.images.create("x", size: ByteCount(1 << 25))
         let runs: ClosedRange<UInt64> = 1...UInt64(ImageLimits.silentOpeners + 3)

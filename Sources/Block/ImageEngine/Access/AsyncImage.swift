@@ -48,14 +48,14 @@ public final class AsyncImage: ImageAccess {
             case .read(let offset, let length): image.read(offset: offset, length: length, reply: reply)
             case .write(let offset, let data): image.write(offset: offset, data: data, reply: reply)
             case .discard(let offset, let length): image.discard(offset: offset, length: length, reply: reply)
-            case .ask(let question, let offset, let length):
-                image.ask(question, offset: offset, length: length, isOne: false, reply: reply)
+            case .ask(let query, let offset, let length):
+                image.ask(query, offset: offset, length: length, isOne: false, reply: reply)
             }
         }
         return reply
     }
 
-    /// The present size of the image, which may have been resized.
+    /// The current size of the image, which may have been resized.
     package func currentSize() async throws -> UInt64 { try await image.loop.submit { [image] in image.size }.get() }
 
     /// Throws EBUSY if this is not the image that `info` describes, because a migration has replaced it since.

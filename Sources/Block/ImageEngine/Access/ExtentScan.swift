@@ -18,11 +18,11 @@ public final class ExtentScan {
     /// Searches `ranges` of the image, which must be in order; by default all of it. With `wholeObjects`, a whole
     /// stripe set matches if any part of it does.
     public init(
-        of image: any ImageAccess, _ question: ImageQuery = .hasData, in ranges: [Range<UInt64>]? = nil,
+        of image: any ImageAccess, _ query: ImageQuery = .hasData, in ranges: [Range<UInt64>]? = nil,
         wholeObjects: Bool = false
     ) {
         self.image = image
-        self.query = question
+        self.query = query
         self.wholeObjects = wholeObjects
         remainingRanges = (ranges ?? [0..<image.size]).reversed().compactMap {
             let range = $0.clamped(to: 0..<image.size)
@@ -44,7 +44,7 @@ public final class ExtentScan {
         let (range, reply) = pendingQueries.removeFirst()
         let outcome = await reply.outcome
         guard case .extents(let extents) = outcome else {
-            guard case .failed(let errno) = outcome else { preconditionFailure("a question ended with \(outcome)") }
+            guard case .failed(let errno) = outcome else { preconditionFailure("a query ended with \(outcome)") }
             throw image.failure(errno, "its content at \(range.lowerBound) is unknown")
         }
         var found: [Range<UInt64>] = []

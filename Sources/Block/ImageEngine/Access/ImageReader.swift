@@ -36,9 +36,9 @@ public final class ImageReader {
     static let maxGapBytes: UInt64 = 64 << 10
 
     /// Reads what `scan` finds.
-    public init(_ image: any ImageAccess, _ survey: ExtentScan) {
+    public init(_ image: any ImageAccess, _ scan: ExtentScan) {
         self.image = image
-        self.scan = survey
+        self.scan = scan
     }
 
     /// Reads what `scan` finds over a link that may be slow. `now` is a clock in seconds.

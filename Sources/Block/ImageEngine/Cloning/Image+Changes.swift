@@ -13,12 +13,12 @@ struct ObjectComparison {
         let scope: SnapshotScope
         /// The parent overlap within this object, in bytes. Blocks in it come from the parent unless the clone owns
         /// them.
-        let shown: UInt64
+        let overlapInObject: UInt64
         var own: OwnBlocks?
 
         /// The ranges where the parent shows through.
         var parents: RangeSet<UInt64> {
-            RangeSet((own ?? OwnBlocks.none).segments(in: 0..<shown).lazy.filter { !$0.isOwn }.map(\.range))
+            RangeSet((own ?? OwnBlocks.none).segments(in: 0..<overlapInObject).lazy.filter { !$0.isOwn }.map(\.range))
         }
     }
 
@@ -58,9 +58,9 @@ struct ObjectComparison {
         let (since, until) = (earlier.scope.snap, now.scope.snap)
         changes = RangeSet(versions.changes(since: since, until: until))
         // If one version covers both points in time, the owned blocks are equal and need not be queried.
-        let isSame = versions.areSame(since, until) && earlier.shown == now.shown
-        if isSame || earlier.shown == 0 { earlier.own = .whole }
-        if isSame || now.shown == 0 { now.own = .whole }
+        let isSame = versions.areSame(since, until) && earlier.overlapInObject == now.overlapInObject
+        if isSame || earlier.overlapInObject == 0 { earlier.own = .whole }
+        if isSame || now.overlapInObject == 0 { now.own = .whole }
     }
 
     /// The object's ranges that may differ between the two points in time. Valid once all queries have returned.
@@ -75,13 +75,13 @@ struct ObjectComparison {
 extension Image {
     /// Finds what has changed in an object since a snapshot, for a part of a request.
     func compare(_ object: UInt64, since: SnapID, for part: RequestPart) {
-        func shown(_ overlap: UInt64?) -> UInt64 { layout.bytes(of: object, before: overlap ?? 0) }
+        func overlapInObject(_ overlap: UInt64?) -> UInt64 { layout.bytes(of: object, before: overlap ?? 0) }
         let now = scope.snap == .head ? layering?.layers[0].overlap : overlaps[scope.snap]
         continueComparison(
             ObjectComparison(
                 part, ImageNaming.dataObject(prefix: prefix, number: object),
-                earlier: .init(scope: SnapshotScope(snap: since), shown: shown(overlaps[since])),
-                now: .init(scope: scope, shown: shown(now))))
+                earlier: .init(scope: SnapshotScope(snap: since), overlapInObject: overlapInObject(overlaps[since])),
+                now: .init(scope: scope, overlapInObject: overlapInObject(now))))
     }
 
     private func continueComparison(_ comparison: ObjectComparison) {

@@ -33,8 +33,8 @@ extension Image {
     private func begin(_ part: RequestPart, _ layering: Layering) {
         let (index, object, range) = locate(of: part)
         switch requests[index].kind {
-        case .map(let question, _):
-            let hasDepth = question == .depth
+        case .map(let query, _):
+            let hasDepth = query == .depth
             gather(.extents(hasDepth: hasDepth), layout.ranges(of: range, in: object), from: 0, part, layering)
         case .read:
             guard layout.position(of: range.lowerBound, in: object) < layering.layers[0].overlap,
@@ -119,7 +119,7 @@ extension Image {
         _ layering: Layering,
         in scope: SnapshotScope? = nil
     ) {
-        let token = PartToken.layer(question: layering.begin(change, on: object))
+        let token = PartToken.layer(query: layering.begin(change, on: object))
         objects.submit(
             steps, on: ImageNaming.dataObject(prefix: prefix, number: object), scope: scope ?? scopeOfChange(index),
             token: token.packed, isUrgent: false)
@@ -203,10 +203,10 @@ extension Image {
             (ranges, needsOwnBlocks) = (own, false)
         }
         layering.assemblies[number].outstanding += 1
-        let look = LayerQuery(
+        let layerQuery = LayerQuery(
             gathering: number, layer: layer, object: object, ranges: ranges, needsOwnBlocks: needsOwnBlocks,
             overlap: layering.layers[layer].overlap, cacheGeneration: layering.cacheGeneration)
-        if let question = layering.begin(look) { sendLayerQuery(question, look, layering) }
+        if let query = layering.begin(layerQuery) { sendLayerQuery(query, layerQuery, layering) }
     }
 
     /// The blocks that an object of a layer owns, if the cache has the complete set.
@@ -239,17 +239,17 @@ extension Image {
         return result
     }
 
-    private func sendLayerQuery(_ question: Int, _ look: LayerQuery, _ layering: Layering) {
-        let layer = layering.layers[look.layer]
-        let span = layer.layout.span(of: look.ranges)
-        var steps: [ObjectOperation] = look.needsOwnBlocks ? [BlockOwnership.get] : []
-        if case .extents = layering.assemblies[look.gathering].purpose {
-            if !look.needsOwnBlocks { steps.append(.assertExists) }
+    private func sendLayerQuery(_ query: Int, _ layerQuery: LayerQuery, _ layering: Layering) {
+        let layer = layering.layers[layerQuery.layer]
+        let span = layer.layout.span(of: layerQuery.ranges)
+        var steps: [ObjectOperation] = layerQuery.needsOwnBlocks ? [BlockOwnership.get] : []
+        if case .extents = layering.assemblies[layerQuery.gathering].purpose {
+            if !layerQuery.needsOwnBlocks { steps.append(.assertExists) }
             steps.append(ObjectExtents.get(offset: span.lowerBound, length: UInt64(span.count)))
         } else {
             steps.append(.read(offset: span.lowerBound, length: UInt32(span.count)))
         }
-        submit(steps, on: look.object, of: layer, look.layer, .layer(question: question))
+        submit(steps, on: layerQuery.object, of: layer, layerQuery.layer, .layer(query: query))
     }
 
     /// Submits a request to an object of a layer. Layer 0 is the image itself.
@@ -267,11 +267,11 @@ extension Image {
     // MARK: Replies
 
     /// Handles the reply to a request to one of the layers.
-    func receivedFromLayers(_ reply: OperationReply, _ question: Int) {
+    func receivedFromLayers(_ reply: OperationReply, _ query: Int) {
         guard let layering, case .done(let errno) = reply.outcome else {
-            preconditionFailure("an answer to question \(question) nobody waits for")
+            preconditionFailure("an answer to question \(query) nobody waits for")
         }
-        switch layering.answered(question) {
+        switch layering.answered(query) {
         case .take(let part, let object, let range):
             layering.endChange(of: object)
             // After a failure, ownership is unknown. A partial write that assumed it would hide the parent's data in
@@ -284,14 +284,14 @@ extension Image {
             answered(part, reply)
         case .change(let part, let object): handleChangeReply(part, object, reply, errno, layering)
         case .copyUp(let part, let object): copiedUp(part, object, reply, errno, layering)
-        case .layer(let look):
+        case .layer(let layerQuery):
             if let (next, waiting) = layering.endQuery() { sendLayerQuery(next, waiting, layering) }
             do throws(WireError) {
-                try add(reply, errno, to: look, layering)
+                try add(reply, errno, to: layerQuery, layering)
             } catch {
-                layering.assemblies[look.gathering].errno = Errno.inputOutput
+                layering.assemblies[layerQuery.gathering].errno = Errno.inputOutput
             }
-            completeIfDone(look.gathering, layering)
+            completeIfDone(layerQuery.gathering, layering)
         }
     }
 
@@ -306,43 +306,45 @@ extension Image {
 
     /// Adds a layer's reply to the result, and looks for the rest in the next layer.
     private func add(
-        _ reply: OperationReply, _ errno: Int32, to look: LayerQuery, _ layering: Layering
+        _ reply: OperationReply, _ errno: Int32, to layerQuery: LayerQuery, _ layering: Layering
     ) throws(WireError) {
         guard reply.isAnswer || errno == Errno.blocklisted else { throw WireError("the pool is gone") }
-        if errno == Errno.stale, look.layer > 0, layering.layers[look.layer - 1].mayLoseParent {
+        if errno == Errno.stale, layerQuery.layer > 0, layering.layers[layerQuery.layer - 1].mayLoseParent {
             // A snapshot is removed only when no clone needs it, so the layer above has all its data by now.
-            layering.layers[look.layer - 1].overlap = 0
+            layering.layers[layerQuery.layer - 1].overlap = 0
             layering.forgetAll()
-            return self.queryLayer(for: look.ranges, in: look.layer - 1, look.gathering, layering)
+            return self.queryLayer(for: layerQuery.ranges, in: layerQuery.layer - 1, layerQuery.gathering, layering)
         }
         var own = OwnBlocks.whole
-        if look.needsOwnBlocks, errno == 0 || errno == Errno.noEntry {
+        if layerQuery.needsOwnBlocks, errno == 0 || errno == Errno.noEntry {
             own = errno == 0 ? try BlockOwnership.decode(reply.outputs.first ?? .empty) : .none
-            if look.layer > 0 {
-                layering.cacheOwnBlocks(own, isComplete: true, look.layer, look.object)
+            if layerQuery.layer > 0 {
+                layering.cacheOwnBlocks(own, isComplete: true, layerQuery.layer, layerQuery.object)
             } else {
                 cacheOwnBlocks(
-                    own, isComplete: mayRemember && look.cacheGeneration == layering.cacheGeneration, of: look.object,
+                    own, isComplete: mayRemember && layerQuery.cacheGeneration == layering.cacheGeneration,
+                    of: layerQuery.object,
                     layering)
             }
         }
-        let found = split(look.ranges, look.object, own, layering.layers[look.layer].layout, look.overlap)
+        let found = split(
+            layerQuery.ranges, layerQuery.object, own, layering.layers[layerQuery.layer].layout, layerQuery.overlap)
         if errno == 0 {
-            try add(reply.outputs.last ?? .empty, found.own, to: look, layering)
+            try add(reply.outputs.last ?? .empty, found.own, to: layerQuery, layering)
         } else if errno != Errno.noEntry {
-            layering.assemblies[look.gathering].errno = errno
+            layering.assemblies[layerQuery.gathering].errno = errno
         }
-        self.queryLayer(for: found.others, in: look.layer + 1, look.gathering, layering)
+        self.queryLayer(for: found.others, in: layerQuery.layer + 1, layerQuery.gathering, layering)
     }
 
     /// Adds an object's data within some ranges to the result.
     private func add(
-        _ output: Bytes, _ own: [Range<UInt64>], to look: LayerQuery, _ layering: Layering
+        _ output: Bytes, _ own: [Range<UInt64>], to layerQuery: LayerQuery, _ layering: Layering
     ) throws(WireError) {
-        let (number, layer, layout) = (look.gathering, look.layer, layering.layers[look.layer].layout)
+        let (number, layer, layout) = (layerQuery.gathering, layerQuery.layer, layering.layers[layerQuery.layer].layout)
         switch layering.assemblies[number].purpose {
         case .read, .fill:
-            let start = layout.span(of: look.ranges).lowerBound
+            let start = layout.span(of: layerQuery.ranges).lowerBound
             for range in own {
                 let place = Int(layout.locate(of: range.lowerBound).offset - start)
                 let (from, to) = (min(place, output.count), min(place + range.count, output.count))

@@ -19,7 +19,7 @@ extension Image {
 
     /// Applies the parent from the header. True if the parent has changed, so that requests in flight may use the old
     /// one.
-    func followParent(_ header: ImageHeader) -> Bool {
+    func applyParent(_ header: ImageHeader) -> Bool {
         overlaps = header.overlaps
         guard let layering else { return false }
         let overlap = snapshot.map { overlaps[$0.id] ?? 0 } ?? header.parent?.overlap.rawValue ?? 0

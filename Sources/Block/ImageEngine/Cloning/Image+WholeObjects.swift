@@ -86,7 +86,7 @@ extension Image {
         }
         layering.queues[object, default: Layering.Queue()].isFetching = true
         let overlap = layering.layers[0].overlap
-        let shown = layout.ranges(of: 0..<layout.objectSize, in: object).filter { $0.lowerBound < overlap }
-        gather(.fill, shown.map { $0.lowerBound..<min($0.upperBound, overlap) }, from: 1, part, layering)
+        let displayName = layout.ranges(of: 0..<layout.objectSize, in: object).filter { $0.lowerBound < overlap }
+        gather(.fill, displayName.map { $0.lowerBound..<min($0.upperBound, overlap) }, from: 1, part, layering)
     }
 }

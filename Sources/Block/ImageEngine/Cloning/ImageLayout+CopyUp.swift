@@ -13,8 +13,8 @@ extension ImageLayout {
     package func copyUpContext(
         of object: UInt64, _ context: SnapContext, overlap: UInt64, overlaps: [SnapID: UInt64]
     ) -> SnapContext {
-        let shown = bytes(of: object, before: overlap)
-        let older = context.snaps.drop { bytes(of: object, before: overlaps[$0] ?? 0) == shown }
+        let displayName = bytes(of: object, before: overlap)
+        let older = context.snaps.drop { bytes(of: object, before: overlaps[$0] ?? 0) == displayName }
         return older.first.flatMap { SnapContext(sequence: $0, snaps: Array(older)) } ?? .none
     }
 }

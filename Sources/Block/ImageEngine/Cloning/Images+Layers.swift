@@ -83,18 +83,19 @@ extension Images {
         while let parent = next {
             guard ancestors.count < ImageLimits.depth else {
                 throw .invalid(
-                    "image '\(shown(name))' has a chain of more than \(ImageLimits.depth) parents: flatten one of them")
+                    "image '\(displayName(name))' has a chain of more than \(ImageLimits.depth) parents: flatten one of them"
+                )
             }
             let there: Images
             do { there = try await images(in: parent.pool, parent.namespace) } catch {
-                throw RBDError(error, shown(name))
+                throw RBDError(error, displayName(name))
             }
             guard let header = try await there.header(of: parent.id, name),
                 let snapshot = header.snapshots.first(where: { $0.id == parent.snap && !$0.isBeingRemoved })
             else {
                 throw RBDError(
                     errno: Errno.noEntry,
-                    "image '\(shown(name))': its parent, snapshot \(parent.snap) of image \(parent.id) in pool "
+                    "image '\(displayName(name))': its parent, snapshot \(parent.snap) of image \(parent.id) in pool "
                         + "'\(there.pool.name)', does not exist")
             }
             ancestors.append(Ancestor(link: parent, header: header, snapshot: snapshot))

@@ -101,26 +101,26 @@ final class Layering {
 
     /// Records a query to a layer. Returns its number, or nil if it has to wait: an image with larger objects than its
     /// parent would otherwise send thousands of queries at once.
-    func begin(_ look: LayerQuery) -> Int? {
-        let question = pendingQueries.add(.layer(look))
+    func begin(_ layerQuery: LayerQuery) -> Int? {
+        let queryID = pendingQueries.add(.layer(layerQuery))
         guard activeQueries < ImageLimits.layerQueriesInFlight else {
-            waiting.append(question)
+            waiting.append(queryID)
             return nil
         }
         activeQueries += 1
-        return question
+        return queryID
     }
 
     /// Ends a layer query, and returns a queued query that can start now.
-    func endQuery() -> (question: Int, look: LayerQuery)? {
+    func endQuery() -> (queryID: Int, layerQuery: LayerQuery)? {
         activeQueries -= 1
         guard !waiting.isEmpty else { return nil }
         activeQueries += 1
-        let question = waiting.removeFirst()
-        guard case .layer(let look) = pendingQueries[question] else {
+        let queryID = waiting.removeFirst()
+        guard case .layer(let layerQuery) = pendingQueries[queryID] else {
             preconditionFailure("a change does not wait here")
         }
-        return (question, look)
+        return (queryID, layerQuery)
     }
 
     /// Records a change that marks blocks of an object as owned. Returns its number.
@@ -138,7 +138,7 @@ final class Layering {
     func isChanging(_ object: UInt64) -> Bool { changing[object] != nil }
 
     /// Removes and returns a request whose reply has arrived.
-    func answered(_ question: Int) -> PendingQuery { pendingQueries.remove(question) }
+    func answered(_ queryID: Int) -> PendingQuery { pendingQueries.remove(queryID) }
 
     // MARK: Known blocks
 
@@ -154,7 +154,7 @@ final class Layering {
     }
 
     /// Records that this ancestor layer holds all of an object.
-    func note(home layer: Int, of object: UInt64) {
+    func note(opened layer: Int, of object: UInt64) {
         if soleLayers.count >= ImageLimits.rememberedObjects { soleLayers.removeAll(keepingCapacity: true) }
         soleLayers[object] = layer
     }

@@ -6,13 +6,13 @@ import Wire
 extension Image {
     /// Handles one object's reply to an extent query.
     func handleExtentReply(_ errno: Int32, _ output: Bytes?, _ index: Int, part: UInt64) {
-        guard case .map(let question, let isOne) = requests[index].kind else { return }
+        guard case .map(let query, let isOne) = requests[index].kind else { return }
         let object = requests[index].firstObject + part
         let (start, length) = range(of: requests[index], in: object)
         switch errno {
         case 0:
             do throws(WireError) {
-                let extents = try extents(question, output ?? .empty)
+                let extents = try extents(query, output ?? .empty)
                 requests[index].parts[Int(part)] = DepthExtent.encode(extents)
             } catch {
                 return fail(index, Errno.inputOutput)
@@ -40,10 +40,10 @@ extension Image {
     }
 
     /// The ranges of an object that match the query.
-    private func extents(_ question: ImageQuery, _ output: Bytes) throws(WireError) -> [DepthExtent] {
+    private func extents(_ query: ImageQuery, _ output: Bytes) throws(WireError) -> [DepthExtent] {
         // The result may be a combination of several replies.
         var isPutTogether = layering != nil
-        if case .hasChanged = question { isPutTogether = true }
+        if case .hasChanged = query { isPutTogether = true }
         guard !isPutTogether else { return try DepthExtent.decode(output) }
         return try ObjectExtents.decode(output).map { DepthExtent(range: $0, depth: 1) }
     }

@@ -8,27 +8,27 @@ import Wire
 extension Image {
     /// Handles a notification that the header has changed.
     public func headerChanged(notification number: UInt64) {
-        guard follower.changed(notification: number) else { return }
+        guard tracker.changed(notification: number) else { return }
         isRemoved ? answerNotices() : renew()
     }
 
     /// Applies the current header.
-    func follow(_ header: ImageHeader) {
-        follower.use()
+    func apply(_ header: ImageHeader) {
+        tracker.use()
         // This also applies when a snapshot is read, because the new image has it, too.
         if let move = header.move, move.isOld, move.state == .moved {
-            follower.addFormerSnapshots(header.snapshots.map(\.id))
+            tracker.addFormerSnapshots(header.snapshots.map(\.id))
             handOver(to: move.other)
             return answerNotices()
         }
         guard !isRemovedOrRolledBack(header) else { return markRemoved() }
-        follower.follow(isBeingMoved: header.move != nil)
+        tracker.apply(isBeingMoved: header.move != nil)
         if snapshot == nil {
-            let news = changeOwnership { $0.followOwner(in: header) }
+            let event = changeOwnership { $0.applyOwner(in: header) }
             let context = header.context
-            let showsOther = followParent(header)
-            let hasOtherRole = permit.follow(header)
-            if context != scope.context || header.size.rawValue < size || showsOther || news?.isLoss ?? false
+            let showsOther = applyParent(header)
+            let hasOtherRole = permit.apply(header)
+            if context != scope.context || header.size.rawValue < size || showsOther || event?.isLoss ?? false
                 || hasOtherRole
             {
                 startNewGeneration()
@@ -42,10 +42,10 @@ extension Image {
                 objects.sizeChanged(to: header.size)
             }
             // Apply the hold before resuming the changes that waited for the takeover.
-            follow(hold: header.hold, before: before)
+            apply(hold: header.hold, before: before)
             if hasOtherRole { permitChanged() }
-            handleOwnerChange(news)
-        } else if followParent(header) {
+            handleOwnerChange(event)
+        } else if applyParent(header) {
             startNewGeneration()
         }
         answerNotices()
@@ -62,18 +62,18 @@ extension Image {
 
     /// Starts a new generation. Requests in progress still use the old header state.
     func startNewGeneration() {
-        follower.startNewGeneration(outstanding)
+        tracker.startNewGeneration(outstanding)
     }
 
     /// Records the end of a request from an earlier generation.
     func outdatedRequestEnded() {
-        follower.outdatedRequestEnded()
+        tracker.outdatedRequestEnded()
         answerNotices()
         continueHandover()
     }
 
     func answerNotices() {
-        for number in follower.takeNotices() { acknowledge(number, ImageNaming.headerChanged) }
+        for number in tracker.takeNotices() { acknowledge(number, ImageNaming.headerChanged) }
     }
 
     func acknowledge(_ notification: UInt64, _ payload: Bytes) {

@@ -5,8 +5,8 @@ import Wire
 extension Image {
     /// Applies the hold from the header. The header also has a new snapshot, so `startNewGeneration` has already been
     /// called. `before` is the scope without that snapshot.
-    func follow(hold: Bytes?, before: SnapshotScope? = nil) {
-        guard follower.follow(hold: hold, before: before) else { return }
+    func apply(hold: Bytes?, before: SnapshotScope? = nil) {
+        guard tracker.apply(hold: hold, before: before) else { return }
         if let hold { objects.held(by: hold) }
         // This is also needed when one hold follows another: the requests that the first one has delayed were started
         // before the second.
@@ -17,7 +17,7 @@ extension Image {
     /// `ImageObjects.held`, because the holder may have died. True when this holder held the image until now.
     @discardableResult
     public func endHold(by holder: Bytes) -> Bool {
-        guard follower.endHold(by: holder) else { return false }
+        guard tracker.endHold(by: holder) else { return false }
         pump()
         return true
     }
@@ -25,16 +25,16 @@ extension Image {
     /// The snapshot scope of a change. A change that continues during a hold may complete before other images know of
     /// the hold. Later changes to those images are in the snapshot, so this one must be in it, too.
     func scopeOfChange(_ request: Int) -> SnapshotScope {
-        guard follower.hold.holder != nil, let before = follower.hold.before,
-            !follower.hold.delays(requests[request].generation)
+        guard tracker.hold.holder != nil, let before = tracker.hold.before,
+            !tracker.hold.delays(requests[request].generation)
         else { return scope }
         return before
     }
 
     /// Whether a request has to wait for the end of a hold.
     func isHeld(_ request: Int) -> Bool {
-        guard follower.hold.holder != nil, requests[request].next == requests[request].firstObject else { return false }
+        guard tracker.hold.holder != nil, requests[request].next == requests[request].firstObject else { return false }
         guard requests[request].kind.isChange || isBeingMoved else { return false }
-        return follower.hold.delays(requests[request].generation)
+        return tracker.hold.delays(requests[request].generation)
     }
 }

@@ -4,7 +4,7 @@ import Wire
 extension Image {
     /// Handles a notification that requests the statistics.
     public func statisticsWanted(notification number: UInt64) {
-        guard !follower.watch.isClosing else { return }
+        guard !tracker.watch.isClosing else { return }
         var statistics = statistics
         statistics.snapshot = snapshot?.id
         let step = ObjectOperation.acknowledge(notification: number, cookie: cookie, payload: statistics.encoded)

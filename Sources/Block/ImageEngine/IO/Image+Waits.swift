@@ -17,7 +17,7 @@ extension Image {
     var longestWait: ImageWait? {
         let now = objects.now
         let starts: [(UInt64?, ImageWait.Cause)] = [
-            (follower.held.first?.since, .owner), (permit.changes.first?.since, .vote),
+            (tracker.held.first?.since, .owner), (permit.changes.first?.since, .vote),
             (permit.withholdsReplies ? firstWithheldReply : nil, .vote),
             (requests.lazy.filter { $0.reply != nil }.map(\.start).min(), .other),
         ]

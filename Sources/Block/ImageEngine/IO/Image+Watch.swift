@@ -4,7 +4,7 @@ import Wire
 
 extension Image {
     /// True once the image was found to be removed, or rolled back after our watch had expired.
-    public var isRemoved: Bool { follower.watch.isRemoved }
+    public var isRemoved: Bool { tracker.watch.isRemoved }
 
     /// Renews the watch, and reads the header if it has changed in any way. Must be called every
     /// `ImageLimits.renewalMilliseconds`.
@@ -12,27 +12,27 @@ extension Image {
         slow.forgetOld(at: objects.now)
         absentObjects.forgetIfUnused(at: objects.now)
         if permit.isChecked { renewPermit() }
-        guard follower.beginRenewal(now: objects.now) else { return renew() }
+        guard tracker.beginRenewal(now: objects.now) else { return renew() }
         submit(.keep, [.assertExists, Self.watchStep(cookie), .stat])
     }
 
     private func handleKeepReply(_ errno: Int32, _ output: Bytes?) {
         let version = output.flatMap { try? ObjectStatus(decoding: $0).version }
-        guard errno == 0, follower.endRenewal(at: version) else { return handleRenewReply(errno, [.empty]) }
+        guard errno == 0, tracker.endRenewal(at: version) else { return handleRenewReply(errno, [.empty]) }
         renewalEnded()
     }
 
     private func renewalEnded() {
-        if follower.watch.isClosing { return unregisterWatch(isUrgent: true) }
-        if follower.watch.needsAnotherRenewal { renew() }
+        if tracker.watch.isClosing { return unregisterWatch(isUrgent: true) }
+        if tracker.watch.needsAnotherRenewal { renew() }
     }
 
     /// Renews the watch and reads the header. Must be called when the cluster may have forgotten the watch.
     public func renew() {
-        guard follower.beginReading(now: objects.now) else { return }
+        guard tracker.beginReading(now: objects.now) else { return }
         let writers: [ObjectOperation] =
             checksForWriters
-            ? [.listOmap(after: .empty, prefix: ImageNaming.openerPrefix, limit: ImageLimits.listing)] : []
+            ? [.listOmap(after: .empty, prefix: ImageNaming.openHandlePrefix, limit: ImageLimits.listing)] : []
         submit(.renew, [.assertExists, Self.watchStep(cookie)] + ImageHeader.steps + writers + [.stat])
     }
 
@@ -44,15 +44,15 @@ extension Image {
     /// With `wasDropped`, the image is not reserved for the client.
     package func close(leftAt: UInt64, wasDropped: Bool) {
         precondition(
-            outstanding == 0 && follower.held.isEmpty, "an image is closed with \(outstanding) operations outstanding")
-        if follower.close(leftAt: leftAt, wasDropped: wasDropped) { unregisterWatch(isUrgent: true) }
+            outstanding == 0 && tracker.held.isEmpty, "an image is closed with \(outstanding) operations outstanding")
+        if tracker.close(leftAt: leftAt, wasDropped: wasDropped) { unregisterWatch(isUrgent: true) }
     }
 
-    /// Stops waiting for `close` to finish. This client instance's opener record must be removed even if a renewal has
+    /// Stops waiting for `close` to finish. This client instance's open-handle record must be removed even if a renewal has
     /// no reply. Otherwise, a client that shrinks the image would blocklist this instance, with all its other images.
     public func abandon() {
-        precondition(follower.watch.isClosing, "an image that is open is abandoned")
-        if follower.watch.isRenewing { unregisterWatch(isUrgent: true) }
+        precondition(tracker.watch.isClosing, "an image that is open is abandoned")
+        if tracker.watch.isRenewing { unregisterWatch(isUrgent: true) }
     }
 
     private func unregisterWatch(isUrgent: Bool) {
@@ -81,42 +81,42 @@ extension Image {
         case .acknowledge: break
         case .release: renew()
         case .unwatch:
-            // This client instance's opener record must be removed, or a rollback would blocklist the instance.
-            if errno == Errno.tryAgain, !reply.isAnswer, follower.retryUnwatchLater() {
+            // This client instance's open-handle record must be removed, or a rollback would blocklist the instance.
+            if errno == Errno.tryAgain, !reply.isAnswer, tracker.retryUnwatchLater() {
                 return unregisterWatch(isUrgent: false)
             }
-            if errno == Errno.canceled, follower.handleFailedGuard() { return unregisterWatch(isUrgent: true) }
+            if errno == Errno.canceled, tracker.handleFailedGuard() { return unregisterWatch(isUrgent: true) }
             // A client that took over while we were suspended may still wait for our reply. `ImageObjects` can send it.
-            if errno == Errno.blocklisted { shutOut() }
+            if errno == Errno.blocklisted { handleBlocklisting() }
             objects.closed()
         }
     }
 
     private func handleRenewReply(_ errno: Int32, _ outputs: [Bytes]) {
-        follower.endReading()
+        tracker.endReading()
         if errno == Errno.noEntry {
             markRemoved()
         } else if errno == Errno.blocklisted {
-            shutOut()
+            handleBlocklisting()
             failHeldBack(Errno.blocklisted)
         } else if errno == 0, outputs.count < ImageHeader.steps.count || outputs.contains(where: \.isEmpty) {
             // The request created the watch, but it was resent, so the data that it read is lost.
-            follower.readAgain()
+            tracker.readAgain()
         } else if errno == 0, let header = try? ImageHeader(decoding: outputs) {
             updateOtherWriters(outputs)
-            follower.read(at: outputs.last.flatMap { try? ObjectStatus(decoding: $0).version } ?? .zero)
-            follow(header)
+            tracker.read(at: outputs.last.flatMap { try? ObjectStatus(decoding: $0).version } ?? .zero)
+            apply(header)
         }
         renewalEnded()
     }
 
     /// Marks the image as removed. All operations fail from now on.
     func markRemoved() {
-        guard follower.remove() else { return }
+        guard tracker.remove() else { return }
         startNewGeneration()
         failHeldBack(Errno.noEntry)
         releaseHeld()
         answerNotices()
-        if !follower.watch.isClosing { objects.imageRemoved() }
+        if !tracker.watch.isClosing { objects.imageRemoved() }
     }
 }

@@ -21,7 +21,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     public let id: String
     /// The mapping of image offsets to objects.
     public let layout: ImageLayout
-    /// The present size of the image in bytes.
+    /// The current size of the image in bytes.
     public internal(set) var size: UInt64
     let prefix: [UInt8]
     let headerName: ObjectName
@@ -34,7 +34,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     /// The snapshot scope of every request on data.
     var scope: SnapshotScope
     /// The state derived from the header. Changes need no ownership unless `requireOwnership(as:)` is called.
-    var follower: HeaderFollower<HeldChange>
+    var tracker: HeaderTracker<HeldChange>
     /// Whether the image's mirror allows changes, and what waits for that.
     var permit: WritePermit<HeldChange, Reply>
     /// The layers of a clone; nil for an image that shows only its own data.
@@ -72,7 +72,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     /// this handle from others of the same client.
     public init(_ info: ImageInfo, cookie: UInt64, snapshot: ImageSnapshot? = nil, objects: Objects) {
         self.snapshot = snapshot
-        follower = HeaderFollower(info.header, client: cookie, isWritable: snapshot == nil)
+        tracker = HeaderTracker(info.header, client: cookie, isWritable: snapshot == nil)
         permit = WritePermit(snapshot == nil ? info.header : nil, worker: info.mirrorWorker)
         scope = snapshot.map { SnapshotScope(snap: $0.id) } ?? SnapshotScope(context: info.header.context)
         self.objects = objects
@@ -85,13 +85,13 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         lastRollback = info.header.lastRollback
         overlaps = info.header.overlaps
         layering = Self.layering(of: info, at: snapshot)
-        if snapshot == nil { follow(hold: info.header.hold) }
+        if snapshot == nil { apply(hold: info.header.hold) }
     }
 
     /// The client instance that owns the image, as far as it is known; nil for none.
-    package var knownOwner: UInt64? { follower.knownOwner }
-    /// True while the image is being moved. Only the holder can then end a hold.
-    public var isBeingMoved: Bool { follower.isBeingMoved }
+    package var knownOwner: UInt64? { tracker.knownOwner }
+    /// True while the image is being migrated. Only the holder can then end a hold.
+    public var isBeingMoved: Bool { tracker.isBeingMoved }
 
     enum Kind {
         case read
@@ -179,29 +179,33 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
 
     /// Finds the parts of a range that match the query, see `ImageOutcome.extents`. With `isOne`, only the first extent
     /// is needed, and few objects beyond it are queried. Past the end is EINVAL.
-    public func ask(_ question: ImageQuery, offset: UInt64, length: UInt64, isOne: Bool, reply: Reply) {
+    public func ask(_ query: ImageQuery, offset: UInt64, length: UInt64, isOne: Bool, reply: Reply) {
         var most = ImageLimits.mappedObjects << UInt64(layout.order) - offset % layout.objectSize
         if layout.isStriped { most = min(most, ImageLimits.mappedStripes) }
         guard offset <= size, length <= size - offset else { return reply.finish(.failed(errno: Errno.invalid)) }
-        if case .hasChanged(let since) = question, follower.formerSnapshots.contains(since), length > 0 {
+        if case .hasChanged(let since) = query, tracker.formerSnapshots.contains(since), length > 0 {
             // The snapshot id is ambiguous, so the whole range counts as changed.
             return reply.finish(.extents([ImageExtent(length: min(length, most), isSo: true)]))
         }
-        begin(.map(question, isOne: isOne), offset, min(length, most), reply, beyondEnd: Errno.invalid)
+        begin(.map(query, isOne: isOne), offset, min(length, most), reply, beyondEnd: Errno.invalid)
     }
 
     /// Completes immediately, because every change that was acknowledged before the call is durable.
     public func flush(reply: Reply) {
-        reply.finish(follower.watch.isRemoved ? .failed(errno: Errno.noEntry) : .done)
+        reply.finish(tracker.watch.isRemoved ? .failed(errno: Errno.noEntry) : .done)
     }
 
     func begin(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) {
-        guard follower.handover == nil else { return waitForHandover(kind, offset, length, reply, beyondEnd: beyondEnd) }
-        precondition(!follower.watch.isClosing, "an operation on an image that is being closed")
-        guard !follower.watch.isRemoved else { return reply.finish(.failed(errno: Errno.noEntry)) }
-        if permit.isChecked || !follower.mayChange {
-            if permit.isChecked, kind.isChange, waitsForVote(kind, offset, length, reply, beyondEnd: beyondEnd) { return }
-            if !follower.mayChange, kind.isChange { return waitForOwnership(kind, offset, length, reply, beyondEnd: beyondEnd) }
+        guard tracker.handover == nil else { return waitForHandover(kind, offset, length, reply, beyondEnd: beyondEnd) }
+        precondition(!tracker.watch.isClosing, "an operation on an image that is being closed")
+        guard !tracker.watch.isRemoved else { return reply.finish(.failed(errno: Errno.noEntry)) }
+        if permit.isChecked || !tracker.mayChange {
+            if permit.isChecked, kind.isChange, waitsForVote(kind, offset, length, reply, beyondEnd: beyondEnd) {
+                return
+            }
+            if !tracker.mayChange, kind.isChange {
+                return waitForOwnership(kind, offset, length, reply, beyondEnd: beyondEnd)
+            }
             if kind.isRead, isBehindHeldChange(offset, length) { return waitForEarlierWrites(offset, length, reply) }
         }
         guard offset <= size, length <= size - offset else { return reply.finish(.failed(errno: beyondEnd)) }
@@ -210,7 +214,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         let (first, last) = (touched.lowerBound, touched.upperBound)
         var request = Request(
             reply: reply, kind: kind, offset: offset, length: length, firstObject: first, lastObject: last, next: first,
-            generation: follower.headerReads.generation, start: objects.now)
+            generation: tracker.headerReads.generation, start: objects.now)
         if request.isMap || (kind.isRead && first < last) {
             request.parts = [Bytes?](repeating: nil, count: Int(last - first) + 1)
         }
@@ -220,7 +224,8 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
             slow.recordStart(slot, limits: priorWait.limits, gateway: priorWait.gateway)
             priorWait = (0, 0)
         }
-        if !dispatchQueue.isEmpty || follower.hold.holder != nil || requests[Int(slot)].isClearing || requests[Int(slot)].isMap
+        if !dispatchQueue.isEmpty || tracker.hold.holder != nil || requests[Int(slot)].isClearing
+            || requests[Int(slot)].isMap
             || last - first >= UInt64(ImageLimits.partsInFlight)
         {
             waitForDispatch(slot)
@@ -299,7 +304,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
             let asked = Int(requests[index].next - requests[index].firstObject)
             return requests[index].partsInFlight * 2 <= asked
         }
-        guard requests[index].isClearing, clearing.parts > 0, !follower.watch.isRemoved else { return true }
+        guard requests[index].isClearing, clearing.parts > 0, !tracker.watch.isRemoved else { return true }
         if case .provision = requests[index].kind {
             return clearing.bytes < ImageLimits.zerosInFlight && objects.hasRoom
         }
@@ -335,14 +340,14 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
 
     /// Fails the requests that a hold has delayed, because the header can no longer report the end of the hold.
     func failHeldBack(_ errno: Int32) {
-        guard follower.hold.holder != nil, !isPumping else { return }
+        guard tracker.hold.holder != nil, !isPumping else { return }
         let waiting = takeWaiting()
         guard !waiting.isEmpty else { return }
         startNewGeneration()
         for request in waiting {
-            follower.isReopening ? follower.waitForHandover(request) : request.reply.finish(.failed(errno: errno))
+            tracker.isReopening ? tracker.waitForHandover(request) : request.reply.finish(.failed(errno: errno))
         }
-        if follower.isReopening { continueHandover() }
+        if tracker.isReopening { continueHandover() }
     }
 
     /// Records how long a request was queued, if it has not started yet.
@@ -363,7 +368,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
 
     private func submitParts(of slot: Int32) {
         let index = Int(slot)
-        if follower.watch.isRemoved {
+        if tracker.watch.isRemoved {
             // The client that rolls the image back no longer waits for us. The rest of this request would corrupt the
             // rolled-back image.
             fail(index, Errno.noEntry)
@@ -444,7 +449,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
             if let layering, reply.outcome == .done(errno: Errno.stale) { return readAgain(part, reply, layering) }
             answered(part, reply)
         case .header(let request): receivedForHeader(reply, request)
-        case .layer(let question): receivedFromLayers(reply, question)
+        case .layer(let query): receivedFromLayers(reply, query)
         case .comparison(let number): receivedChanges(reply, number)
         }
     }
@@ -495,7 +500,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
 
     func fail(_ index: Int, _ errno: Int32) {
         if requests[index].errno == 0 { requests[index].errno = errno }
-        if errno == Errno.blocklisted { shutOut() }
+        if errno == Errno.blocklisted { handleBlocklisting() }
     }
 
     /// Completes a request once its last part has completed.
@@ -503,19 +508,20 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         // Checked in place, since a copy of the request is expensive.
         guard requests[Int(slot)].partsInFlight == 0 else { return }
         let request = requests[Int(slot)]
-        guard request.isSubmitted, !request.isSubmitting, let reply = request.reply, !dispatchQueue.contains(slot) else {
+        guard request.isSubmitted, !request.isSubmitting, let reply = request.reply, !dispatchQueue.contains(slot)
+        else {
             return
         }
         count(request, slot)
         forget(slot)
         if permit.isChecked, request.kind.isChange, request.errno == 0 {
             acknowledgeIfPermitted(reply)
-        } else if request.errno == Errno.blocklisted, follower.isReopening {
-            keepRefused(request, reply)
+        } else if request.errno == Errno.blocklisted, tracker.isReopening {
+            requeueForReopening(request, reply)
         } else {
             reply.finish(outcome(of: request))
         }
-        if request.generation != follower.headerReads.generation { outdatedRequestEnded() }
+        if request.generation != tracker.headerReads.generation { outdatedRequestEnded() }
     }
 
     private func count(_ request: Request, _ slot: Int32) {

@@ -56,7 +56,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     private var wasReplaced = false
     let user: ImageUser
     /// The users of the image through this session, as the header lists them.
-    var users: OpeningUsers
+    var users: SessionUsers
     let report: @Sendable (OwnershipEvent) -> Void
     private var renewal: RepeatedTask?
     private(set) var closing: EventLoopPromise<Void>?
@@ -98,38 +98,40 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         // Each session is a separate client instance, and uses the same number as its watch cookie. So it can be
         // blocklisted while the connection's other sessions continue.
         let cookie = ClientLimits.randomNumber()
-        let opener = OpenerRecord(client: cookie, mayHaveWritten: false, peers: OpeningUsers(user.peer).listedInHeader)
-        let home = try await find(name, at: snapshot, in: pool, cookie: cookie, as: opener, by: user.actor)
-        if user.yields, home.snapshot == nil {
-            let images = Images(pool: home.connection)
-            do throws(RBDError) { try await images.refuseUsers(of: home.info, but: cookie, for: user) } catch {
-                await Images(pool: home.pool).unwatch(home.info, cookie: cookie, atSnapshot: snapshot != nil)
+        let handleRecord = OpenerRecord(
+            client: cookie, mayHaveWritten: false, peers: SessionUsers(user.peer).listedInHeader)
+        let opened = try await find(name, at: snapshot, in: pool, cookie: cookie, as: handleRecord, by: user.actor)
+        if user.yields, opened.snapshot == nil {
+            let images = Images(pool: opened.connection)
+            do throws(RBDError) { try await images.requireNoUsers(of: opened.info, but: cookie, for: user) } catch {
+                await Images(pool: opened.pool).unwatch(opened.info, cookie: cookie, atSnapshot: snapshot != nil)
                 throw error
             }
         }
         do {
             return try await pool.loop.submit {
-                ImageSession(home, for: user, report: report, receiver: receiver)
+                ImageSession(opened, for: user, report: report, receiver: receiver)
             }.get()
         } catch {
-            let images = Images(pool: home.pool)
-            await images.unwatch(home.info, cookie: cookie, atSnapshot: snapshot != nil)
-            throw RBDError(errno: Errno.timedOut, "image '\(images.shown(name))' cannot be opened: \(error)")
+            let images = Images(pool: opened.pool)
+            await images.unwatch(opened.info, cookie: cookie, atSnapshot: snapshot != nil)
+            throw RBDError(errno: Errno.timedOut, "image '\(images.displayName(name))' cannot be opened: \(error)")
         }
     }
 
     /// Watches the image that a name resolves to.
     static func find(
-        _ name: Name, at snapshot: Name?, in pool: RADOSPool, cookie: UInt64, as opener: OpenerRecord, by actor: ImageActor = .user
+        _ name: Name, at snapshot: Name?, in pool: RADOSPool, cookie: UInt64, as handleRecord: OpenerRecord,
+        by actor: ImageActor = .user
     ) async throws(RBDError) -> Backing {
         var (connection, name) = (pool, name)
-        // During a move, the snapshots may belong to the image with the other name.
+        // During a migration, the snapshots may belong to the image with the other name.
         if snapshot != nil {
             let leading = try await leading(to: name, in: pool, as: actor)
             (connection, name) = (leading.0, leading.1.name)
         }
         let images = Images(pool: connection.forInstance(cookie)).acting(as: actor)
-        let (info, found) = try await images.watch(name, at: snapshot, cookie: cookie, as: opener.encoded)
+        let (info, found) = try await images.watch(name, at: snapshot, cookie: cookie, as: handleRecord.encoded)
         do {
             if info.header.move != nil, snapshot == nil {
                 let (other, leading) = try await leading(to: name, in: connection, as: actor)
@@ -137,7 +139,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
                 // is being removed.
                 if leading.id != info.id {
                     await images.unwatch(info, cookie: cookie, atSnapshot: snapshot != nil)
-                    return try await find(leading.name, at: nil, in: other, cookie: cookie, as: opener, by: actor)
+                    return try await find(leading.name, at: nil, in: other, cookie: cookie, as: handleRecord, by: actor)
                 }
             }
             var data: RADOSPool?
@@ -158,40 +160,40 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         } catch {
             await images.unwatch(info, cookie: cookie, atSnapshot: snapshot != nil)
             if let error = error as? RBDError { throw error }
-            throw RBDError(errno: Errno.timedOut, "image '\(images.shown(name))' cannot be opened: \(error)")
+            throw RBDError(errno: Errno.timedOut, "image '\(images.displayName(name))' cannot be opened: \(error)")
         }
     }
 
     private init(
-        _ home: Backing, for user: ImageUser, report: @escaping @Sendable (OwnershipEvent) -> Void,
+        _ opened: Backing, for user: ImageUser, report: @escaping @Sendable (OwnershipEvent) -> Void,
         receiver: @escaping @Sendable (ImageSession) -> any ReplyReceiver
     ) {
-        lockedBacking = Mutex(home)
+        lockedBacking = Mutex(opened)
         self.user = user
-        users = OpeningUsers(user.peer)
+        users = SessionUsers(user.peer)
         self.report = report
         self.receiver = receiver
-        loop = home.pool.loop
-        begin(home)
+        loop = opened.pool.loop
+        begin(opened)
         renewal = loop.scheduleRepeatedTask(
-            initialDelay: Self.delayUntilRenewal(home.pool.connection), delay: Self.period
+            initialDelay: Self.delayUntilRenewal(opened.pool.connection), delay: Self.period
         ) {
             [weak self] _ in self?.image.keepWatch()
         }
     }
 
     /// Sends all requests to this image from now on.
-    private func begin(_ home: Backing) {
-        lockedBacking.withLock { $0 = home }
-        image = Image(home.info, cookie: cookie, snapshot: home.snapshot, objects: self)
+    private func begin(_ opened: Backing) {
+        lockedBacking.withLock { $0 = opened }
+        image = Image(opened.info, cookie: cookie, snapshot: opened.snapshot, objects: self)
         image.requireOwnership(as: owner(as: cookie), attachment: user.attachment)
         if user.reopens { image.allowReopening() }
         let receiver = receiver(self)
-        channel = home.pool.channel(for: receiver)
-        dataChannel = home.data?.channel(for: receiver)
-        layers = home.ancestorPools.map { $0.channel(for: receiver) }
-        channel.listen(cookie: cookie, on: ImageNaming.header(home.info.id)) { [weak self] news in
-            self?.handleWatchUpdate(news)
+        channel = opened.pool.channel(for: receiver)
+        dataChannel = opened.data?.channel(for: receiver)
+        layers = opened.ancestorPools.map { $0.channel(for: receiver) }
+        channel.listen(cookie: cookie, on: ImageNaming.header(opened.info.id)) { [weak self] event in
+            self?.handleWatchUpdate(event)
         }
     }
 
@@ -212,13 +214,13 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         return ImageOwner(client: cookie, name: name, seat: user.seat)
     }
 
-    /// The present size of the image in bytes.
+    /// The current size of the image in bytes.
     public var size: UInt64 { image.size }
     /// The snapshot that is read; nil for the image itself.
     public var snapshot: SnapID? { image.snapshot?.id }
     /// True once the image was found to be removed, or was moved to a pool or namespace that this client cannot use.
     /// Every operation then fails.
-    public var isRemoved: Bool { image.isRemoved || image.follower.handover.map { $0.errno != 0 } ?? false }
+    public var isRemoved: Bool { image.isRemoved || image.tracker.handover.map { $0.errno != 0 } ?? false }
     /// True once another client has taken over the image. This handle does not change it any more.
     public var isDisplaced: Bool { image.isDisplaced || wasReplaced }
     /// True if this session is blocklisted for a reason other than a takeover by another client.
@@ -268,8 +270,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     }
 
     /// See `Image.ask`.
-    public func ask(_ question: ImageQuery, offset: UInt64, length: UInt64, isOne: Bool, reply: Reply) {
-        image.ask(question, offset: offset, length: length, isOne: isOne, reply: reply)
+    public func ask(_ query: ImageQuery, offset: UInt64, length: UInt64, isOne: Bool, reply: Reply) {
+        image.ask(query, offset: offset, length: length, isOne: isOne, reply: reply)
     }
 
     /// See `Image.flush`.
@@ -345,17 +347,17 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
 
     public func imageRemoved() {}
 
-    public func ownership(_ news: OwnershipEvent) {
+    public func ownership(_ event: OwnershipEvent) {
         onLoss?()
-        guard news == .shutOut else { return report(news) }
+        guard event == .shutOut else { return report(event) }
         // Only another client instance can ask who has the image now.
-        let (images, info, own) = (Images(pool: connection), info, image.follower.ownership.ownEntry)
+        let (images, info, own) = (Images(pool: connection), info, image.tracker.ownership.ownEntry)
         let found = loop.makeFutureWithTask { try? await images.header(of: info.id, info.name) }
         replacement = found.map { [self] header in
             let owner = header?.owner
             wasReplaced = owner != nil && owner != own || header?.attachments.allowWrites(of: user.attachment) == false
             // If the image was closed in the meantime, it can be opened again.
-            if wasReplaced || closing == nil { report(wasReplaced ? .lost(to: owner) : news) }
+            if wasReplaced || closing == nil { report(wasReplaced ? .lost(to: owner) : event) }
             return wasReplaced
         }
     }
@@ -363,9 +365,9 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     public func takeOver() {
         // Ceph clients do not wait until we have read the header.
         let known = user.yields ? [backing.info.header.knownOwner] : [image.knownOwner, announcedOwner]
-        let (peers, isOpen) = (users.present, !image.follower.hasExclusiveLock)
+        let (peers, isOpen) = (users.present, !image.tracker.hasExclusiveLock)
         let claimant = Claimant(
-            image.follower.ownership.ownEntry, attachment: user.attachment, connection: user.connection, now: Self.now,
+            image.tracker.ownership.ownEntry, attachment: user.attachment, connection: user.connection, now: Self.now,
             hasEnded: user.hasEnded, isUnreported: { !isOpen && !known.contains($0.client) })
         let takeover = Takeover(claimant, cookie: cookie, peers: peers)
         let (images, id, cookie, loop) = (Images(pool: pool), info.id, cookie, loop)
@@ -400,7 +402,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     }
 
     public func askVoters() -> Bool {
-        guard let term = image.termInQuestion else { return false }
+        guard let term = image.termToConfirm else { return false }
         poll = poll ?? SharedPoll.of(connection)
         poll?.ask(term) { [weak self, loop, cookie] vote in
             // Ignore a vote that was requested before the image was reopened, because the lease counts from the
@@ -412,11 +414,11 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
 
     public func listObjects(_ listing: UInt64) {
         guard let objectLister else { return }
-        let (home, loop) = (backing, loop)
+        let (opened, loop) = (backing, loop)
         Task { [weak self] in
-            guard let numbers = await objectLister(Images(pool: home.connection), home.info) else { return }
+            guard let numbers = await objectLister(Images(pool: opened.connection), opened.info) else { return }
             loop.execute { [weak self] in
-                guard let self, info.id == home.info.id, cookie == home.cookie else { return }
+                guard let self, info.id == opened.info.id, cookie == opened.cookie else { return }
                 image.objectsListed(numbers, by: listing)
             }
         }
@@ -445,8 +447,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
 
     public func received(_ reply: OperationReply, token: UInt64) { image.received(reply, token: token) }
 
-    private func handleWatchUpdate(_ news: WatchUpdate) {
-        switch news {
+    private func handleWatchUpdate(_ event: WatchUpdate) {
+        switch event {
         case .told(.notification(let number, _, ImageNaming.statisticsWanted)):
             image.statisticsWanted(notification: number)
         case .told(.notification(let number, _, ImageNaming.slowRequestsWanted)):
@@ -455,7 +457,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
             if let request = ClientRequest(payload) {
                 var served = onClientRequest?(request) ?? ServedClients()
                 served.snapshot = snapshot
-                return image.follower.watch.isClosing ? () : image.acknowledge(number, served.encoded)
+                return image.tracker.watch.isClosing ? () : image.acknowledge(number, served.encoded)
             }
             switch CephNotice(payload) {
             case .lockRequested?:

@@ -14,7 +14,7 @@ enum PartToken {
     case part(RequestPart)
     case header(HeaderRequest)
     /// A request of a clone to its layers, by its number in `Layering`.
-    case layer(question: Int)
+    case layer(query: Int)
     /// A query of an `ObjectComparison`, by the number of the comparison.
     case comparison(Int)
 
@@ -26,7 +26,7 @@ enum PartToken {
         let lower = UInt32(truncatingIfNeeded: packed)
         switch upper {
         case 0...: self = .part(RequestPart(slot: upper, number: lower))
-        case Kind.layer: self = .layer(question: Int(lower))
+        case Kind.layer: self = .layer(query: Int(lower))
         case Kind.comparison: self = .comparison(Int(lower))
         default:
             guard upper == Kind.header, let request = HeaderRequest(rawValue: lower) else {
@@ -41,7 +41,7 @@ enum PartToken {
             switch self {
             case .part(let part): (part.slot, part.number)
             case .header(let request): (Kind.header, request.rawValue)
-            case .layer(let question): (Kind.layer, UInt32(question))
+            case .layer(let query): (Kind.layer, UInt32(query))
             case .comparison(let number): (Kind.comparison, UInt32(number))
             }
         return UInt64(UInt32(bitPattern: upper)) << 32 | UInt64(lower)

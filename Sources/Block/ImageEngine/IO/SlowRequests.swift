@@ -96,7 +96,7 @@ extension Image {
 
     /// Handles a notification that asks for the slowest requests.
     public func slowRequestsWanted(notification number: UInt64) {
-        guard !follower.watch.isClosing else { return }
+        guard !tracker.watch.isClosing else { return }
         submit(
             .acknowledge,
             [.acknowledge(notification: number, cookie: cookie, payload: SlowRequest.encode(slowRequests()))])
@@ -108,20 +108,21 @@ extension Images {
     public func slowRequests(of name: Name) async throws(RBDError) -> [(user: Watcher, requests: [SlowRequest]?)] {
         let info = try await info(name)
         let watchers = try await watchers(of: info)
-        let question = ObjectOperation.notify(
+        let query = ObjectOperation.notify(
             payload: ImageNaming.slowRequestsWanted, timeoutMilliseconds: UInt32(ImageLimits.statisticsMilliseconds))
         do {
-            let outputs = try await pool.perform([question], on: info.headerObject)
+            let outputs = try await pool.perform([query], on: info.headerObject)
             let answers = try NotifyResult(decoding: outputs.last ?? .empty).answers
             return watchers.map { watcher in
                 let answer = answers.first { $0.client == watcher.client && $0.cookie == watcher.cookie }
                 return (watcher, answer.flatMap { try? SlowRequest.decode($0.payload) })
             }
         } catch let error as RADOSError {
-            throw RBDError(error, shown(name))
+            throw RBDError(error, displayName(name))
         } catch {
             throw RBDError(
-                errno: Errno.inputOutput, "image '\(shown(name))': the answers of its users cannot be read: \(error)")
+                errno: Errno.inputOutput,
+                "image '\(displayName(name))': the answers of its users cannot be read: \(error)")
         }
     }
 }

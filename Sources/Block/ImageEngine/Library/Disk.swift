@@ -25,7 +25,7 @@ public final class Disk: Sendable {
         return Disk(try await AsyncImage.open(spec.image, at: spec.snapshot, in: pool), spec)
     }
 
-    /// The present size of the image in bytes.
+    /// The current size of the image in bytes.
     public var size: UInt64 {
         get async throws(RBDError) {
             do { return try await image.currentSize() } catch { throw removedError }

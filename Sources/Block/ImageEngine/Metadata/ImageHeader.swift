@@ -39,7 +39,7 @@ public struct ImageHeader: Hashable, Sendable {
     public package(set) var isInGroup = false
     /// The holder of the current hold, which delays changes briefly.
     var hold: Bytes?
-    /// Set if the image is the source or the target of a move.
+    /// Set if the image is the source or the target of a migration.
     public internal(set) var move: ImageMove?
     /// The pool and id of the original image in a chain of migrations. To its users, this is still the same image.
     public internal(set) var origin: String?
@@ -96,7 +96,7 @@ public struct ImageHeader: Hashable, Sendable {
 
     /// The parent after the image is resized to `size` bytes. Truncated data never comes back.
     package func parent(within size: ByteCount) -> ImageParent? {
-        guard hasWholeObjects, var parent else { return parent?.cut(to: size) }
+        guard hasWholeObjects, var parent else { return parent?.truncated(to: size) }
         parent.overlap = min(parent.overlap, size)
         return parent
     }

@@ -71,7 +71,7 @@ package struct FormerName: Hashable, Sendable {
 extension Images {
     /// The former names in an image's header.
     func formerNames(ofHeader id: String, _ name: Name) async throws(RBDError) -> [FormerName] {
-        try await entries(of: ImageNaming.header(id), prefix: FormerName.prefix, "image '\(shown(name))'") {
+        try await entries(of: ImageNaming.header(id), prefix: FormerName.prefix, "image '\(displayName(name))'") {
             entry throws(WireError) in try FormerName(entry)
         }
     }
@@ -94,12 +94,13 @@ extension Images {
     private func findByFormerName(_ name: Name) async throws(RBDError) -> (
         images: Images, info: ImageInfo, name: FormerName
     )? {
-        guard let claim = try await storedClaim(name), claim.isMoving, try await self.name(of: claim.id) != name else {
+        guard let claim = try await storedClaim(name), claim.isRenaming, try await self.name(of: claim.id) != name
+        else {
             return nil
         }
         var place = ImagePlace(pool: pool.id, namespace: pool.namespace, id: claim.id)
         if try await header(of: claim.id, name) == nil {
-            guard let next = try await self.newLocation(afterMoveOf: claim.id) else { return nil }
+            guard let next = try await self.newLocation(afterMigrationOf: claim.id) else { return nil }
             place = next
         }
         // No client comes back to an image that is in the trash, or was never complete.
@@ -164,7 +165,7 @@ extension Images {
             guard try await replace(former, with: next, inHeader: id), next.uses.isEmpty else { continue }
             let there: Images
             do { there = try await images(in: former.pool, former.namespace) } catch { continue }
-            try await there.clearMovedName(former.name)
+            try await there.clearStaleName(former.name)
         }
     }
 
@@ -183,12 +184,12 @@ extension Images {
         for former in try await formerNames(ofHeader: id, name) {
             let there: Images
             do { there = try await images(in: former.pool, former.namespace) } catch { continue }
-            guard let claim = try await there.storedClaim(former.name), claim.isMoving else { continue }
+            guard let claim = try await there.storedClaim(former.name), claim.isRenaming else { continue }
             // The name may be reserved for the clients of another image by now. An OSD does this with its own key, so
             // the header alone must not decide about a name in another pool or namespace.
             let own = ImagePlace(pool: pool.id, namespace: pool.namespace, id: id)
             let named = ImagePlace(pool: former.pool, namespace: former.namespace, id: claim.id)
-            if named != own, try await there.newLocation(afterMoveOf: claim.id) != own { continue }
+            if named != own, try await there.newLocation(afterMigrationOf: claim.id) != own { continue }
             try await there.removeName(former.name, of: claim.id)
         }
     }
@@ -213,11 +214,11 @@ extension Images {
         }
         if next != former { _ = try await there.replace(former, with: next, inHeader: info.id) }
         let users = watchers.filter { watcher in next.uses.contains { $0.cookie == watcher.cookie } }
-        let new = there.shown(info.name)
+        let new = there.displayName(info.name)
         if !users.isEmpty {
             throw RBDError(
                 errno: Errno.busy,
-                "'\(shown(name))' was the name of image '\(new)', and "
+                "'\(displayName(name))' was the name of image '\(new)', and "
                     + "\(await there.describeWatchers(users, ofHeader: info.id, info.name)) still uses it by that "
                     + "name: close it there, or choose another name"
             )
@@ -225,7 +226,7 @@ extension Images {
         let left = next.uses.map { $0.goneAt + OwnershipLimits.returnSeconds - min(now, $0.goneAt) }.max() ?? 0
         throw RBDError(
             errno: Errno.busy,
-            "'\(shown(name))' was the name of image '\(new)', and a client that used this name was "
+            "'\(displayName(name))' was the name of image '\(new)', and a client that used this name was "
                 + "disconnected and may reconnect: try again in \(min(left, OwnershipLimits.returnSeconds)) seconds, "
                 + "or choose another name")
     }

@@ -19,7 +19,7 @@ package final class ChangeLease: Sendable {
     private struct Renewals {
         var sent: UInt32
         /// The latest acknowledged renewal; nil after a renewal has failed.
-        var answered: UInt32?
+        var acknowledged: UInt32?
     }
     private let renewals: Mutex<Renewals>
 
@@ -27,7 +27,7 @@ package final class ChangeLease: Sendable {
         self.id = id
         self.client = client
         self.cookie = cookie
-        renewals = Mutex(Renewals(sent: now.seconds, answered: now.seconds))
+        renewals = Mutex(Renewals(sent: now.seconds, acknowledged: now.seconds))
     }
 
     /// The value in the header that names a holder.
@@ -59,7 +59,7 @@ package final class ChangeLease: Sendable {
     /// also correct after the clock was set back.
     func needsRenewal(_ now: Timestamp) -> Bool {
         renewals.withLock { renewals in
-            let age = renewals.answered.map { now.seconds &- $0 } ?? .max
+            let age = renewals.acknowledged.map { now.seconds &- $0 } ?? .max
             guard
                 age >= UInt32(ImageLimits.leaseMilliseconds / 1000)
                     || now.seconds &- renewals.sent >= UInt32(ImageLimits.renewalMilliseconds / 1000)
@@ -71,7 +71,7 @@ package final class ChangeLease: Sendable {
 
     /// Records the acknowledgement of the renewal sent at `sent`; nil if the renewal failed.
     package func renewed(_ sent: Timestamp?) {
-        renewals.withLock { $0.answered = sent?.seconds }
+        renewals.withLock { $0.acknowledged = sent?.seconds }
     }
 }
 
@@ -81,12 +81,12 @@ extension Images {
     /// is for short changes, that client stops writing until the lease is given up.
     package func takeLease(on info: ImageInfo, pausing: Bool = false) async throws(RBDError) -> ChangeLease {
         let client: UInt64
-        do { client = try await pool.client() } catch { throw RBDError(error, shown(info.name)) }
+        do { client = try await pool.client() } catch { throw RBDError(error, displayName(info.name)) }
         let lease = ChangeLease(id: info.id, client: client, cookie: randomID(), now: now())
         try await acquire(lease, on: info, pausing: pausing)
         guard pausing else { return lease }
         do throws(RBDError) { try await pauseCephOwner(of: info, for: lease) } catch {
-            try? await end(lease, info.name)
+            try? await release(lease, info.name)
             throw error
         }
         return lease
@@ -108,7 +108,7 @@ extension Images {
                     continue
                 }
             } else if let holder {
-                try await shutOut(holder, for: lease, info.name)
+                try await blocklist(holder, for: lease, info.name)
             }
             let steps: [ObjectOperation] = [
                 .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
@@ -127,7 +127,7 @@ extension Images {
             }
             attempts += 1
         }
-        throw .contended(shown(info.name))
+        throw .contended(displayName(info.name))
     }
 
     /// The Ceph client that writes to an image. If it is gone, it is blocklisted and loses its ownership.
@@ -136,7 +136,7 @@ extension Images {
         if try await watchers(of: info).contains(where: { $0.client == owner.client }) { return owner }
         // A client that has closed the image in the meantime is no longer the owner, and may use other images.
         guard try await header(of: info.id, info.name)?.owner == owner else { return nil }
-        try await shutOut(owner.client, by: lease.client, info.name)
+        try await blocklist(owner.client, by: lease.client, info.name)
         let steps: [ObjectOperation] = [
             .compareOmap(key: ImageNaming.owner, expected: owner.encoded),
             .removeOmap(keys: [ImageNaming.owner, ImageNaming.lock]),
@@ -149,7 +149,7 @@ extension Images {
         let writers = try await watchers(of: info).filter { $0.client == owner.client }
         let user = await describeWatchers(writers, ofHeader: info.id, info.name)
         return RBDError(
-            errno: Errno.busy, "image '\(shown(info.name))' is written to by \(user): close it there first")
+            errno: Errno.busy, "image '\(displayName(info.name))' is written to by \(user): close it there first")
     }
 
     /// Makes a Ceph client stop writing to the image. It does not resume while the header names the holder of the
@@ -163,16 +163,16 @@ extension Images {
                 do {
                     let outputs = try await pool.perform([step], on: ImageNaming.header(info.id))
                     try asked.answered(outputs.first ?? .empty)
-                } catch let error as RADOSError { throw RBDError(error, shown(info.name)) } catch {
+                } catch let error as RADOSError { throw RBDError(error, displayName(info.name)) } catch {
                     throw RBDError(
                         errno: Errno.inputOutput,
-                        "image '\(shown(info.name))': the answer of its owner cannot be read: \(error)")
+                        "image '\(displayName(info.name))': the answer of its owner cannot be read: \(error)")
                 }
             case .pause(let milliseconds): await pause(.milliseconds(milliseconds))
             case .refused: throw try await cephWriterError(info, by: owner)
             }
             request = asked
-            try await keep(lease, info.name)
+            try await renewIfDue(lease, info.name)
         }
     }
 
@@ -181,7 +181,7 @@ extension Images {
     package func yieldLease(_ lease: ChangeLease, _ name: Name) async throws(RBDError) {
         let steps = [lease.guardStep, .removeOmap(keys: [ImageNaming.changing])]
         guard try await performGuarded(steps, on: ImageNaming.header(lease.id), name) else {
-            throw .contended(shown(name))
+            throw .contended(displayName(name))
         }
         await notifyWaiting(for: lease, name)
         await pause(.milliseconds(ImageLimits.leasePollMilliseconds * 2))
@@ -190,25 +190,27 @@ extension Images {
     /// Must be called before every change that only the holder may make. Renews the lease when that is due, and returns
     /// only if the lease is known to be ours. Throws when it was lost, or when the caller's task was cancelled, which
     /// happens when another worker of the command has failed.
-    package func keep(_ lease: ChangeLease, _ name: Name) async throws(RBDError) {
-        var answered: Timestamp?
+    package func renewIfDue(_ lease: ChangeLease, _ name: Name) async throws(RBDError) {
+        var acknowledged: Timestamp?
         while true {
             guard !Task.isCancelled else {
                 throw RBDError(
-                    errno: Errno.canceled, "image '\(shown(name))': the command was interrupted: repeat it")
+                    errno: Errno.canceled, "image '\(displayName(name))': the command was interrupted: repeat it")
             }
             // The process may have been suspended after the reply arrived, so the time counts from the request.
             let sent = now()
             // With slow replies, another renewal would be due after each one.
-            if let answered, sent.seconds &- answered.seconds < UInt32(ImageLimits.leaseMilliseconds / 1000) { return }
+            if let acknowledged, sent.seconds &- acknowledged.seconds < UInt32(ImageLimits.leaseMilliseconds / 1000) {
+                return
+            }
             guard lease.needsRenewal(sent) else { return }
             do throws(RBDError) {
                 let steps = [lease.guardStep, lease.watchStep]
                 guard try await performGuarded(steps, on: ImageNaming.header(lease.id), name) else {
-                    throw .contended(shown(name))
+                    throw .contended(displayName(name))
                 }
                 lease.renewed(sent)
-                answered = sent
+                acknowledged = sent
             } catch {
                 lease.renewed(nil)
                 throw error
@@ -217,7 +219,8 @@ extension Images {
     }
 
     /// Gives up the lease, if it is still ours, after performing `steps` under it.
-    package func end(_ lease: ChangeLease, _ name: Name, after steps: [ObjectOperation] = []) async throws(RBDError) {
+    package func release(_ lease: ChangeLease, _ name: Name, after steps: [ObjectOperation] = []) async throws(RBDError)
+    {
         _ = try await performGuarded(
             [lease.guardStep] + steps + lease.endSteps, on: ImageNaming.header(lease.id), name)
         await notifyWaiting(for: lease, name)
@@ -236,7 +239,7 @@ extension Images {
     private func busyError(_ name: Name, _ holder: String) -> RBDError {
         RBDError(
             errno: Errno.busy,
-            "another command is changing image '\(shown(name))', \(ImageSpec.shown(holder)): wait until it "
+            "another command is changing image '\(displayName(name))', \(ImageSpec.shown(holder)): wait until it "
                 + "finishes, or \(ImageLimits.watchTimeoutMilliseconds / 1000) seconds if it has crashed")
     }
 
@@ -256,9 +259,10 @@ extension Images {
             }
             (holder, watchers) = (entries.first?.value, found)
         } catch let error as RADOSError {
-            throw RBDError(error, shown(info.name))
+            throw RBDError(error, displayName(info.name))
         } catch {
-            throw RBDError(errno: Errno.inputOutput, "image '\(shown(info.name))': its header cannot be read: \(error)")
+            throw RBDError(
+                errno: Errno.inputOutput, "image '\(displayName(info.name))': its header cannot be read: \(error)")
         }
         // The previous version named a holder only by its cookie.
         let watcher = watchers.first {
@@ -270,20 +274,20 @@ extension Images {
     /// Blocklists a holder whose watch has expired. It may only have been suspended, with requests still in transit.
     /// Every PG is listed before an image grows and before a rollback ends, so by then none of these requests can
     /// execute.
-    private func shutOut(_ holder: Bytes, for lease: ChangeLease, _ name: Name) async throws(RBDError) {
+    private func blocklist(_ holder: Bytes, for lease: ChangeLease, _ name: Name) async throws(RBDError) {
         // The previous version did not store the client.
         guard holder.count == lease.value.count else { return }
         var reader = ByteReader(holder)
         guard let client = try? reader.readU64() else { return }
-        try await shutOut(client, by: lease.client, name)
+        try await blocklist(client, by: lease.client, name)
     }
 
     /// Blocklists a client instance, unless it is our own (`own`).
-    package func shutOut(_ client: UInt64, by own: UInt64, _ name: Name) async throws(RBDError) {
+    package func blocklist(_ client: UInt64, by own: UInt64, _ name: Name) async throws(RBDError) {
         // This client's earlier requests execute before its new ones anyway.
         guard client != own else { return }
         do {
             try await pool.blocklist(client, seconds: ImageLimits.exclusionSeconds)
-        } catch { throw RBDError(error, shown(name)) }
+        } catch { throw RBDError(error, displayName(name)) }
     }
 }

@@ -13,7 +13,8 @@ extension Images {
         guard let snapshot else { return (info, nil) }
         let there = info.header.snapshots.first { $0.name == snapshot && !$0.isBeingRemoved }
         if let there { return (info, there) }
-        throw RBDError(errno: Errno.noEntry, "snapshot '\(shown(name))@\(ImageSpec.shown(snapshot))' does not exist")
+        throw RBDError(
+            errno: Errno.noEntry, "snapshot '\(displayName(name))@\(ImageSpec.shown(snapshot))' does not exist")
     }
 
     /// Registers a watch on the image's header under `cookie`, and returns the state of the image after that.
@@ -23,11 +24,11 @@ extension Images {
     /// as a possible writer. A failed opening leaves neither behind: the watch would prevent others from removing the
     /// image until it expires, and because of the name, a rollback would blocklist this client.
     package func watch(
-        _ name: Name, at snapshot: Name? = nil, cookie: UInt64, as opener: Bytes? = nil
+        _ name: Name, at snapshot: Name? = nil, cookie: UInt64, as handleRecord: Bytes? = nil
     ) async throws(RBDError) -> (ImageInfo, ImageSnapshot?) {
         let (found, _) = try await info(name, at: snapshot)
         let client: UInt64
-        do { client = try await pool.client() } catch { throw RBDError(error, shown(name)) }
+        do { client = try await pool.client() } catch { throw RBDError(error, displayName(name)) }
         var steps: [ObjectOperation] = [
             .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
             .compareOmap(key: ImageNaming.rollingBack, expected: nil), found.header.trashGuard,
@@ -36,12 +37,13 @@ extension Images {
         // Snapshots are not written to.
         if snapshot == nil {
             steps.append(
-                .setOmap(entries: [KeyValue(ImageNaming.openerKey(cookie), opener ?? ImageNaming.number(client))]))
+                .setOmap(entries: [KeyValue(ImageNaming.openerKey(cookie), handleRecord ?? ImageNaming.number(client))])
+            )
         }
         do throws(RBDError) {
             // A request that got no reply may still execute. The request that undoes it is ordered after it.
             guard try await performGuarded(steps, on: ImageNaming.header(found.id), name) else {
-                throw .notFound(shown(name))
+                throw .notFound(displayName(name))
             }
             // The image may have been resized or snapshotted in between. From now on, watch renewals detect such
             // changes.
@@ -49,7 +51,7 @@ extension Images {
             info.layers = try await layers(from: there == nil ? info.header.parent : there?.parent, name)
             if case .mirrorWorker(let worker) = actor { info.mirrorWorker = worker }
             // If this fails, the next client that opens the image does it.
-            if snapshot == nil { try? await evictExcessStaleOpeners(of: info, by: client) }
+            if snapshot == nil { try? await evictExcessStaleHandles(of: info, by: client) }
             return (info, there)
         } catch {
             await unwatch(found, cookie: cookie, atSnapshot: snapshot != nil)
@@ -62,7 +64,7 @@ extension Images {
             Self.unwatchSteps(cookie: cookie, atSnapshot: atSnapshot), on: ImageNaming.header(info.id))
     }
 
-    /// The reader of a snapshot has no key among the openers, and may lack the right to remove one.
+    /// The reader of a snapshot has no key among the open handles, and may lack the right to remove one.
     static func unwatchSteps(cookie: UInt64, atSnapshot: Bool) -> [ObjectOperation] {
         [.assertExists, .unwatch(cookie: cookie)]
             + (atSnapshot ? [] : [.removeOmap(keys: [ImageNaming.openerKey(cookie)])])

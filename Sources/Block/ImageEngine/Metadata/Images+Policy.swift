@@ -24,7 +24,7 @@ extension Images {
         guard operation == .removeMirrorSnapshot else { throw error(for: refusal, of: operation, info.name) }
         throw RBDError(
             errno: refusal.errno,
-            "snapshot '\(shown(info.name))@\(snapshot)' belongs to the mirror, which removes it when a newer one is copied"
+            "snapshot '\(displayName(info.name))@\(snapshot)' belongs to the mirror, which removes it when a newer one is copied"
         )
     }
 
@@ -34,10 +34,11 @@ extension Images {
         throw error(for: refusal, of: operation, name)
     }
 
-    private func error(for refusal: ImagePolicy.Refusal, of operation: ImagePolicy.Operation, _ name: Name) -> RBDError {
+    private func error(for refusal: ImagePolicy.Refusal, of operation: ImagePolicy.Operation, _ name: Name) -> RBDError
+    {
         let reason: String
         switch (refusal.state, operation, actor) {
-        case (.incomplete, _, _): return .incomplete(shown(name))
+        case (.incomplete, _, _): return .incomplete(displayName(name))
         case (.removing, _, _): reason = "is being removed: repeat the removal if it was interrupted"
         case (.rollingBack, _, _):
             reason = "is being rolled back: wait until that finishes, or repeat it if it was interrupted"
@@ -52,15 +53,15 @@ extension Images {
             reason =
                 "is mirrored: run 'rbd mirror image disable' before it is moved. The other site then moves its copy to "
                 + "the trash"
-        case (_, _, .mirrorWorker): return .contended(shown(name))
+        case (_, _, .mirrorWorker): return .contended(displayName(name))
         case (.demoted, _, _): reason = "is demoted: promote it with 'rbd mirror image promote'"
         case (.secondary, _, _): reason = "is the copy of a mirror: use a snapshot of it, or 'rbd mirror image promote'"
         case (.takingOver, _, _):
             reason = "is being promoted: repeat 'rbd mirror image promote --force' if that was interrupted"
         case (.split, _, _): reason = Self.takenOver
-        default: return .contended(shown(name))
+        default: return .contended(displayName(name))
         }
-        return RBDError(errno: refusal.errno, "image '\(shown(name))' \(reason)")
+        return RBDError(errno: refusal.errno, "image '\(displayName(name))' \(reason)")
     }
 
     private static let takenOver = "was taken over by the other site: see 'rbd mirror image resync'"
@@ -81,11 +82,11 @@ extension Images {
         }
         switch vote {
         case .granted: return
-        case .refused: throw RBDError(errno: Errno.readOnly, "image '\(shown(info.name))' \(Self.takenOver)")
+        case .refused: throw RBDError(errno: Errno.readOnly, "image '\(displayName(info.name))' \(Self.takenOver)")
         case .unanswered:
             throw RBDError(
                 errno: Errno.timedOut,
-                "image '\(shown(info.name))' cannot be changed while neither the other site nor the witness answers: "
+                "image '\(displayName(info.name))' cannot be changed while neither the other site nor the witness answers: "
                     + "if the other site does not write, run 'rbd mirror pool resume POOL --site-is-off SITE'")
         }
     }

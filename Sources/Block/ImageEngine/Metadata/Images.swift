@@ -166,9 +166,9 @@ public struct Images: Sendable {
     /// Information about an image. Throws ENOENT when it does not exist.
     public func info(_ name: Name) async throws(RBDError) -> ImageInfo {
         try ImageSpec.checkName(name)
-        guard let claim = try await claim(name) else { throw .notFound(shown(name)) }
+        guard let claim = try await claim(name) else { throw .notFound(displayName(name)) }
         if claim.isCreating, actor != .creator(id: claim.id) { try require(.lookUp, on: name, in: .incomplete) }
-        guard let header = try await header(of: claim.id, name) else { throw .incomplete(shown(name)) }
+        guard let header = try await header(of: claim.id, name) else { throw .incomplete(displayName(name)) }
         let info = ImageInfo(name: name, id: claim.id, header: header)
         try require(.lookUp, on: info)
         return info
@@ -218,10 +218,10 @@ public struct Images: Sendable {
         package var id: String
         package var isCreating: Bool
         /// A rename has marked this name, so the directory decides whether it is valid.
-        package var isMoving = false
+        package var isRenaming = false
 
-        package init(id: String, isCreating: Bool, isMoving: Bool = false) {
-            (self.id, self.isCreating, self.isMoving) = (id, isCreating, isMoving)
+        package init(id: String, isCreating: Bool, isRenaming: Bool = false) {
+            (self.id, self.isCreating, self.isRenaming) = (id, isCreating, isRenaming)
         }
     }
 
@@ -229,11 +229,11 @@ public struct Images: Sendable {
         let outputs: [Bytes]
         do {
             outputs = try await pool.perform(
-                [.getOmap(keys: [ImageNaming.claimedID, ImageNaming.creating, ImageNaming.moving])],
+                [.getOmap(keys: [ImageNaming.claimedID, ImageNaming.creating, ImageNaming.renaming])],
                 on: ImageNaming.idObject(name))
         } catch {
             if error.errno == Errno.noEntry, error.isAnswer { return nil }
-            throw RBDError(error, shown(name))
+            throw RBDError(error, displayName(name))
         }
         do {
             var reader = ByteReader(outputs.first ?? .empty)
@@ -244,9 +244,9 @@ public struct Images: Sendable {
             guard !id.isEmpty, id.count <= 64 else { throw WireError("an id of \(id.count) bytes") }
             return Claim(
                 id: String(id), isCreating: entries.contains { $0.key == ImageNaming.creating },
-                isMoving: entries.contains { $0.key == ImageNaming.moving })
+                isRenaming: entries.contains { $0.key == ImageNaming.renaming })
         } catch {
-            throw RBDError(errno: Errno.inputOutput, "image '\(shown(name))': its id cannot be read: \(error)")
+            throw RBDError(errno: Errno.inputOutput, "image '\(displayName(name))': its id cannot be read: \(error)")
         }
     }
 
@@ -257,12 +257,13 @@ public struct Images: Sendable {
             outputs = try await pool.perform(ImageHeader.steps, on: ImageNaming.header(id))
         } catch {
             if error.errno == Errno.noEntry, error.isAnswer { return nil }
-            throw RBDError(error, shown(name))
+            throw RBDError(error, displayName(name))
         }
         do {
             return try ImageHeader(decoding: outputs)
         } catch {
-            throw RBDError(errno: Errno.inputOutput, "image '\(shown(name))': its header cannot be used: \(error)")
+            throw RBDError(
+                errno: Errno.inputOutput, "image '\(displayName(name))': its header cannot be used: \(error)")
         }
     }
 
@@ -275,16 +276,17 @@ public struct Images: Sendable {
             }
         } catch let error as RADOSError {
             if error.errno == Errno.noEntry, error.isAnswer { return [] }
-            throw RBDError(error, shown(name))
+            throw RBDError(error, displayName(name))
         } catch {
-            throw RBDError(errno: Errno.inputOutput, "image '\(shown(name))': its watchers cannot be read: \(error)")
+            throw RBDError(
+                errno: Errno.inputOutput, "image '\(displayName(name))': its watchers cannot be read: \(error)")
         }
     }
 
     // MARK: Requests
 
     /// The name of the image with its pool, for messages.
-    package func shown(_ name: Name) -> String { "\(pool.name)/\(ImageSpec.shown(name))" }
+    package func displayName(_ name: Name) -> String { "\(pool.name)/\(ImageSpec.shown(name))" }
 
     package func perform(
         _ steps: [ObjectOperation], on object: ObjectName, _ name: Name, in scope: SnapshotScope = .head,
@@ -293,7 +295,7 @@ public struct Images: Sendable {
         do {
             try await pool.perform(Self.steps(steps, on: object, needsCapacity), on: object, in: scope)
         } catch {
-            throw RBDError(error, shown(name))
+            throw RBDError(error, displayName(name))
         }
     }
 
@@ -315,7 +317,7 @@ public struct Images: Sendable {
             return true
         } catch {
             if error.isAnswer, error.errno == errno || error.errno == Errno.noEntry { return false }
-            throw RBDError(error, shown(name))
+            throw RBDError(error, displayName(name))
         }
     }
 

@@ -5,7 +5,7 @@ import Wire
 /// itself is `WritePermit`.
 extension Image {
     /// The image and the term that `ImageObjects.askVoters` is about.
-    package var termInQuestion: (image: UniqueID, number: UInt64)? { permit.term }
+    package var termToConfirm: (image: UniqueID, number: UInt64)? { permit.term }
 
     /// Queues a change until a vote allows it, or fails it after a refusal. False if the change may continue now.
     func waitsForVote(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) -> Bool {
@@ -14,7 +14,7 @@ extension Image {
         case .refused: reply.finish(.failed(errno: Errno.readOnly))
         case .waits:
             // Changes wait for the takeover first, so that they keep their order.
-            guard follower.mayChange else { return false }
+            guard tracker.mayChange else { return false }
             let isFirst = !permit.isAwaited
             permit.wait(
                 HeldChange(
@@ -46,7 +46,7 @@ extension Image {
     /// Asks for the next vote. Changes that nobody waits for fail, so that the image can be closed.
     func renewPermit() {
         let (changes, replies) = permit.takeWaiting()
-        let isOver = follower.watch.isRemoved || isShutOut
+        let isOver = tracker.watch.isRemoved || isShutOut
         var abandoned: [Reply] = []
         for change in changes {
             if change.reply.isAwaited, !isOver { permit.wait(change) } else { abandoned.append(change.reply) }
@@ -60,7 +60,7 @@ extension Image {
 
     /// Decides again about everything that waits.
     func permitChanged() {
-        guard !follower.isReopening else { return }
+        guard !tracker.isReopening else { return }
         let (changes, replies) = permit.takeWaiting()
         for change in changes {
             guard change.reply.isAwaited else {
@@ -75,7 +75,7 @@ extension Image {
     }
 
     private func askVoters() {
-        guard !follower.watch.isClosing, permit.ask(now: objects.now), !objects.askVoters() else { return }
+        guard !tracker.watch.isClosing, permit.ask(now: objects.now), !objects.askVoters() else { return }
         voted(.refused)
     }
 }

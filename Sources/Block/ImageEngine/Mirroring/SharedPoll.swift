@@ -12,7 +12,7 @@ final class SharedPoll: Sendable {
 
     private struct Reference { weak var poll: SharedPoll? }
 
-    private struct Question {
+    private struct Query {
         var term: VotePoll.Term
         var answer: @Sendable (Vote) -> Void
     }
@@ -20,7 +20,7 @@ final class SharedPoll: Sendable {
     private struct State {
         /// Nil while a task is running the poll.
         var poll: VotePoll?
-        var questions: [Question] = []
+        var queries: [Query] = []
     }
 
     private static let shared = Mutex<[Place: Reference]>([:])
@@ -50,7 +50,7 @@ final class SharedPoll: Sendable {
     /// waits for the next one.
     func ask(_ term: VotePoll.Term, _ answer: @escaping @Sendable (Vote) -> Void) {
         let idle = state.withLock { state in
-            state.questions.append(Question(term: term, answer: answer))
+            state.queries.append(Query(term: term, answer: answer))
             return state.poll.take()
         }
         if let idle { Task { await run(idle) } }
@@ -59,14 +59,14 @@ final class SharedPoll: Sendable {
     private func run(_ idle: VotePoll) async {
         var poll = idle
         while true {
-            let questions = state.withLock { [poll] state in
-                if state.questions.isEmpty { state.poll = poll }
-                defer { state.questions = [] }
-                return state.questions
+            let queries = state.withLock { [poll] state in
+                if state.queries.isEmpty { state.poll = poll }
+                defer { state.queries = [] }
+                return state.queries
             }
-            guard !questions.isEmpty else { return }
-            for (question, vote) in zip(questions, await poll.votes(on: questions.map(\.term))) {
-                question.answer(vote)
+            guard !queries.isEmpty else { return }
+            for (query, vote) in zip(queries, await poll.votes(on: queries.map(\.term))) {
+                query.answer(vote)
             }
         }
     }

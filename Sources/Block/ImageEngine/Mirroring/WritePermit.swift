@@ -23,7 +23,7 @@ struct WritePermit<Change, Reply> {
     }
 
     /// The facts in the header that the state depends on.
-    private enum Standing: Equatable {
+    private enum Access: Equatable {
         case unrestricted, readOnly
         case primary(image: UniqueID, term: UInt64, isWitnessed: Bool)
     }
@@ -31,10 +31,10 @@ struct WritePermit<Change, Reply> {
     private var state = State.free { didSet { isChecked = state != .free } }
     /// False if writes need no check. Stored, because it is on the hot path.
     private(set) var isChecked = false
-    private var standing = Standing.unrestricted
+    private var access = Access.unrestricted
     private let worker: UInt64?
     /// The vote request in flight.
-    private var question: (standing: Standing, askedAt: UInt64)?
+    private var query: (access: Access, askedAt: UInt64)?
     /// True after the first write. Readers request no votes.
     private var isWanted = false
     private(set) var changes: [Change] = []
@@ -43,7 +43,7 @@ struct WritePermit<Change, Reply> {
     /// `header` is nil for a snapshot. `worker` is the job of the mirror that has opened the image, if any.
     init(_ header: ImageHeader?, worker: UInt64?) {
         self.worker = worker
-        if let header { _ = follow(header) }
+        if let header { _ = apply(header) }
     }
 
     /// True while anything waits for a vote.
@@ -53,13 +53,13 @@ struct WritePermit<Change, Reply> {
 
     /// The image and the term that a vote is about; nil if none is needed.
     var term: (image: UniqueID, number: UInt64)? {
-        if case .primary(let image, let term, _)? = question?.standing { (image, term) } else { nil }
+        if case .primary(let image, let term, _)? = query?.access { (image, term) } else { nil }
     }
 
     /// Applies the header. True if the image's write access has changed.
-    mutating func follow(_ header: ImageHeader) -> Bool {
+    mutating func apply(_ header: ImageHeader) -> Bool {
         let actor = worker.map(ImageActor.mirrorWorker) ?? .user
-        let next: Standing =
+        let next: Access =
             if ImagePolicy.refusal(of: .write, by: actor, in: header.states(for: actor)) != nil {
                 .readOnly
             } else if let mirror = header.mirror, mirror.role == .primary {
@@ -67,10 +67,10 @@ struct WritePermit<Change, Reply> {
             } else {
                 .unrestricted
             }
-        guard next != standing else { return false }
+        guard next != access else { return false }
         // Once read-only, always read-only: the client's cache may be older than the other site's writes.
-        guard standing != .readOnly else { return false }
-        standing = next
+        guard access != .readOnly else { return false }
+        access = next
         state =
             switch next {
             case .unrestricted: .free
@@ -106,16 +106,16 @@ struct WritePermit<Change, Reply> {
 
     /// Starts a vote request. False if none is needed, or one is in flight.
     mutating func ask(now: UInt64) -> Bool {
-        guard isWanted, question == nil, case .leased = state else { return false }
-        question = (standing, now)
+        guard isWanted, query == nil, case .leased = state else { return false }
+        query = (access, now)
         return true
     }
 
     /// Handles a vote. False if the role or term has changed since the request, so that a new vote is needed.
     mutating func answer(_ vote: Vote) -> Bool {
-        guard let (asked, askedAt) = question.take(), asked == standing, case .primary(_, _, let isWitnessed) = asked
+        guard let (asked, askedAt) = query.take(), asked == access, case .primary(_, _, let isWitnessed) = asked
         else { return false }
-        precondition(state != .refused, "a vote would undo the fencing of \(standing)")
+        precondition(state != .refused, "a vote would undo the fencing of \(access)")
         switch vote {
         case .granted: state = isWitnessed ? .leased(until: askedAt + MirrorTimes.leaseSeconds * 1_000_000_000) : .free
         case .refused: state = .refused

@@ -11,22 +11,22 @@ extension Image {
     /// Handles a Ceph client's request to write. True if the request must be refused unless the image is closed soon.
     /// Then `refuse` must be called after `ImageLimits.handoverMilliseconds`.
     public func isKept(notification: UInt64) -> Bool {
-        let ownership = follower.ownership
-        let isOurs = snapshot == nil && (ownership.mayBeRecordedOwner || ownership.state == .free)
-        if !isOurs { acknowledge(notification, ImageNaming.imageNotOwned) }
-        return isOurs
+        let ownership = tracker.ownership
+        let isOwn = snapshot == nil && (ownership.mayBeRecordedOwner || ownership.state == .free)
+        if !isOwn { acknowledge(notification, ImageNaming.imageNotOwned) }
+        return isOwn
     }
 
     /// Handles a Ceph client's request that the owner carry out a command. True if this session is the owner.
     /// Otherwise, this replies that it is not.
     func acceptsDelegatedCommand(notification: UInt64) -> Bool {
-        let isOwner = snapshot == nil && follower.ownership.state == .owner && !follower.watch.isClosing
+        let isOwner = snapshot == nil && tracker.ownership.state == .owner && !tracker.watch.isClosing
         if !isOwner, isKept(notification: notification) { acknowledge(notification, .empty) }
         return isOwner
     }
 
     public func refuse(notification: UInt64) {
-        guard !follower.watch.isClosing, isKept(notification: notification) else { return }
+        guard !tracker.watch.isClosing, isKept(notification: notification) else { return }
         acknowledge(notification, ImageNaming.headerChanged)
     }
 }

@@ -33,19 +33,19 @@ extension Image {
 
     /// True while no other client changes the image: from when all clients have acknowledged our takeover until we are
     /// notified of another takeover.
-    public var isOnlyWriter: Bool { follower.ownership.isOnlyWriter && follower.hasExclusiveLock }
+    public var isOnlyWriter: Bool { tracker.ownership.isOnlyWriter && tracker.hasExclusiveLock }
 
     /// True once another client has taken over the image.
-    public var isDisplaced: Bool { follower.ownership.state == .lost && !isShutOut }
+    public var isDisplaced: Bool { tracker.ownership.state == .lost && !isShutOut }
 
     /// True once this client instance is blocklisted.
-    public var isShutOut: Bool { follower.watch.isShutOut }
+    public var isShutOut: Bool { tracker.watch.isBlocklisted }
 
-    /// From now on, the first change takes over the image for `mine`. Must be called before any operation.
-    package func requireOwnership(as mine: ImageOwner, attachment: UInt64? = nil) {
+    /// From now on, the first change takes over the image for `ownEntry`. Must be called before any operation.
+    package func requireOwnership(as ownEntry: ImageOwner, attachment: UInt64? = nil) {
         guard snapshot == nil else { return }
-        var ownership = Ownership(mine, attachment: attachment)
-        ownership.follow(hasLock: follower.hasExclusiveLock)
+        var ownership = Ownership(ownEntry, attachment: attachment)
+        ownership.apply(hasLock: tracker.hasExclusiveLock)
         changeOwnership { $0.own(by: ownership) }
     }
 
@@ -55,7 +55,7 @@ extension Image {
     }
 
     /// Changes who may change the image.
-    func changeOwnership<Result>(_ change: (inout HeaderFollower<HeldChange>) -> Result) -> Result {
+    func changeOwnership<Result>(_ change: (inout HeaderTracker<HeldChange>) -> Result) -> Result {
         let wasOnlyWriter = isOnlyWriter
         defer {
             // The cached object state is not valid after a change of ownership.
@@ -64,7 +64,7 @@ extension Image {
                 absentObjects.forget()
             }
         }
-        return change(&follower)
+        return change(&tracker)
     }
 
     /// True if a read must wait behind a change that has not started.
@@ -72,14 +72,14 @@ extension Image {
         func overlaps(_ held: HeldChange) -> Bool {
             held.offset < offset &+ length && offset < held.offset &+ held.length
         }
-        return follower.held.contains(where: overlaps) || permit.changes.contains(where: overlaps)
+        return tracker.held.contains(where: overlaps) || permit.changes.contains(where: overlaps)
     }
 
     /// Queues a read behind the changes that wait for a takeover, or for a vote.
     func waitForEarlierWrites(_ offset: UInt64, _ length: UInt64, _ reply: Reply) {
         let read = HeldChange(
             kind: .read, offset: offset, length: length, reply: reply, beyondEnd: Errno.invalid, since: objects.now)
-        follower.held.isEmpty ? permit.wait(read) : follower.wait(read)
+        tracker.held.isEmpty ? permit.wait(read) : tracker.wait(read)
     }
 
     /// Queues a change until this client owns the image, or fails it if the client may not take the image over.
@@ -87,9 +87,9 @@ extension Image {
         guard snapshot == nil else { return reply.finish(.failed(errno: Errno.invalid)) }
         guard offset <= size, length <= size - offset else { return reply.finish(.failed(errno: beyondEnd)) }
         guard length > 0 else { return reply.finish(.done) }
-        switch follower.changeWanted() {
+        switch tracker.changeWanted() {
         case .waits(let begins):
-            follower.wait(
+            tracker.wait(
                 HeldChange(
                     kind: kind, offset: offset, length: length, reply: reply, beyondEnd: beyondEnd, since: objects.now))
             if begins { objects.takeOver() }
@@ -97,38 +97,38 @@ extension Image {
             lastRefusal = objects.now
             reply.finish(.failed(errno: isShutOut ? Errno.blocklisted : Errno.notPermitted))
             // The owner may have closed the image in the meantime, which is not announced.
-            if case .refused = follower.ownership.state, !follower.watch.isRenewing { keepWatch() }
+            if case .refused = tracker.ownership.state, !tracker.watch.isRenewing { keepWatch() }
         }
     }
 
     /// Handles the end of the takeover that `ImageObjects.takeOver` began.
     package func takeoverEnded(_ end: Takeover.End) {
         // The new image will be taken over again.
-        guard follower.handover == nil else { return }
+        guard tracker.handover == nil else { return }
         switch end {
         case .taken:
-            follower.takeoverSucceeded()
+            tracker.takeoverSucceeded()
             renew()
         case .refused(let owner):
-            follower.takeoverFailed(owner)
+            tracker.takeoverFailed(owner)
             failHeld(Errno.notPermitted)
             objects.ownership(.refused(by: owner))
         case .barred(let owner):
-            follower.takeoverBarred()
+            tracker.takeoverForbidden()
             handleOwnerChange(.lost(to: owner))
         case .superseded:
-            follower.takeoverBarred()
+            tracker.takeoverForbidden()
             failHeld(Errno.notPermitted)
-        case .failed(Errno.blocklisted): shutOut()
+        case .failed(Errno.blocklisted): handleBlocklisting()
         case .failed(let errno):
-            follower.takeoverFailed(nil)
+            tracker.takeoverFailed(nil)
             failHeld(errno)
         }
     }
 
     /// Resumes or fails the waiting changes, according to the current state.
     func releaseHeld() {
-        for change in follower.takeHeld() {
+        for change in tracker.takeHeld() {
             guard change.reply.isAwaited else {
                 change.reply.finish(.failed(errno: Errno.notPermitted))
                 continue
@@ -140,7 +140,7 @@ extension Image {
     }
 
     private func failHeld(_ errno: Int32) {
-        for change in follower.takeHeld() {
+        for change in tracker.takeHeld() {
             guard change.kind.isChange else {
                 begin(change.kind, change.offset, change.length, change.reply, beyondEnd: change.beyondEnd)
                 continue
@@ -151,10 +151,10 @@ extension Image {
     }
 
     /// Handles a change of owner in the header. Requests that were started before are already counted.
-    func handleOwnerChange(_ news: Ownership.Change?) {
-        switch news {
+    func handleOwnerChange(_ event: Ownership.Change?) {
+        switch event {
         case nil: break
-        case .isOurs: releaseHeld()
+        case .isOwn: releaseHeld()
         case .lost(let owner):
             failHeld(Errno.notPermitted)
             objects.ownership(.lost(to: owner))
@@ -162,25 +162,25 @@ extension Image {
     }
 
     /// Handles the blocklisting of this client instance.
-    func shutOut() {
-        guard !beginReopening(), changeOwnership({ $0.shutOut() }) else { return }
+    func handleBlocklisting() {
+        guard !beginReopening(), changeOwnership({ $0.markBlocklisted() }) else { return }
         failHeld(Errno.blocklisted)
         objects.ownership(.shutOut)
     }
 
     /// Gives the image up as closing would, for a session whose remaining users have only read.
-    func release(recording opener: OpenerRecord) {
-        let mine = follower.ownership.ownEntry
-        guard follower.ownership.state == .owner, !mine.isShared, follower.handover == nil, !follower.watch.isClosing,
+    func release(recording handleRecord: OpenerRecord) {
+        let ownEntry = tracker.ownership.ownEntry
+        guard tracker.ownership.state == .owner, !ownEntry.isShared, tracker.handover == nil, !tracker.watch.isClosing,
             !requests.contains(where: { $0.reply != nil && $0.kind.isChange }), !permit.isAwaited
         else { return }
         changeOwnership { $0.release() }
         submit(
             .release,
             [
-                .tryWhenFull, .assertExists, .compareOmap(key: ImageNaming.owner, expected: mine.encoded),
+                .tryWhenFull, .assertExists, .compareOmap(key: ImageNaming.owner, expected: ownEntry.encoded),
                 .removeOmap(keys: [ImageNaming.owner]),
-                .setOmap(entries: [KeyValue(ImageNaming.openerKey(cookie), opener.encoded)]),
+                .setOmap(entries: [KeyValue(ImageNaming.openerKey(cookie), handleRecord.encoded)]),
             ])
     }
 
@@ -190,25 +190,25 @@ extension Image {
     /// owner any more. If the connection was lost, the client may come back, and only the time is recorded. A client that
     /// was dropped leaves the image free, but counts as displaced by the next owner.
     var closeSteps: [ObjectOperation] {
-        let (mine, leftAt) = (follower.ownership.ownEntry, follower.watch.leftAt)
+        let (ownEntry, leftAt) = (tracker.ownership.ownEntry, tracker.watch.leftAt)
         let plain = [.tryWhenFull] + Images.unwatchSteps(cookie: cookie, atSnapshot: snapshot != nil)
         // Another client may be taking the image over right now. If so, it has taken it from a client that is leaving.
-        let ownership = follower.ownership
-        let first = ownership.mayBeRecordedOwner && !mine.isShared ? 0 : ownership.wasRefused ? 1 : 2
-        switch max(first, follower.watch.refusals) {
+        let ownership = tracker.ownership
+        let first = ownership.mayBeRecordedOwner && !ownEntry.isShared ? 0 : ownership.wasRefused ? 1 : 2
+        switch max(first, tracker.watch.refusals) {
         case 0:
-            let isOurs = ObjectOperation.compareOmap(key: ImageNaming.owner, expected: mine.encoded)
-            var left = mine
+            let isOwn = ObjectOperation.compareOmap(key: ImageNaming.owner, expected: ownEntry.encoded)
+            var left = ownEntry
             left.leftAt = leftAt
             let free = ObjectOperation.removeOmap(keys: [ImageNaming.owner])
-            guard leftAt != 0 else { return [isOurs] + plain + [free] }
-            guard follower.watch.wasDropped else {
-                return [isOurs] + plain + [.setOmap(entries: [KeyValue(ImageNaming.owner, left.encoded)])]
+            guard leftAt != 0 else { return [isOwn] + plain + [free] }
+            guard tracker.watch.wasDropped else {
+                return [isOwn] + plain + [.setOmap(entries: [KeyValue(ImageNaming.owner, left.encoded)])]
             }
-            let mark = KeyValue(ImageNaming.displacedKey(mine.seat), ImageNaming.number(leftAt))
-            return [isOurs] + plain + [free, .setOmap(entries: [mark])]
-        case 1 where !mine.seat.isEmpty:
-            let key = ImageNaming.displacedKey(mine.seat)
+            let mark = KeyValue(ImageNaming.displacedKey(ownEntry.seat), ImageNaming.number(leftAt))
+            return [isOwn] + plain + [free, .setOmap(entries: [mark])]
+        case 1 where !ownEntry.seat.isEmpty:
+            let key = ImageNaming.displacedKey(ownEntry.seat)
             if leftAt == 0 { return plain + [.removeOmap(keys: [key])] }
             let isConnected = ObjectOperation.compareOmap(key: key, expected: ImageNaming.number(0))
             return [isConnected] + plain + [.setOmap(entries: [KeyValue(key, ImageNaming.number(leftAt))])]
@@ -223,5 +223,5 @@ extension ImageObjects {
     /// The default lists nothing, so that every discard is sent.
     public func listObjects(_ listing: UInt64) {}
     /// The default ignores these events.
-    public func ownership(_ news: OwnershipEvent) {}
+    public func ownership(_ event: OwnershipEvent) {}
 }

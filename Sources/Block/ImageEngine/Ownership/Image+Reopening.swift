@@ -13,19 +13,19 @@ extension Image {
 
     /// Handles the blocklisting of this client instance. False if it is final.
     func beginReopening() -> Bool {
-        if follower.isReopening { return true }
-        guard mayReopen, follower.handover == nil, !follower.watch.isClosing, follower.ownership.state != .lost else {
+        if tracker.isReopening { return true }
+        guard mayReopen, tracker.handover == nil, !tracker.watch.isClosing, tracker.ownership.state != .lost else {
             return false
         }
-        follower.beginReopening()
+        tracker.beginReopening()
         startNewGeneration()
         continueHandover()
         return true
     }
 
     /// Keeps a refused request for the next instance.
-    func keepRefused(_ request: Request, _ reply: Reply) {
-        follower.waitForHandover(
+    func requeueForReopening(_ request: Request, _ reply: Reply) {
+        tracker.waitForHandover(
             HeldChange(
                 kind: request.kind, offset: request.offset, length: request.length, reply: reply,
                 beyondEnd: Errno.invalid, since: request.start))
@@ -34,8 +34,8 @@ extension Image {
     /// No other instance may continue: all operations fail from now on.
     package func failReopening() {
         mayReopen = false
-        let waiting = follower.cancelReopening()
-        shutOut()
+        let waiting = tracker.cancelReopening()
+        handleBlocklisting()
         for request in waiting { request.reply.finish(.failed(errno: Errno.blocklisted)) }
     }
 }
@@ -49,7 +49,9 @@ extension Images {
     /// The record of a blocklisted session, if it may continue as a new instance.
     package func reopeningRecord(of cookie: UInt64, in info: ImageInfo) async throws(RBDError) -> OpenerRecord? {
         let key = ImageNaming.openerKey(cookie)
-        let records = try await entries(of: ImageNaming.header(info.id), prefix: key, "image '\(shown(info.name))'") {
+        let records = try await entries(
+            of: ImageNaming.header(info.id), prefix: key, "image '\(displayName(info.name))'"
+        ) {
             entry throws(WireError) in try OpenerRecord(decoding: entry.value)
         }
         return records.first { $0.mayReopen }
@@ -69,7 +71,7 @@ extension Images {
             // A session that does not know the owner may not take the image over.
             if try await performGuarded(steps, on: header, info.name) { try await notifyHeaderChanged(of: info) }
         }
-        guard let now = try await self.header(of: info.id, info.name) else { throw .notFound(shown(info.name)) }
+        guard let now = try await self.header(of: info.id, info.name) else { throw .notFound(displayName(info.name)) }
         _ = try? await performGuarded(
             [.assertExists, .removeOmap(keys: [ImageNaming.openerKey(old)])], on: header, info.name)
         return now.owner

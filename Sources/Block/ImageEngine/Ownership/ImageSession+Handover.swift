@@ -18,10 +18,10 @@ extension ImageSession {
         guard let command = DelegatedCommand(payload), onCommand != nil else {
             return image.acknowledge(notification, ImageNaming.headerChanged)
         }
-        guard image.follower.ownership.ownEntry.isShared else { return agree(to: command, notification: notification) }
+        guard image.tracker.ownership.ownEntry.isShared else { return agree(to: command, notification: notification) }
         let (images, info, cookie, loop) = (images, info, cookie, loop)
         Task { [weak self] in
-            let isSpeaker = (try? await images.representsSharers(cookie, of: info)) ?? false
+            let isSpeaker = (try? await images.repliesForSharedWriters(cookie, of: info)) ?? false
             loop.execute { [weak self] in
                 guard let self, closing == nil else { return }
                 isSpeaker ? agree(to: command, notification: notification) : image.acknowledge(notification, .empty)

@@ -12,7 +12,7 @@ extension ImageSession {
             while self != nil {
                 do throws(RBDError) {
                     let next = try await Self.reopen(old, as: cookie, entry)
-                    return loop.execute { [weak self] in self?.follow(to: next) }
+                    return loop.execute { [weak self] in self?.switchOver(to: next) }
                 } catch {
                     guard [Errno.timedOut, Errno.tryAgain].contains(error.errno) else { break }
                     try? await Task.sleep(for: .milliseconds(ImageLimits.retryMilliseconds))
@@ -25,12 +25,12 @@ extension ImageSession {
     private static func reopen(_ old: Backing, as cookie: UInt64, _ entry: ImageOwner) async throws(RBDError) -> Backing
     {
         let images = Images(pool: old.connection)
-        let refusal = RBDError(errno: Errno.blocklisted, "image '\(images.shown(old.info.name))' was changed")
-        guard var opener = try await images.reopeningRecord(of: old.cookie, in: old.info),
+        let refusal = RBDError(errno: Errno.blocklisted, "image '\(images.displayName(old.info.name))' was changed")
+        guard var handleRecord = try await images.reopeningRecord(of: old.cookie, in: old.info),
             let name = try await images.name(of: old.info.id)
         else { throw refusal }
-        (opener.client, opener.mayReopen) = (cookie, false)
-        var next = try await find(name, at: nil, in: old.connection, cookie: cookie, as: opener)
+        (handleRecord.client, handleRecord.mayReopen) = (cookie, false)
+        var next = try await find(name, at: nil, in: old.connection, cookie: cookie, as: handleRecord)
         let own = Images(pool: next.pool)
         do throws(RBDError) {
             guard next.info.id == old.info.id, next.info.header.lastRollback == old.info.header.lastRollback else {

@@ -28,7 +28,7 @@ extension Images {
         guard !dropped.isEmpty else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "no gateway has reported the client '\(ImageSpec.shown(client))' of image '\(shown(name))': see "
+                "no gateway has reported the client '\(ImageSpec.shown(client))' of image '\(displayName(name))': see "
                     + "'rbd status'. Gateways before release 0.11 drop no clients")
         }
         return dropped

@@ -20,7 +20,7 @@ extension Images {
                 case .request(let steps):
                     let outputs = try await pool.perform(steps, on: ImageNaming.header(id))
                     step = takeover.answered(errno: 0, outputs)
-                case .shutOut(let clients, let seconds):
+                case .blocklist(let clients, let seconds):
                     for client in clients { try await pool.blocklist(client, seconds: seconds) }
                     step = takeover.nextStep()
                 case .pause(let milliseconds):

@@ -7,16 +7,16 @@ import Wire
 extension Images {
     /// Throws EBUSY, naming the client, if one has the image open to change it, or was disconnected from it and may
     /// come back. This does not apply to the watch `own`, and to the client for which `user` opens the image.
-    func refuseUsers(of info: ImageInfo, but own: UInt64, for user: ImageUser) async throws(RBDError) {
+    func requireNoUsers(of info: ImageInfo, but own: UInt64, for user: ImageUser) async throws(RBDError) {
         try await dropDeadClients(of: info, but: own)
-        let watchers = try await openers(of: info).compactMap(\.watcher).filter {
+        let watchers = try await openHandles(of: info).compactMap(\.watcher).filter {
             // The clients of a killed gateway reconnect after it restarts.
             $0.cookie != own && (user.seat.isEmpty || !user.hasEnded($0.name))
         }
         if let user = try await liveWatchers(watchers, ofHeader: info.id, info.name).first {
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(shown(info.name))' is in use by \(await describeWatchers([user], ofHeader: info.id, info.name)), whose writes would "
+                "image '\(displayName(info.name))' is in use by \(await describeWatchers([user], ofHeader: info.id, info.name)), whose writes would "
                     + "fail: close it there first")
         }
         guard let owner = info.header.owner, owner.leftAt != 0, owner.seat != user.seat || user.seat.isEmpty else {
@@ -26,7 +26,7 @@ extension Images {
         guard now < owner.leftAt + OwnershipLimits.returnSeconds else { return }
         throw RBDError(
             errno: Errno.busy,
-            "image '\(shown(info.name))' belongs to \(ImageSpec.shown(owner.name)), which lost its connection "
+            "image '\(displayName(info.name))' belongs to \(ImageSpec.shown(owner.name)), which lost its connection "
                 + "\(now - min(now, owner.leftAt)) seconds ago and may come back: wait until "
                 + "\(OwnershipLimits.returnSeconds / 60) minutes have passed, or break its lock with 'rbd lock rm'")
     }

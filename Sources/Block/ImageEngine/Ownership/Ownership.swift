@@ -15,8 +15,8 @@ package struct Ownership {
         /// No change has been requested yet.
         case none
         case taking
-        /// The takeover has succeeded. The image is ours once header read number `look`, or a later one, confirms that.
-        case confirming(look: UInt64)
+        /// The takeover has succeeded. The image is ours once header read number `readNumber`, or a later one, confirms that.
+        case confirming(readNumber: UInt64)
         case owner
         /// Another client owns the image. This client may not take it until the header names a different owner.
         case refused(by: ImageOwner)
@@ -34,11 +34,11 @@ package struct Ownership {
     /// An event for the user.
     package enum Change: Equatable {
         /// Waiting changes continue.
-        case isOurs
+        case isOwn
         /// The image was ours, and now has this owner; nil when a command took it away.
         case lost(to: ImageOwner?)
 
-        var isLoss: Bool { self != .isOurs }
+        var isLoss: Bool { self != .isOwn }
     }
 
     package private(set) var state: State
@@ -52,9 +52,9 @@ package struct Ownership {
     /// Something else ensures that no other client changes the image.
     private let isSoleWriter: Bool
 
-    package init(_ mine: ImageOwner, attachment: UInt64? = nil, isFree: Bool = false, isSoleWriter: Bool = false) {
+    package init(_ ownEntry: ImageOwner, attachment: UInt64? = nil, isFree: Bool = false, isSoleWriter: Bool = false) {
         (self.attachment, self.isSoleWriter) = (attachment, isSoleWriter)
-        (self.ownEntry, exclusiveEntry) = (mine, mine)
+        (self.ownEntry, exclusiveEntry) = (ownEntry, ownEntry)
         state = isFree ? .free : .none
     }
 
@@ -79,7 +79,7 @@ package struct Ownership {
     }
 
     /// Records whether the image has `exclusive-lock`, which decides how the next takeover is done.
-    package mutating func follow(hasLock: Bool) {
+    package mutating func apply(hasLock: Bool) {
         if state == .none { ownEntry = hasLock ? exclusiveEntry : .shared }
     }
 
@@ -98,9 +98,9 @@ package struct Ownership {
         }
     }
 
-    /// The takeover has succeeded. `look` is the next read of the header that has not started yet.
-    package mutating func takeoverSucceeded(nextRead look: UInt64) {
-        if state == .taking { state = .confirming(look: look) }
+    /// The takeover has succeeded. `readNumber` is the next read of the header that has not started yet.
+    package mutating func takeoverSucceeded(nextRead readNumber: UInt64) {
+        if state == .taking { state = .confirming(readNumber: readNumber) }
     }
 
     /// The takeover has failed. Either another client owns the image, or it could not be done, and the next change tries again.
@@ -109,20 +109,20 @@ package struct Ownership {
     }
 
     /// The takeover has found that this client may never write again.
-    package mutating func takeoverBarred() { if state == .taking { state = .lost } }
+    package mutating func takeoverForbidden() { if state == .taking { state = .lost } }
 
-    /// Handles header read number `look`, which found `owner`.
-    package mutating func headerWasRead(_ look: UInt64, _ owner: ImageOwner?) -> Change? {
+    /// Handles header read number `readNumber`, which found `owner`.
+    package mutating func headerWasRead(_ readNumber: UInt64, _ owner: ImageOwner?) -> Change? {
         switch state {
         case .free, .none, .taking, .lost: return nil
         case .refused(let other):
             if owner != other { state = .none }
             return nil
-        case .confirming(let first) where look < first: return nil
+        case .confirming(let first) where readNumber < first: return nil
         case .confirming, .owner:
             if owner == ownEntry {
                 defer { state = .owner }
-                return state == .owner ? nil : .isOurs
+                return state == .owner ? nil : .isOwn
             }
             state = .lost
             return .lost(to: owner)
@@ -145,5 +145,5 @@ package struct Ownership {
     }
 
     /// This session is blocklisted.
-    package mutating func shutOut() { if state != .free { state = .lost } }
+    package mutating func markBlocklisted() { if state != .free { state = .lost } }
 }

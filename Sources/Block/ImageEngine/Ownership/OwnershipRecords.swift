@@ -158,11 +158,11 @@ struct OwnershipRecords {
         return Seat.isDevice(owner.seat) || Self.mayReturn(owner.leftAt, now: claimant.now) ? owner : nil
     }
 
-    /// The request that makes an admitted claimant the owner, and stores `opener`. It fails with ECANCELED if the records
+    /// The request that makes an admitted claimant the owner, and stores `handleRecord`. It fails with ECANCELED if the records
     /// have changed.
-    func claim(for claimant: Claimant, opener: KeyValue) -> [ObjectOperation] {
+    func claim(for claimant: Claimant, handleRecord: KeyValue) -> [ObjectOperation] {
         let own = ImageNaming.displacedKey(claimant.entry.seat)
-        var entries = [KeyValue(ImageNaming.owner, claimant.entry.encoded), opener]
+        var entries = [KeyValue(ImageNaming.owner, claimant.entry.encoded), handleRecord]
         var removed = [ImageNaming.lock, ImageNaming.pausedOwner, own]
         if let connection = claimant.connection {
             var devices = devices

@@ -18,7 +18,7 @@ package struct Takeover: Sendable {
         /// Send a request on the header, then call `answered`.
         case request([ObjectOperation])
         /// Blocklist these client instances, then call `nextStep`.
-        case shutOut([UInt64], seconds: UInt64)
+        case blocklist([UInt64], seconds: UInt64)
         /// Wait, then call `nextStep`.
         case pause(milliseconds: Int)
         case end(End)
@@ -28,7 +28,7 @@ package struct Takeover: Sendable {
         /// All clients have acknowledged the takeover.
         case taken
         case refused(by: ImageOwner)
-        /// We may never write again. The value is the present owner.
+        /// We may never write again. The value is the current owner.
         case barred(ImageOwner?)
         /// Our device has written through a later connection.
         case superseded
@@ -138,7 +138,8 @@ package struct Takeover: Sendable {
         }
         phase = .claiming
         previousOwner = request?.owner ?? records.displacedOwner(by: claimant)
-        return .request(records.claim(for: claimant, opener: KeyValue(ImageNaming.openerKey(cookie), record.encoded)))
+        return .request(
+            records.claim(for: claimant, handleRecord: KeyValue(ImageNaming.openerKey(cookie), record.encoded)))
     }
 
     /// Our client was displaced. But if that was a Ceph command, such as `rbd snap create` while our gateway restarted,
@@ -170,7 +171,7 @@ package struct Takeover: Sendable {
     private mutating func find() -> Step {
         phase = .finding
         return .request([
-            .listOmap(after: .empty, prefix: ImageNaming.openerPrefix, limit: ImageLimits.listing), .listWatchers,
+            .listOmap(after: .empty, prefix: ImageNaming.openHandlePrefix, limit: ImageLimits.listing), .listWatchers,
         ])
     }
 
@@ -189,14 +190,14 @@ package struct Takeover: Sendable {
         var seemEnded = false
         awaitedClientKeys = []
         for entry in entries where entry.key != ImageNaming.openerKey(cookie) {
-            let opener = try OpenerRecord(decoding: entry.value)
-            guard !blocklistedClients.contains(opener.client), !acknowledgedClients.contains(entry.key),
-                opener.client != previousCephOwner
+            let handleRecord = try OpenerRecord(decoding: entry.value)
+            guard !blocklistedClients.contains(handleRecord.client), !acknowledgedClients.contains(entry.key),
+                handleRecord.client != previousCephOwner
             else {
                 continue
             }
             let watcher = watchers.first {
-                $0.client == opener.client && ImageNaming.openerKey($0.cookie) == entry.key
+                $0.client == handleRecord.client && ImageNaming.openerKey($0.cookie) == entry.key
             }
             if let watcher, !claimant.hasEnded(watcher.name) {
                 awaitedClientKeys.insert(entry.key)
@@ -208,10 +209,10 @@ package struct Takeover: Sendable {
             } else if watcher != nil {
                 // This includes clients that only read: until their watches expire, every command that notifies the
                 // watchers would wait for them.
-                ended.append(opener.client)
+                ended.append(handleRecord.client)
                 deadClients.append(entry.key)
-            } else if opener.mayHaveWritten, !opener.isOfCeph {
-                silent.append(opener.client)
+            } else if handleRecord.mayHaveWritten, !handleRecord.isOfCeph {
+                silent.append(handleRecord.client)
             }
         }
         for (instances, seconds) in [
@@ -219,7 +220,7 @@ package struct Takeover: Sendable {
         ] where !instances.isEmpty {
             blocklistedClients.formUnion(instances)
             phase = .shuttingOut
-            return .shutOut(instances, seconds: seconds)
+            return .blocklist(instances, seconds: seconds)
         }
         guard !awaitedClientKeys.isEmpty else { return .end(.taken) }
         phase = .telling

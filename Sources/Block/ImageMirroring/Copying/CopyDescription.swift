@@ -59,7 +59,8 @@ extension PoolMirror {
                 _ = try await images.clone(
                     parent.snapshot, of: parent.image, to: name, in: images, options: options, prepare: prepare)
             } else {
-                _ = try await images.create(name, size: description.size, options: options, parent: nil, enter: prepare)
+                _ = try await images.create(
+                    name, size: description.size, options: options, parent: nil, prepare: prepare)
             }
         } catch {
             // An interrupted attempt may have created the copy.
@@ -70,7 +71,7 @@ extension PoolMirror {
         else {
             throw RBDError(
                 errno: Errno.exists,
-                "another image is called '\(images.shown(name))' here: rename or remove one of the two")
+                "another image is called '\(images.displayName(name))' here: rename or remove one of the two")
         }
         try await copy.announce()
         return copy

@@ -31,7 +31,8 @@ struct CopyJob {
     /// Every change verifies the record that it has stored, so a job that has lost the copy throws before this fails.
     private func checkInvariants() {
         precondition(
-            ImagePolicy.State(copy.mirror, for: actor) == .ownCopy, "\(actor) does not own \(copy.label): \(copy.mirror)")
+            ImagePolicy.State(copy.mirror, for: actor) == .ownCopy,
+            "\(actor) does not own \(copy.label): \(copy.mirror)")
     }
 
     private var images: Images { copy.images.acting(as: actor) }
@@ -51,7 +52,9 @@ struct CopyJob {
     ) async throws(RBDError) {
         let start = try await prepare(difference, isResumable)
         checkInvariants()
-        if case .equal = copy.mirror.content { preconditionFailure("\(copy.label) is written while marked as complete") }
+        if case .equal = copy.mirror.content {
+            preconditionFailure("\(copy.label) is written while marked as complete")
+        }
         precondition(isResumable || start == 0, "an unverified diff for \(copy.label) resumes at \(start)")
         let (copy, size, progress, before) = (copy, difference.to.size, progress, bytes)
         let limit = try await rateLimit()
@@ -74,7 +77,7 @@ struct CopyJob {
     /// Steps 1 and 2. Returns the offset at which the diff continues.
     private mutating func prepare(_ difference: Difference, _ isResumable: Bool) async throws(RBDError) -> UInt64 {
         let content = ImageMirror.Content.between(difference.from?.created, difference.to.created)
-        if difference.from == nil, !difference.sharesParent, copy.inherits {
+        if difference.from == nil, !difference.sharesParent, copy.readsFromParent {
             copy = try await copy.store { $0.content = .unknown }
         }
         if isResumable, copy.mirror.content == content {
@@ -84,7 +87,7 @@ struct CopyJob {
         }
         try await reset(to: difference.from)
         // A reset to an empty image removes the parent overlap, which this diff needs.
-        guard !difference.sharesParent || copy.inherits else { throw .contended(copy.label) }
+        guard !difference.sharesParent || copy.readsFromParent else { throw .contended(copy.label) }
         copy = try await copy.store(with: [.removeOmap(keys: [ImageNaming.mirrorOffset])]) {
             $0.content = isResumable ? content : .unknown
         }
@@ -96,12 +99,12 @@ struct CopyJob {
         let (copy, to) = (copy, difference.to)
         var next = copy.mirror
         next.content = .equal(to.created)
-        try await copy.reloaded().freeName(to.name, as: actor)
+        try await copy.reloaded().vacateName(to.name, as: actor)
         _ = try await images.takeSealedSnapshots(of: [copy.info], as: to.name) { _, snapshot in
             (snapshot.created, snapshot.isProtected) = (to.created, to.isProtected)
             let mark = difference.scheduledTime.map { Images.scheduledMark(ofCopy: snapshot.id, for: $0) }
             return copy.steps(storing: next)
-                + [difference.note?.step(for: snapshot), mark.map { .setOmap(entries: [$0]) }].compactMap(\.self)
+                + [difference.annotation?.step(for: snapshot), mark.map { .setOmap(entries: [$0]) }].compactMap(\.self)
         }
         let sealed = try await copy.reloaded()
         guard sealed.mirror == next else { throw .contended(copy.label) }
@@ -127,12 +130,13 @@ struct CopyJob {
 
 extension MirroredImage {
     /// True if the image still reads some data from a parent.
-    var inherits: Bool { info.header.parent?.overlap ?? .zero > .zero }
+    var readsFromParent: Bool { info.header.parent?.overlap ?? .zero > .zero }
 
     /// Renames a local snapshot with this name, so that a snapshot of the source can have the name.
-    func freeName(_ name: Name, as actor: ImageActor) async throws(RBDError) {
+    func vacateName(_ name: Name, as actor: ImageActor) async throws(RBDError) {
         guard let other = info.header.snapshots.first(where: { $0.name == name }) else { return }
         guard !other.isBeingRemoved else { return try await remove([other]) }
-        try await images.acting(as: actor).renameSnapshot(name, of: info.name, to: Name("\(name.text.prefix(48))-only-here-\(other.id)"))
+        try await images.acting(as: actor).renameSnapshot(
+            name, of: info.name, to: Name("\(name.text.prefix(48))-only-here-\(other.id)"))
     }
 }

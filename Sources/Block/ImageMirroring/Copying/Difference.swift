@@ -11,7 +11,7 @@ struct Difference: Sendable {
     var to: ImageSnapshot
     /// Set if a schedule has taken the snapshot.
     var scheduledTime: UInt64?
-    var note: SnapshotNote?
+    var annotation: SnapshotAnnotation?
     /// True if the copy is a clone of the same parent as the source, so that it needs only the source's own data.
     var sharesParent = false
 }
@@ -22,7 +22,7 @@ extension Difference {
         if to.service == nil {
             scheduledTime = try await source.images.scheduledTimes(of: source.info)[to.id]
         } else {
-            note = try await source.note(of: to)
+            annotation = try await source.annotation(of: to)
         }
     }
 }

@@ -72,13 +72,13 @@ struct DifferenceReader {
             offset += extent.length
         }
         // Zero the ranges that the source has discarded. Otherwise, the copy would read them from its parent.
-        let shown = ExtentScan(of: writer.image, .hasData, in: holes)
+        let inherited = ExtentScan(of: writer.image, .hasData, in: holes)
         do {
-            while let found = try await shown.next() {
+            while let found = try await inherited.next() {
                 for range in found { try await writer.erase(range) }
             }
         } catch {
-            await shown.end()
+            await inherited.end()
             throw error
         }
         try await copy(image, ExtentScan(of: image, .depth, in: own), to: writer)

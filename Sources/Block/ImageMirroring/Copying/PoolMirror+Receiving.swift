@@ -11,8 +11,9 @@ extension PoolMirror {
     }
 
     /// Throws ESTALE if the source is older than the copy, so that a sync would lose data.
-    static func refuseOlder(_ source: MirroredImage, than copy: MirroredImage) throws(RBDError) {
-        precondition(source.mirror.globalID == copy.mirror.globalID, "\(source.label) is not the source of \(copy.label)")
+    static func requireNotOlder(_ source: MirroredImage, than copy: MirroredImage) throws(RBDError) {
+        precondition(
+            source.mirror.globalID == copy.mirror.globalID, "\(source.label) is not the source of \(copy.label)")
         let hasBase = copy.round(copy.mirror.base).map { source.counterpart(of: $0) != nil } ?? true
         guard !hasBase || source.mirror.term < copy.mirror.term else { return }
         throw RBDError(
@@ -27,8 +28,8 @@ extension PoolMirror {
         _ source: MirroredImage, at site: any MirrorSite, into seen: MirroredImage,
         progress: @escaping (UInt64, UInt64, UInt64) async -> Void
     ) async throws(RBDError) -> (copy: MirroredImage, bytes: UInt64) {
-        try Self.refuseOlder(source, than: seen)
-        try await refuseCommand(on: seen)
+        try Self.requireNotOlder(source, than: seen)
+        try await requireNoRunningCommand(on: seen)
         guard let newest = source.rounds.last else { return (seen, 0) }
         var job = try await CopyJob(
             seen, of: self, worker: MirrorWorker.service(images.randomID()), term: source.mirror.term)
@@ -52,7 +53,7 @@ extension PoolMirror {
     }
 
     /// Throws EBUSY while a command writes to the copy.
-    private func refuseCommand(on copy: MirroredImage) async throws(RBDError) {
+    private func requireNoRunningCommand(on copy: MirroredImage) async throws(RBDError) {
         guard MirrorWorker.isCommand(copy.mirror.worker) else { return }
         let age = directory.age(of: UInt64(try await images.changed(copy.info).seconds))
         guard try await images.watchers(of: copy.info).isEmpty, age >= MirrorLimits.silenceSeconds else {
@@ -66,7 +67,7 @@ extension PoolMirror {
     func newestCompleteRound(of copy: MirroredImage) async throws(RBDError) -> ImageSnapshot? {
         for round in copy.rounds.reversed() {
             guard round.name != copy.mirror.base else { return round }
-            guard case .group(_, let members)? = try await copy.note(of: round) else { return round }
+            guard case .group(_, let members)? = try await copy.annotation(of: round) else { return round }
             var isComplete = true
             for id in members where isComplete && id != copy.mirror.globalID {
                 isComplete = try await ListedImage(id, in: images).image?.round(round.name) != nil
@@ -122,8 +123,8 @@ extension PoolMirror {
     private func sharesParent(_ copy: MirroredImage, with snapshot: ImageSnapshot, of source: MirroredImage)
         async throws(RBDError) -> Bool
     {
-        guard let own = copy.info.header.parent, let theirs = snapshot.parent, copy.inherits,
-            own.overlap >= min(theirs.overlap, snapshot.size),
+        guard let own = copy.info.header.parent, let sourceParent = snapshot.parent, copy.readsFromParent,
+            own.overlap >= min(sourceParent.overlap, snapshot.size),
             let (_, wanted) = try await parent(of: snapshot, of: source)
         else { return false }
         let snapshots = try await images.header(of: own.id, Name(own.id))?.snapshots ?? []

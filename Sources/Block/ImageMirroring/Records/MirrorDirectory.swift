@@ -164,7 +164,7 @@ package struct MirrorDirectory: Sendable {
     package func age(of time: UInt64) -> UInt64 { max(time, now) - min(time, now) }
 
     /// Records a service's heartbeat, and removes the entries of services that have long been down.
-    func beat(_ service: String) async throws(RBDError) {
+    func sendHeartbeat(_ service: String) async throws(RBDError) {
         let gone = try await heartbeats().filter { age(of: $0.value) > MirrorLimits.forgetSeconds }.keys.sorted()
         try await change([
             .removeOmap(keys: gone.map { Bytes("service_" + $0) }),
@@ -181,7 +181,7 @@ package struct MirrorDirectory: Sendable {
         }
     }
 
-    func noteContact(hasService: Bool) async throws(RBDError) {
+    func recordContact(hasService: Bool) async throws(RBDError) {
         let value = Self.encoded {
             $0.writeU64(now)
             $0.writeBool(hasService)
@@ -190,7 +190,7 @@ package struct MirrorDirectory: Sendable {
     }
 
     /// Records that no takeover had gone unnoticed at `time`; see `Images.isSitePresent`.
-    func notePresence(at time: Timestamp) async throws(RBDError) {
+    func recordPresence(at time: Timestamp) async throws(RBDError) {
         try await change([
             .setOmap(entries: [KeyValue(ImageNaming.mirrorPresence, ImageNaming.number(UInt64(time.seconds)))])
         ])

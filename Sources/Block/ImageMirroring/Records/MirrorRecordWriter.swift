@@ -16,13 +16,13 @@ struct MirrorRecordWriter: Sendable {
         _ next: ImageMirror?, of info: ImageInfo, excluding exclusion: MirroredImage.Exclusion = .nobody,
         isWitnessed: Bool? = nil
     ) async throws(RBDError) {
-        try await refuseOpeners(of: info, exclusion)
+        try await requireNoOpenHandles(of: info, exclusion)
         let lease = try await images.takeLease(on: info, pausing: true)
         do throws(RBDError) {
             try await storeMirror(next, of: info, exclusion, isWitnessed, lease)
-            try await images.end(lease, info.name)
+            try await images.release(lease, info.name)
         } catch {
-            try? await images.end(lease, info.name)
+            try? await images.release(lease, info.name)
             throw error
         }
     }
@@ -31,7 +31,9 @@ struct MirrorRecordWriter: Sendable {
         _ next: ImageMirror?, of seen: ImageInfo, _ exclusion: MirroredImage.Exclusion, _ isWitnessed: Bool?,
         _ lease: ChangeLease
     ) async throws(RBDError) {
-        guard let header = try await images.header(of: seen.id, seen.name) else { throw .notFound(images.shown(seen.name)) }
+        guard let header = try await images.header(of: seen.id, seen.name) else {
+            throw .notFound(images.displayName(seen.name))
+        }
         let before = (mirror: seen.header.mirror, features: header.features)
         var features = header.features & ~(ImageFeature.mirrored | ImageFeature.witnessed)
         if next != nil {
@@ -45,13 +47,13 @@ struct MirrorRecordWriter: Sendable {
                     ?? .removeOmap(keys: [ImageNaming.mirror, ImageNaming.mirrorOffset]),
             ]
             guard try await images.performGuarded(steps, on: seen.headerObject, seen.name) else {
-                throw .contended(images.shown(seen.name))
+                throw .contended(images.displayName(seen.name))
             }
         }
         // Only mirror jobs open a copy. Blocklist them, because they may wait forever for an unreachable site.
         if before.mirror?.isCopy == true {
-            let jobs = try await images.openers(of: seen)
-            try await images.shutOut(jobs, of: seen, for: lease)
+            let jobs = try await images.openHandles(of: seen)
+            try await images.blocklist(jobs, of: seen, for: lease)
             try await replace(before.mirror, with: next, features)
             // Another job may have opened the image just now. It finds the new record before it writes.
             return try await removeRecords(jobs, of: seen)
@@ -59,13 +61,14 @@ struct MirrorRecordWriter: Sendable {
         try await replace(before.mirror, with: next, features)
         do throws(RBDError) {
             // A Ceph client may have opened the image just now, and it would ignore the new record.
-            if exclusion != .nobody { try await refuseOpeners(of: seen, .cephClients) }
-            let silent = try await images.notifyOpeners(of: seen, for: lease, nil, undone: "image '\(images.shown(seen.name))'")
+            if exclusion != .nobody { try await requireNoOpenHandles(of: seen, .cephClients) }
+            let silent = try await images.notifyWriters(
+                of: seen, for: lease, nil, undone: "image '\(images.displayName(seen.name))'")
             let writers = silent.filter(\.mayHaveWritten)
             if before.mirror == nil {
-                try await images.interrupt(writers, of: seen, for: lease)
+                try await images.blocklistAllowingReopen(writers, of: seen, for: lease)
             } else {
-                try await images.shutOut(writers, of: seen, for: lease)
+                try await images.blocklist(writers, of: seen, for: lease)
             }
         } catch {
             // Undo the enabling: a gateway of an earlier release does not reply, and would keep writing.
@@ -74,22 +77,23 @@ struct MirrorRecordWriter: Sendable {
         }
     }
 
-    private func removeRecords(_ jobs: [Images.Opener], of info: ImageInfo) async throws(RBDError) {
+    private func removeRecords(_ jobs: [Images.OpenHandle], of info: ImageInfo) async throws(RBDError) {
         guard !jobs.isEmpty else { return }
         let steps: [ObjectOperation] = [.assertExists, .removeOmap(keys: jobs.map(\.key))]
         _ = try await images.performGuarded(steps, on: info.headerObject, info.name)
     }
 
     /// Throws EBUSY, naming an excluded client that has the image open. Readers of snapshots do not count.
-    func refuseOpeners(of info: ImageInfo, _ exclusion: MirroredImage.Exclusion) async throws(RBDError) {
+    func requireNoOpenHandles(of info: ImageInfo, _ exclusion: MirroredImage.Exclusion) async throws(RBDError) {
         guard exclusion != .nobody else { return }
-        let watchers = try await images.openers(of: info).filter { exclusion == .everybody || $0.isOfCeph }.compactMap(
-            \.watcher)
+        let watchers = try await images.openHandles(of: info).filter { exclusion == .everybody || $0.isOfCeph }
+            .compactMap(
+                \.watcher)
         guard let user = try await images.liveWatchers(watchers, ofHeader: info.id, info.name).first else { return }
         let reason = exclusion == .cephClients ? ", and Ceph's clients cannot ask a witness" : ""
         throw RBDError(
             errno: Errno.busy,
-            "image '\(images.shown(info.name))' is in use by \(await images.describeWatchers([user], ofHeader: info.id, info.name))"
+            "image '\(images.displayName(info.name))' is in use by \(await images.describeWatchers([user], ofHeader: info.id, info.name))"
                 + "\(reason): close it there first")
     }
 }

@@ -45,4 +45,3 @@ extension MirroredImage {
         return try await image.store { $0.content = .equal(snapshot?.created) }
     }
 }
-

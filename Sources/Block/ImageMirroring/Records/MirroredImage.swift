@@ -22,12 +22,12 @@ package struct MirroredImage: Sendable {
     /// Throws EINVAL if the image is not mirrored.
     package init(_ name: Name, in images: Images) async throws(RBDError) {
         guard let image = MirroredImage(try await images.info(name), in: images) else {
-            throw .invalid("image '\(images.shown(name))' is not mirrored: see 'rbd mirror image enable'")
+            throw .invalid("image '\(images.displayName(name))' is not mirrored: see 'rbd mirror image enable'")
         }
         self = image
     }
 
-    package var label: String { images.shown(info.name) }
+    package var label: String { images.displayName(info.name) }
 
     /// Rereads the header. Throws EBUSY if the image was removed, or has left this mirror.
     func reloaded() async throws(RBDError) -> MirroredImage {
@@ -58,11 +58,11 @@ package struct MirroredImage: Sendable {
     func counterpart(of other: ImageSnapshot) -> ImageSnapshot? { snapshots.first { $0.created == other.created } }
 
     /// The annotation that the mirror has stored with a snapshot.
-    func note(of snapshot: ImageSnapshot) async throws(RBDError) -> SnapshotNote? {
-        guard let value = try await images.value(ImageNaming.noteKey(snapshot.id), of: info.headerObject) else {
+    func annotation(of snapshot: ImageSnapshot) async throws(RBDError) -> SnapshotAnnotation? {
+        guard let value = try await images.value(ImageNaming.annotationKey(snapshot.id), of: info.headerObject) else {
             return nil
         }
-        do { return try SnapshotNote(decoding: value) } catch { throw images.unreadable(error) }
+        do { return try SnapshotAnnotation(decoding: value) } catch { throw images.unreadable(error) }
     }
 
     /// Removes snapshots, and skips those that another command is changing.
@@ -124,12 +124,12 @@ enum ListedImage {
             return
         }
         let name = try await images.name(of: entry.id)
-        let shown = name ?? Name(entry.id)
-        guard let header = try await images.header(of: entry.id, shown), !header.isBeingRemoved else {
+        let displayName = name ?? Name(entry.id)
+        guard let header = try await images.header(of: entry.id, displayName), !header.isBeingRemoved else {
             self = .removed(entry, nil)
             return
         }
-        let info = ImageInfo(name: shown, id: entry.id, header: header)
+        let info = ImageInfo(name: displayName, id: entry.id, header: header)
         if name != nil, let image = MirroredImage(info, in: images), image.mirror.globalID == globalID {
             self = .present(image)
         } else {
@@ -141,7 +141,7 @@ enum ListedImage {
 }
 
 /// Extra information that the mirror stores with a snapshot.
-enum SnapshotNote: Hashable, Sendable {
+enum SnapshotAnnotation: Hashable, Sendable {
     /// The snapshot is part of a crash-consistent snapshot of a group.
     case group(Name, members: [UniqueID])
     /// The snapshot preserves writes that only this site has, so a sync must not remove it.
@@ -171,6 +171,6 @@ enum SnapshotNote: Hashable, Sendable {
     }
 
     func step(for snapshot: ImageSnapshot) -> ObjectOperation {
-        .setOmap(entries: [KeyValue(ImageNaming.noteKey(snapshot.id), encoded)])
+        .setOmap(entries: [KeyValue(ImageNaming.annotationKey(snapshot.id), encoded)])
     }
 }

@@ -8,17 +8,17 @@ import Wire
 /// so that they miss no image.
 extension PoolMirror {
     /// In the mode `pool`, mirrors the images that are not mirrored yet. Returns the failures.
-    package func enableNewImages(where isChosen: (_ id: String) -> Bool = { _ in true }) async throws(RBDError)
+    package func enableNewImages(where isSelected: (_ id: String) -> Bool = { _ in true }) async throws(RBDError)
         -> [RBDError]
     {
         guard try await directory.mode() == .pool else { return [] }
         let (all, listed) = (try await images.identities(), Set(try await directory.entries().values.map(\.id)))
         var failures: [RBDError] = []
-        for (name, id) in all where !listed.contains(id) && isChosen(id) && !Task.isCancelled {
+        for (name, id) in all where !listed.contains(id) && isSelected(id) && !Task.isCancelled {
             do { try await enable(name) } catch {
                 // Skip an image that is being created or removed.
                 guard error.errno != Errno.noEntry else { continue }
-                failures.append(RBDError(errno: error.errno, "'\(images.shown(name))' is not mirrored: \(error)"))
+                failures.append(RBDError(errno: error.errno, "'\(images.displayName(name))' is not mirrored: \(error)"))
             }
         }
         return failures
@@ -35,7 +35,7 @@ extension PoolMirror {
         let byImage = Dictionary(fences.map { ($0.image, $0) }) { $1 }
         for image in own {
             let (id, source) = (image.mirror.globalID, try await ListedImage(image.mirror.globalID, in: remote).image)
-            do { _ = try await yieldIfSuperseded(image, by: source, fence: byImage[id]) } catch {
+            do { _ = try await stepDownIfSuperseded(image, by: source, fence: byImage[id]) } catch {
                 // Ignore the error if the mirror service has already changed the role.
                 if try await image.reloaded().isSource { throw error }
             }
@@ -46,10 +46,10 @@ extension PoolMirror {
     /// without a copy, or no errors if that site is unreachable.
     package func awaitNewCopies() async throws(RBDError) -> [RBDError] {
         guard let peer = try await network.link()?.peer, let remote = try? await sites.remote(at: peer.address).images,
-            let theirs = try? await MirrorDirectory(remote).entries()
+            let remoteEntries = try? await MirrorDirectory(remote).entries()
         else { return [] }
         var (failures, seconds) = ([RBDError](), 0)
-        for id in Set(theirs.keys).subtracting(try await directory.entries().keys) {
+        for id in Set(remoteEntries.keys).subtracting(try await directory.entries().keys) {
             guard let source = try await ListedImage(id, in: remote).image, source.isSource else { continue }
             while try await ListedImage(id, in: images).image == nil {
                 guard source.mirror.role == .demoted, seconds < MirrorLimits.demotionSeconds else {

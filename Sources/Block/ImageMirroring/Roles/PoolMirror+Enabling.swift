@@ -34,7 +34,7 @@ extension PoolMirror {
         try await directory.setMode(.image)
         for image in all { try await disable(image.info.name, isForced: false) }
         let entries = try await directory.entries()
-        for id in entries.keys { try await ImageExchange(of: id, in: images).remove() }
+        for id in entries.keys { try await StatusMailbox(of: id, in: images).remove() }
         try await directory.remove()
     }
 
@@ -59,7 +59,7 @@ extension PoolMirror {
         var image = try await MirroredImage(name, in: images)
         try await image.announce()
         guard image.mirror.role == .primary else { return }
-        image = try await follow(try await network.link(.voters)?.witness, image)
+        image = try await applyWitness(try await network.link(.voters)?.witness, image)
         if image.rounds.isEmpty { try await takeRound(of: [image]) }
     }
 
@@ -78,7 +78,7 @@ extension PoolMirror {
             )
         }
         if !isForced { try await endTerm(of: image) }
-        if image.mirror.isCopy { image = try await settle(image) }
+        if image.mirror.isCopy { image = try await rollBackToBase(image) }
         try await MirrorRecordWriter(images).storeMirror(nil, of: image.info)
         do { try await removeRounds(of: try await images.info(ofID: info.id)) } catch {
             // The mirror service may be removing the same snapshots.
@@ -86,11 +86,11 @@ extension PoolMirror {
         }
         guard let entry = try await directory.entry(of: image.mirror.globalID) else { return }
         // A primary keeps its directory entry as a tombstone, which tells the other site to discard its copy.
-        if isPrimary { try await image.announce() } else { try await forget(entry, of: image.mirror.globalID) }
+        if isPrimary { try await image.announce() } else { try await removeEntry(entry, of: image.mirror.globalID) }
     }
 
     /// Stops the job that writes to a copy, and rolls the copy back to its base.
-    func settle(_ copy: MirroredImage) async throws(RBDError) -> MirroredImage {
+    func rollBackToBase(_ copy: MirroredImage) async throws(RBDError) -> MirroredImage {
         let worker = MirrorWorker.command(images.randomID())
         let image = try await copy.transition { ($0.role, $0.worker) = (.secondary, worker) }
         return try await image.reset(to: image.round(image.mirror.base), as: .mirrorWorker(worker))
@@ -103,8 +103,8 @@ extension PoolMirror {
         }
     }
 
-    func forget(_ entry: MirrorDirectory.Entry, of globalID: UniqueID) async throws(RBDError) {
-        try await ImageExchange(of: globalID, in: images).remove()
+    func removeEntry(_ entry: MirrorDirectory.Entry, of globalID: UniqueID) async throws(RBDError) {
+        try await StatusMailbox(of: globalID, in: images).remove()
         try await directory.drop(entry, of: globalID)
     }
 }

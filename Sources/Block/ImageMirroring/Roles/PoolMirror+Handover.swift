@@ -12,7 +12,7 @@ extension PoolMirror {
         var image = try await MirroredImage(name, in: images)
         switch image.mirror.role {
         case .primary:
-            try await images.settleClients(of: image.info)
+            try await images.refreshClients(of: image.info)
             let last = newRoundName()
             image = try await image.transition(excluding: .everybody) { ($0.role, $0.base) = (.demoted, last) }
         case .demoted: break
@@ -26,7 +26,7 @@ extension PoolMirror {
     @discardableResult
     func completeDemotion(_ image: MirroredImage) async throws(RBDError) -> MirroredImage {
         guard image.round(image.mirror.base) == nil else { return image }
-        try await MirrorRecordWriter(images).refuseOpeners(of: image.info, .cephClients)
+        try await MirrorRecordWriter(images).requireNoOpenHandles(of: image.info, .cephClients)
         do { try await takeRound(of: [image], named: image.mirror.base) } catch {
             // The mirror service may have taken the snapshot already.
             guard error.errno == Errno.exists else { throw error }
@@ -38,7 +38,7 @@ extension PoolMirror {
     func promoteAgain(_ demoted: MirroredImage) async throws(RBDError) -> Bool {
         let image = try await completeDemotion(demoted)
         guard image.mirror.role == .demoted else { throw .contended(image.label) }
-        guard try await exchange(image).claim(image, for: try await network.site()) else { return false }
+        guard try await mailbox(image).claim(image, for: try await network.site()) else { return false }
         try await becomePrimary(image, term: image.mirror.term)
         return true
     }
@@ -52,7 +52,7 @@ extension PoolMirror {
         while image.mirror.base != source.mirror.base
             || image.mirror.content != .equal(image.round(image.mirror.base)?.created)
         {
-            let report = try await exchange(image).report(by: .own)
+            let report = try await mailbox(image).report(by: .own)
             waited = report?.bytes == progress?.bytes ? waited + 1 : 0
             progress = report
             guard waited < 4 * MirrorLimits.demotionSeconds else {
@@ -64,8 +64,8 @@ extension PoolMirror {
             image = try await image.reloaded()
             guard image.mirror.role == .secondary else { throw .contended(image.label) }
         }
-        image = try await followLastState(of: source, image)
-        guard try await exchange(source).claim(source, for: try await network.site()) else {
+        image = try await syncFinalMetadata(of: source, image)
+        guard try await mailbox(source).claim(source, for: try await network.site()) else {
             throw RBDError(
                 errno: Errno.busy, "image '\(image.label)' has been promoted at \(site) again: demote it there first")
         }
@@ -85,15 +85,15 @@ extension PoolMirror {
     }
 
     /// Syncs the metadata a last time. After the promotion, this site's settings overwrite those of the demoted site.
-    private func followLastState(of source: MirroredImage, _ copy: MirroredImage) async throws(RBDError)
+    private func syncFinalMetadata(of source: MirroredImage, _ copy: MirroredImage) async throws(RBDError)
         -> MirroredImage
     {
         // A local name conflict must not prevent the promotion.
-        try? await follow(source, copy)
+        try? await syncMetadata(source, copy)
         for _ in 0..<ImageLimits.attempts {
             let now = try await copy.reloaded()
             guard now.mirror.role == .secondary, now.mirror.content == copy.mirror.content else { break }
-            do { return try await followSettings(source, now) } catch {
+            do { return try await syncSettings(source, now) } catch {
                 guard error.errno == Errno.busy else { throw error }
             }
         }
@@ -102,8 +102,8 @@ extension PoolMirror {
 
     func becomePrimary(_ image: MirroredImage, term: UInt64, isWitnessed: Bool = false) async throws(RBDError) {
         precondition(image.mirror.role != .primary, "\(image.label) is promoted twice")
-        let choice = try await network.link(.voters)?.witness
-        let generation = choice?.token == nil ? 0 : choice?.generation ?? 0
+        let configuration = try await network.link(.voters)?.witness
+        let generation = configuration?.token == nil ? 0 : configuration?.generation ?? 0
         // The image has no writers now, so every future writer will see the witness feature.
         let primary = try await image.transition(isWitnessed: generation != 0 || isWitnessed) {
             $0 = ImageMirror(globalID: $0.globalID, role: .primary, term: term)

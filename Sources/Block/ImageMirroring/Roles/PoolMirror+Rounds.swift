@@ -12,7 +12,7 @@ extension PoolMirror {
     package func snapshot(_ name: Name) async throws(RBDError) -> ImageSnapshot {
         let image = try await MirroredImage(name, in: images)
         try images.require(.write, on: image.info)
-        let copied = image.round(try await exchange(image).report(by: .peer)?.newest)
+        let copied = image.round(try await mailbox(image).report(by: .peer)?.newest)
         let waiting = image.rounds.count { $0.id > copied?.id ?? .none }
         guard waiting < MirrorLimits.waitingRounds else {
             throw RBDError(
@@ -29,9 +29,11 @@ extension PoolMirror {
     func takeRound(of members: [MirroredImage], in group: Name? = nil, named name: Name? = nil) async throws(RBDError)
         -> [ImageSnapshot]
     {
-        let note = group.map { SnapshotNote.group($0, members: members.map(\.mirror.globalID)) }
-        let taken = try await images.acting(as: .mirror).takeSealedSnapshots(of: members.map(\.info), as: name ?? newRoundName()) { _, snapshot in
-            note.map { [$0.step(for: snapshot)] } ?? []
+        let annotation = group.map { SnapshotAnnotation.group($0, members: members.map(\.mirror.globalID)) }
+        let taken = try await images.acting(as: .mirror).takeSealedSnapshots(
+            of: members.map(\.info), as: name ?? newRoundName()
+        ) { _, snapshot in
+            annotation.map { [$0.step(for: snapshot)] } ?? []
         }
         precondition(taken.count == members.count, "\(taken.count) snapshots of \(members.count) images")
         for member in members { try await member.announce() }
@@ -53,7 +55,7 @@ extension PoolMirror {
 
     /// Removes the mirror snapshots that the other site does not need any more.
     func pruneRounds(of image: MirroredImage) async throws(RBDError) {
-        guard let base = image.round(try await exchange(image).report(by: .peer)?.base) else { return }
+        guard let base = image.round(try await mailbox(image).report(by: .peer)?.base) else { return }
         try await image.remove(image.rounds(before: base))
     }
 
@@ -69,7 +71,7 @@ extension PoolMirror {
                 due = 0
                 break
             }
-            guard try await exchange(member).report(by: .peer)?.newest == newest.name else { return nil }
+            guard try await mailbox(member).report(by: .peer)?.newest == newest.name else { return nil }
             // A creation time in the future comes from a wrong clock, and must not delay the schedule.
             let time = UInt64(newest.created.seconds)
             for schedule in try await directory.schedules(applyingTo: member.info.id) {

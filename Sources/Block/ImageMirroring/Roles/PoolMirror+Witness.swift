@@ -47,43 +47,47 @@ extension PoolMirror {
         }
         let there: MirrorLink?
         do { there = try await network.link(.voters, at: peer.address) } catch { throw error.at(peer.name) }
-        var choice = WitnessChoice(
+        var configuration = WitnessChoice(
             generation: max(link.witness.generation, there?.witness.generation ?? 0) + 1, enrolment: newID(),
             token: token ?? link.witness.token)
-        let fences = try await agree(on: choice, with: peer)
+        let fences = try await storeAtBothSites(on: configuration, with: peer)
         if let token {
-            let request = MirrorRequest.enrol(choice.enrolment, fences, replacing: link.witness.enrolment)
+            let request = MirrorRequest.enrol(configuration.enrolment, fences, replacing: link.witness.enrolment)
             do { _ = try await network.send(request, to: token.address) } catch { throw error.at("the witness") }
         } else {
             // Both sites now use an enrolment unknown to the witness, so neither can fence there. Writers may stop
             // asking for votes.
-            (choice.generation, choice.token) = (choice.generation + 1, nil)
-            _ = try await agree(on: choice, with: peer)
+            (configuration.generation, configuration.token) = (configuration.generation + 1, nil)
+            _ = try await storeAtBothSites(on: configuration, with: peer)
         }
     }
 
     /// Stores the witness configuration at both sites, and returns the fences of both.
-    private func agree(on choice: WitnessChoice, with peer: SiteToken) async throws(RBDError) -> [SiteTerm] {
-        let theirs: [SiteTerm]
-        do { theirs = try await network.fences(.setWitness(choice), at: peer.address) } catch {
+    private func storeAtBothSites(on configuration: WitnessChoice, with peer: SiteToken) async throws(RBDError)
+        -> [SiteTerm]
+    {
+        let peerFences: [SiteTerm]
+        do { peerFences = try await network.fences(.setWitness(configuration), at: peer.address) } catch {
             throw error.at(peer.name)
         }
-        return theirs + (try await network.fences(.setWitness(choice), at: nil))
+        return peerFences + (try await network.fences(.setWitness(configuration), at: nil))
     }
 
     /// Throws EBUSY if a Ceph client has a primary image open.
     package func refuseCephClients() async throws(RBDError) {
-        for image in try await mirroredImages() { try await MirrorRecordWriter(images).refuseOpeners(of: image.info, .cephClients) }
+        for image in try await mirroredImages() {
+            try await MirrorRecordWriter(images).requireNoOpenHandles(of: image.info, .cephClients)
+        }
     }
 
     /// Applies the pool's witness configuration to all local primary images.
     package func followWitness() async throws(RBDError) {
-        let choice = try await network.link(.voters)?.witness
+        let configuration = try await network.link(.voters)?.witness
         for image in try await mirroredImages() where image.mirror.role == .primary {
             // Retry, because the mirror service may be making the same change.
             for attempt in 1... {
                 do {
-                    try await follow(choice, try await image.reloaded())
+                    try await applyWitness(configuration, try await image.reloaded())
                     break
                 } catch { guard error.errno == Errno.busy, attempt < 3 else { throw error } }
             }
@@ -93,13 +97,14 @@ extension PoolMirror {
     /// Applies a witness configuration to a primary image. The header records the witness only after all writers use
     /// it, because a forced promotion relies on that record.
     @discardableResult
-    func follow(_ choice: WitnessChoice?, _ primary: MirroredImage) async throws(RBDError) -> MirroredImage {
-        let generation = choice?.token == nil ? 0 : choice?.generation ?? 0
+    func applyWitness(_ configuration: WitnessChoice?, _ primary: MirroredImage) async throws(RBDError) -> MirroredImage
+    {
+        let generation = configuration?.token == nil ? 0 : configuration?.generation ?? 0
         guard primary.mirror.witness != generation || primary.info.header.isWitnessed != (generation != 0) else {
             return primary
         }
         // A stale configuration must not overwrite a newer one.
-        guard try await network.link(.voters)?.witness.generation == choice?.generation else {
+        guard try await network.link(.voters)?.witness.generation == configuration?.generation else {
             throw .contended(primary.label)
         }
         var image = try await primary.transition(

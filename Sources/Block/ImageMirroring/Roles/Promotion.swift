@@ -15,15 +15,15 @@ package struct Promotion {
     private let isForced: Bool
     /// The value of `--site-is-off`, with which the operator confirms that the other site does not write.
     private let siteIsOff: String?
-    private let say: (String) -> Void
+    private let log: (String) -> Void
     private var link: MirrorLink?
     /// The other site; nil if it does not answer.
     private var remote: Images?
-    private var silence = ""
+    private var connectionError = ""
 
     /// `log` receives messages for the operator about data loss and waiting times.
-    package init(_ mirror: PoolMirror, isForced: Bool, siteIsOff: String?, say: @escaping (String) -> Void) {
-        (self.mirror, self.isForced, self.siteIsOff, self.say) = (mirror, isForced, siteIsOff, say)
+    package init(_ mirror: PoolMirror, isForced: Bool, siteIsOff: String?, log: @escaping (String) -> Void) {
+        (self.mirror, self.isForced, self.siteIsOff, self.log) = (mirror, isForced, siteIsOff, log)
     }
 
     private var peerName: String { link?.peer?.name ?? "the other site" }
@@ -47,7 +47,7 @@ package struct Promotion {
     private mutating func connect() async {
         guard let peer = link?.peer else { return }
         do { remote = try await mirror.sites.remote(at: peer.address).images } catch {
-            (remote, silence) = (nil, " (\(error))")
+            (remote, connectionError) = (nil, " (\(error))")
         }
     }
 
@@ -55,7 +55,7 @@ package struct Promotion {
     private mutating func source(of image: MirroredImage) async -> MirroredImage? {
         guard let remote else { return nil }
         do { return try await ListedImage(image.mirror.globalID, in: remote).image } catch {
-            (self.remote, silence) = (nil, " (\(error))")
+            (self.remote, connectionError) = (nil, " (\(error))")
             return nil
         }
     }
@@ -90,7 +90,7 @@ package struct Promotion {
             let reason =
                 link?.peer == nil
                 ? "the pool has no peer"
-                : remote == nil ? "\(peerName) does not answer\(silence)" : "\(peerName) has not handed it over"
+                : remote == nil ? "\(peerName) does not answer\(connectionError)" : "\(peerName) has not handed it over"
             throw RBDError(
                 errno: Errno.busy, "image '\(image.label)' cannot be promoted, because \(reason): give --force")
         }
@@ -103,7 +103,7 @@ package struct Promotion {
         guard image.mirror.isCopy else { return [image] }
         var all = [image]
         if let base = try await mirror.newestCompleteRound(of: image),
-            case .group(_, let members)? = try await image.note(of: base)
+            case .group(_, let members)? = try await image.annotation(of: base)
         {
             for id in members where id != image.mirror.globalID {
                 if let member = try await ListedImage(id, in: mirror.images).image, member.mirror.isCopy {
@@ -122,19 +122,19 @@ package struct Promotion {
 
     // MARK: With force
 
-    private mutating func force(_ chosen: [MirroredImage]) async throws(RBDError) -> [RBDError] {
+    private mutating func force(_ selected: [MirroredImage]) async throws(RBDError) -> [RBDError] {
         precondition(isForced, "a promotion is forced without --force")
-        let site = try await mirror.network.site(), ids = chosen.map(\.mirror.globalID)
+        let site = try await mirror.network.site(), ids = selected.map(\.mirror.globalID)
         var fences = try await mirror.network.fences(.ask(ids, by: nil), at: nil)
-        let witness = try await askWitness(about: chosen, adding: &fences)
+        let witness = try await askWitness(about: selected, adding: &fences)
         precondition(
             witness != nil || siteIsOff != nil || link?.peer == nil, "nothing stops the writes at \(peerName)")
-        try await describeLoss(chosen)
-        if siteIsOff != nil, remote == nil, link?.peer != nil { try await confirmSilence(chosen) }
+        try await describeLoss(selected)
+        if siteIsOff != nil, remote == nil, link?.peer != nil { try await confirmPeerIsDown(selected) }
 
         // All jobs stop before any base is chosen, so that the images of a group get the same one.
         var (images, terms): ([MirroredImage], [SiteTerm]) = ([], [])
-        for image in chosen {
+        for image in selected {
             images.append(try await stopCopying(image))
             terms.append(try await nextTerm(of: images[images.count - 1], at: site, after: fences))
         }
@@ -147,7 +147,7 @@ package struct Promotion {
                 throw RBDError(errno: error.errno, "the witness: \(error): repeat the command")
             }
             if siteIsOff == nil {
-                say("\(peerName) may not write any more (witness). Waiting \(MirrorTimes.fenceSeconds) s ...")
+                log("\(peerName) may not write any more (witness). Waiting \(MirrorTimes.fenceSeconds) s ...")
                 try await mirror.wait(.seconds(MirrorTimes.fenceSeconds))
             }
         }
@@ -161,7 +161,7 @@ package struct Promotion {
         -> WitnessChoice?
     {
         guard let link, link.peer != nil else { return nil }
-        func needsWord(_ reason: String) throws(RBDError) {
+        func requireConfirmation(_ reason: String) throws(RBDError) {
             guard siteIsOff == nil else { return }
             throw RBDError(
                 errno: Errno.notPermitted,
@@ -169,42 +169,42 @@ package struct Promotion {
             )
         }
         guard let address = link.witness.token?.address else {
-            try needsWord("'\(mirror.images.pool.name)' has no witness")
+            try requireConfirmation("'\(mirror.images.pool.name)' has no witness")
             return nil
         }
         if let image = images.first(where: { $0.mirror.witness != link.witness.generation }) {
-            try needsWord("the writers of '\(image.label)' are not known to ask the witness")
+            try requireConfirmation("the writers of '\(image.label)' are not known to ask the witness")
         }
         do {
             fences += try await mirror.network.fences(
                 .askWitness(link.witness.enrolment, images.map(\.mirror.globalID)), at: address)
         } catch {
-            try needsWord("the witness gives no vote (\(error))")
+            try requireConfirmation("the witness gives no vote (\(error))")
             return nil
         }
         let ended = Set(fences.filter { $0.isFinal && $0.site == link.peer?.address.cluster }.map(\.image))
         guard let image = images.first(where: { ended.contains($0.mirror.globalID) }) else { return link.witness }
-        try needsWord("the mirroring of '\(image.label)' was disabled at the other site")
+        try requireConfirmation("the mirroring of '\(image.label)' was disabled at the other site")
         return nil
     }
 
     private func describeLoss(_ images: [MirroredImage]) async throws(RBDError) {
         for image in images where image.mirror.isCopy {
             guard let base = try await mirror.newestCompleteRound(of: image) else { continue }
-            say(
+            log(
                 "\(image.label): this copy is of \(Self.text(UInt64(base.created.seconds))). What was written at \(peerName) since then is not here."
             )
         }
         if remote == nil, let contact = try await mirror.directory.contact() {
-            say("\(peerName) was last heard at \(Self.text(contact.time)).")
+            log("\(peerName) was last heard at \(Self.text(contact.time)).")
         }
     }
 
     private static func text(_ seconds: UInt64) -> String { Layout.time(seconds) }
 
     /// Waits for `MirrorTimes.absenceSeconds`. A site that was down for that long asks its peer before it writes again.
-    private mutating func confirmSilence(_ images: [MirroredImage]) async throws(RBDError) {
-        say("Waiting \(MirrorTimes.absenceSeconds) s, in case \(peerName) is only restarting ...")
+    private mutating func confirmPeerIsDown(_ images: [MirroredImage]) async throws(RBDError) {
+        log("Waiting \(MirrorTimes.absenceSeconds) s, in case \(peerName) is only restarting ...")
         try await mirror.wait(.seconds(MirrorTimes.absenceSeconds))
         await connect()
         for image in images where image.mirror.role != .takingOver {

@@ -7,13 +7,13 @@ import Wire
 /// The service that runs the mirrors of a cluster: it takes the mirror snapshots of primary images, and pulls those of
 /// the other site. It is idle while no pool is mirrored.
 package struct MirrorService: Sendable {
-    private struct Place: Hashable {
+    private struct PoolKey: Hashable {
         var pool: PoolID
         var namespace: Name
     }
 
     private struct Running {
-        var worker: PlaceWorker
+        var worker: PoolWorker
         var task: Task<Void, Never>
         var connections: SiteConnections
 
@@ -39,16 +39,16 @@ package struct MirrorService: Sendable {
 
     /// Works until the task is cancelled.
     package func run() async {
-        var running: [Place: Running] = [:]
+        var running: [PoolKey: Running] = [:]
         var lastReport: ContinuousClock.Instant?
         await cluster.jobs.run("mirrored pools", every: .seconds(2)) {
             if lastReport.map({ .now - $0 >= ServiceReport.period }) ?? true {
                 lastReport = .now
                 await report(running.values.map(\.worker))
             }
-            let places = try await mirroredPlaces()
-            for (place, pool) in places where running[place] == nil { running[place] = start(pool) }
-            for place in running.keys where places[place] == nil { await running.removeValue(forKey: place)?.stop() }
+            let pools = try await mirroredPools()
+            for (key, pool) in pools where running[key] == nil { running[key] = start(pool) }
+            for key in running.keys where pools[key] == nil { await running.removeValue(forKey: key)?.stop() }
         }
         for one in running.values { await one.stop() }
         var last = ServiceReport(.mirror, name: name)
@@ -58,12 +58,12 @@ package struct MirrorService: Sendable {
 
     private func start(_ pool: RADOSPool) -> Running {
         let connections = SiteConnections(pool)
-        let worker = PlaceWorker(ClusterSites(pool, connections), name: name, log: log)
+        let worker = PoolWorker(ClusterSites(pool, connections), name: name, log: log)
         return Running(worker: worker, task: Task { await worker.run(among: cluster.jobs) }, connections: connections)
     }
 
-    private func mirroredPlaces() async throws -> [Place: RADOSPool] {
-        var places: [Place: RADOSPool] = [:]
+    private func mirroredPools() async throws -> [PoolKey: RADOSPool] {
+        var pools: [PoolKey: RADOSPool] = [:]
         for known in try await cluster.pools() {
             let whole = try await cluster.pool(named: known.name)
             // Only the monitors are asked, because a pool that is not mirrored may be unavailable.
@@ -71,17 +71,17 @@ package struct MirrorService: Sendable {
             for namespace in try await [""] + Namespaces(pool: whole).list() {
                 let pool = try await whole.sibling(known.id, namespace: namespace)
                 if try await MirrorDirectory(Images(pool: pool)).mode() != nil {
-                    places[Place(pool: known.id, namespace: namespace)] = pool
+                    pools[PoolKey(pool: known.id, namespace: namespace)] = pool
                 }
             }
         }
-        return places
+        return pools
     }
 
-    private func report(_ workers: [PlaceWorker]) async {
+    private func report(_ workers: [PoolWorker]) async {
         var (report, bytes) = (ServiceReport(.mirror, name: name), UInt64(0))
         for worker in workers {
-            let found = await worker.findings(isSpaceShort: isSpaceShort)
+            let found = await worker.healthReport(isSpaceShort: isSpaceShort)
             report.problems += found.problems
             report.samples += found.samples
             bytes += found.bytes

@@ -41,12 +41,12 @@ package struct SiteState: Sendable {
             }
             let isComplete = report.percent == nil && report.baseTime >= report.sourceTime
             if peerRole == .demoted, isComplete { return (.unknown, "remote image demoted") }
-            return (.replaying, "replaying, " + figures(report))
+            return (.replaying, "replaying, " + metricsJSON(report))
         }
     }
 
     /// The JSON that ceph-csi and other programs read from a description.
-    private static func figures(_ report: MirrorReport) -> String {
+    private static func metricsJSON(_ report: MirrorReport) -> String {
         let rate = UInt64(Double(report.bytes) * 1000 / Double(max(1, report.milliseconds)))
         var fields = [
             "bytes_per_second": "\(rate).0", "bytes_per_snapshot": "\(report.bytes).0",
@@ -82,15 +82,15 @@ extension PoolMirror {
             $0.hasService && directory.age(of: $0.time) < MirrorLimits.silenceSeconds
         }
         return try await concurrently(all) { image async throws(RBDError) in
-            var own = try await exchange(image).report(by: .own) ?? MirrorReport()
+            var own = try await mailbox(image).report(by: .own) ?? MirrorReport()
             // The service may not have seen a change of the role yet.
             if own.role != image.mirror.role { (own.problem, own.percent) = ("", nil) }
-            own.follow(image)
-            let theirs = try await exchange(image).report(by: .peer)
-            let copy = image.mirror.isCopy ? own : theirs?.role == .secondary ? theirs : nil
+            own.update(from: image)
+            let peerReport = try await mailbox(image).report(by: .peer)
+            let copy = image.mirror.isCopy ? own : peerReport?.role == .secondary ? peerReport : nil
             return MirrorStatus(
-                image: image, own: SiteState(own, isUp: isUp, peerRole: theirs?.role),
-                peer: hasPeer ? SiteState(theirs, isUp: isPeerUp ?? false, peerRole: own.role) : nil,
+                image: image, own: SiteState(own, isUp: isUp, peerRole: peerReport?.role),
+                peer: hasPeer ? SiteState(peerReport, isUp: isPeerUp ?? false, peerRole: own.role) : nil,
                 copiedTime: copy.flatMap { $0.baseTime == 0 ? nil : $0.baseTime })
         }
     }

@@ -33,12 +33,12 @@ struct CloneFlattener: Sendable {
             }
             seen = try await reload(seen)
         }
-        try refuseOrphan(seen)
+        try requireParent(seen)
         let copy = try await copyUp(of: seen)
         let lease = try await images.takeLease(on: seen)
         do throws(RBDError) {
             var info = try await reload(seen)
-            try refuseOrphan(info)
+            try requireParent(info)
             if let copy { try await copyUp(copy, &info, lease, progress) }
             let parents = info.header.parents
             if let parent = info.header.parent {
@@ -49,21 +49,23 @@ struct CloneFlattener: Sendable {
                     .setOmap(entries: [KeyValue(ImageNaming.flattened, parent.encoded)]),
                 ]
                 guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), name) else {
-                    throw .contended(images.shown(name))
+                    throw .contended(images.displayName(name))
                 }
                 info.header.parent = nil
             }
             if info.header.flattensDeeply { try await detachSnapshots(of: info, lease) }
-            let silent = try await images.notifyOpeners(
+            let silent = try await images.notifyWriters(
                 of: info, for: lease, nil,
-                undone: "image '\(images.shown(name))' has all its data, but still keeps its parent: repeat the command")
-            try await images.interrupt(silent, of: info, for: lease)
+                undone:
+                    "image '\(images.displayName(name))' has all its data, but still keeps its parent: repeat the command"
+            )
+            try await images.blocklistAllowingReopen(silent, of: info, for: lease)
             let last = try await removeBlockOwnership(of: reload(info), lease)
-            try await images.end(lease, name, after: [.removeOmap(keys: [ImageNaming.flattened])] + last)
+            try await images.release(lease, name, after: [.removeOmap(keys: [ImageNaming.flattened])] + last)
             try await ImageClones(images).detachFromParent(parents, info.id, name)
             progress?(1, 1)
         } catch {
-            try? await images.end(lease, name)
+            try? await images.release(lease, name)
             throw error
         }
     }
@@ -81,11 +83,11 @@ struct CloneFlattener: Sendable {
                     lease.guardStep, .compareOmap(key: key, expected: snapshot.encoded),
                     .setOmap(entries: [KeyValue(key, detached.encoded)]),
                 ]
-                try await images.keep(lease, info.name)
+                try await images.renewIfDue(lease, info.name)
                 _ = try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name)
             }
         }
-        throw .contended(images.shown(info.name))
+        throw .contended(images.displayName(info.name))
     }
 
     /// Before a clone shrinks, copies up the parent data that only its snapshots will still show. A later flatten would
@@ -95,11 +97,11 @@ struct CloneFlattener: Sendable {
             !info.header.overlaps.isEmpty, let copy = try await copyUp(of: info)
         else { return }
         let (layout, dataImages) = (info.header.layout, try await images.usingDataPool(info.header, info.name))
-        let cut = copy.numbers.filter {
+        let truncated = copy.numbers.filter {
             layout.bytes(of: $0, before: size.rawValue) < layout.bytes(of: $0, before: overlap)
         }
-        _ = try await concurrently(cut) { number throws(RBDError) in
-            try await images.keep(lease, info.name)
+        _ = try await concurrently(truncated) { number throws(RBDError) in
+            try await images.renewIfDue(lease, info.name)
             try await CloneFlattener(dataImages).copyUp(number, upTo: overlap, from: copy.reader, info, lease)
         }
     }
@@ -114,13 +116,13 @@ struct CloneFlattener: Sendable {
         guard header.snapshots.isEmpty, header.parent == nil else { return [] }
         // Clients that have the image open keep marking their own blocks. A later flatten of the closed image finishes
         // this.
-        guard try await !images.openers(of: info).contains(where: { $0.watcher != nil }) else { return [] }
+        guard try await !images.openHandles(of: info).contains(where: { $0.watcher != nil }) else { return [] }
         if !header.hasWholeObjects {
             let dataImages = try await images.usingDataPool(header, info.name)
             try await dataImages.forEachPart(info.name, nil) { part throws(RBDError) in
                 try await dataImages.forEachObject(prefix: header.objectPrefix, in: part, info.name, nil) {
                     object throws(RBDError) in
-                    try await images.keep(lease, info.name)
+                    try await images.renewIfDue(lease, info.name)
                     _ = try await dataImages.performGuarded(
                         [.assertExists, .removeAttribute(name: OwnBlocks.attribute)], on: object, info.name)
                 }
@@ -130,20 +132,22 @@ struct CloneFlattener: Sendable {
         return [.setOmap(entries: [KeyValue(ImageNaming.features, ImageNaming.number(features))])]
     }
 
-    private func refuseOrphan(_ info: ImageInfo) throws(RBDError) {
+    private func requireParent(_ info: ImageInfo) throws(RBDError) {
         let isClone = info.header.parent != nil || info.header.flattened != nil
         guard !isClone, info.header.hasWholeObjects || !info.header.snapshots.isEmpty else { return }
-        throw .invalid("image '\(images.shown(info.name))' has no parent: there is nothing to flatten")
+        throw .invalid("image '\(images.displayName(info.name))' has no parent: there is nothing to flatten")
     }
 
-    /// The present state of the image, whatever its name is. Throws EBUSY when it was rolled back since, or has another parent.
+    /// The current state of the image, whatever its name is. Throws EBUSY when it was rolled back since, or has another parent.
     private func reload(_ seen: ImageInfo) async throws(RBDError) -> ImageInfo {
         guard let header = try await images.header(of: seen.id, seen.name), !header.isBeingRemoved else {
-            throw .notFound(images.shown(seen.name))
+            throw .notFound(images.displayName(seen.name))
         }
         let isSame =
             if let now = header.parent, let before = seen.header.parent { now.isSame(as: before) } else { true }
-        guard isSame, header.lastRollback == seen.header.lastRollback else { throw .contended(images.shown(seen.name)) }
+        guard isSame, header.lastRollback == seen.header.lastRollback else {
+            throw .contended(images.displayName(seen.name))
+        }
         return ImageInfo(name: try await images.name(of: seen.id) ?? seen.name, id: seen.id, header: header)
     }
 
@@ -161,7 +165,7 @@ struct CloneFlattener: Sendable {
             let reader = try await images.reader(of: layers)
             return CopyUp(reader: reader, numbers: try await objects(showing: layers, parent.overlap.rawValue, info))
         } catch let error as RADOSError {
-            throw RBDError(error, images.shown(info.name))
+            throw RBDError(error, images.displayName(info.name))
         } catch let error as RBDError {
             throw error
         } catch { preconditionFailure("\(error)") }
@@ -189,7 +193,8 @@ struct CloneFlattener: Sendable {
             _ = try await concurrently(
                 numbers, finished: { progress?(UInt64(before + $0), UInt64(copy.numbers.count) + 1) }
             ) { number throws(RBDError) in
-                try await CloneFlattener(dataImages).copyUp(number, upTo: parent.overlap.rawValue, from: copy.reader, seen, lease)
+                try await CloneFlattener(dataImages).copyUp(
+                    number, upTo: parent.overlap.rawValue, from: copy.reader, seen, lease)
             }
             done += numbers.count
         }
@@ -204,7 +209,7 @@ struct CloneFlattener: Sendable {
         for layer in layers {
             let there: Images
             do { there = try await images.images(in: layer.pool, layer.namespace) } catch {
-                throw RBDError(error, images.shown(info.name))
+                throw RBDError(error, images.displayName(info.name))
             }
             let (end, layout) = (overlap, info.header.layout)
             try await there.forEachPart(info.name, nil) { part throws(RBDError) in
@@ -238,10 +243,12 @@ struct CloneFlattener: Sendable {
             var start = run.range.lowerBound
             while start < run.range.upperBound {
                 let stop = min(run.range.upperBound, start + ImageLimits.copiedBytes)
-                try await images.keep(lease, info.name)
+                try await images.renewIfDue(lease, info.name)
                 var pieces: [(offset: UInt64, data: Bytes)] = []
                 for range in layout.ranges(of: start..<stop, in: number) {
-                    do { pieces += try await reader.read(range) } catch { throw RBDError(error, images.shown(info.name)) }
+                    do { pieces += try await reader.read(range) } catch {
+                        throw RBDError(error, images.displayName(info.name))
+                    }
                 }
                 let data = LayerPieces.join(
                     pieces.map { (layout.locate(of: $0.offset).offset, $0.data) }, in: start..<stop)
@@ -266,13 +273,13 @@ struct CloneFlattener: Sendable {
         let layout = info.header.layout
         var pieces: [(offset: UInt64, data: Bytes)] = []
         for range in layout.ranges(of: 0..<end, in: number) {
-            do { pieces += try await reader.read(range) } catch { throw RBDError(error, images.shown(info.name)) }
+            do { pieces += try await reader.read(range) } catch { throw RBDError(error, images.displayName(info.name)) }
         }
         let parent = pieces.map { (offset: layout.locate(of: $0.offset).offset, data: $0.data) }
         let steps = [.create(exclusive: true)] + LayerPieces.writes(parent, in: 0..<end)
         // If the parent has only zeros here, a missing object reads the same.
         guard steps.count > 1 else { return }
-        try await images.keep(lease, info.name)
+        try await images.renewIfDue(lease, info.name)
         _ = try await images.performGuarded(
             steps, on: object, info.name, failing: Errno.exists,
             in: SnapshotScope(context: info.header.copyUpContext(of: number)))
@@ -281,12 +288,14 @@ struct CloneFlattener: Sendable {
     /// The blocks that an object owns.
     private func ownBlocks(_ object: ObjectName, _ name: Name) async throws(RBDError) -> OwnBlocks {
         do {
-            return try BlockOwnership.decode(try await images.pool.perform([BlockOwnership.get], on: object).first ?? .empty)
+            return try BlockOwnership.decode(
+                try await images.pool.perform([BlockOwnership.get], on: object).first ?? .empty)
         } catch let error as RADOSError {
             if error.isAnswer, error.errno == Errno.noEntry { return .none }
-            throw RBDError(error, images.shown(name))
+            throw RBDError(error, images.displayName(name))
         } catch {
-            throw RBDError(errno: Errno.inputOutput, "image '\(images.shown(name))': an object cannot be read: \(error)")
+            throw RBDError(
+                errno: Errno.inputOutput, "image '\(images.displayName(name))': an object cannot be read: \(error)")
         }
     }
 
@@ -307,7 +316,7 @@ struct CloneFlattener: Sendable {
             let filling = BlockOwnership.Filling(offset: start, data: LayerPieces.join(pieces, in: range))
             return [BlockOwnership.take(inside..<start + block, filling: [filling]), zero]
         } catch let error as RADOSError {
-            throw RBDError(error, images.shown(info.name))
+            throw RBDError(error, images.displayName(info.name))
         } catch let error as RBDError {
             throw error
         } catch { preconditionFailure("\(error)") }

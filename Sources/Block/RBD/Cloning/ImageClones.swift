@@ -29,7 +29,8 @@ struct ImageClones: Sendable {
         try images.require(.clone, on: info)
         let snapshot = try images.find(snapshotName, info)
         let parent = ImageParent(
-            pool: images.pool.id, namespace: images.pool.namespace, id: info.id, snap: snapshot.id, overlap: snapshot.size)
+            pool: images.pool.id, namespace: images.pool.namespace, id: info.id, snap: snapshot.id,
+            overlap: snapshot.size)
         let metadata = try await images.metadata(of: info, beginningWith: "").map {
             KeyValue(ImageNaming.metadataKey($0.key), Bytes($0.value))
         }
@@ -63,12 +64,12 @@ struct ImageClones: Sendable {
             }
         } catch {
             // The snapshot was removed in the meantime. The name may belong to another image by now.
-            if let made, error.errno == Errno.noEntry { try? await ImageRemover(target).removeUnfinished(made, child) }
+            if let made, error.errno == Errno.noEntry { try? await ImageRemover(target).removeIncomplete(made, child) }
             throw error
         }
     }
 
-    /// The present state of a snapshot. Throws ENOENT when it was removed since, or is being removed.
+    /// The current state of a snapshot. Throws ENOENT when it was removed since, or is being removed.
     private func reloadSnapshot(_ snapshot: ImageSnapshot, of parent: ImageInfo) async throws(RBDError) -> ImageSnapshot
     {
         let found = try await images.header(of: parent.id, parent.name)
@@ -77,7 +78,7 @@ struct ImageClones: Sendable {
         else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "snapshot '\(images.shown(parent.name))@\(ImageSpec.shown(snapshot.name))' was removed meanwhile")
+                "snapshot '\(images.displayName(parent.name))@\(ImageSpec.shown(snapshot.name))' was removed meanwhile")
         }
         return now
     }
@@ -97,7 +98,7 @@ struct ImageClones: Sendable {
             ]
             if try await images.performGuarded(steps, on: ImageNaming.header(parent.id), parent.name) { return }
         }
-        throw .contended(images.shown(parent.name))
+        throw .contended(images.displayName(parent.name))
     }
 
     // MARK: Children
@@ -131,9 +132,11 @@ struct ImageClones: Sendable {
                 after = try reader.readBool() ? entries.last?.key : nil
             } catch let error as RADOSError {
                 if error.isAnswer, error.errno == Errno.noEntry { return ([], nil) }
-                throw RBDError(error, images.shown(name))
+                throw RBDError(error, images.displayName(name))
             } catch {
-                throw RBDError(errno: Errno.inputOutput, "image '\(images.shown(name))': its clones cannot be read: \(error)")
+                throw RBDError(
+                    errno: Errno.inputOutput, "image '\(images.displayName(name))': its clones cannot be read: \(error)"
+                )
             }
         }
         let exists = try await concurrently(listed) { child throws(RBDError) in try await childExists(child, of: id) }
@@ -161,7 +164,9 @@ struct ImageClones: Sendable {
     /// The pool and the name of a clone, for display. The name is nil if the clone has none.
     func spec(ofChild child: ImageChild) async throws(RBDError) -> (pool: Name, name: Name?) {
         let there: Images
-        do { there = try await images.images(in: child.pool, child.namespace) } catch { throw RBDError(error, child.id) }
+        do { there = try await images.images(in: child.pool, child.namespace) } catch {
+            throw RBDError(error, child.id)
+        }
         return (there.pool.name, try await there.name(of: child.id))
     }
 
@@ -211,7 +216,7 @@ struct ImageClones: Sendable {
         do { there = try await images.images(in: parent.pool, parent.namespace) } catch {
             // The parent was removed with its pool.
             if error.errno == Errno.noEntry { return }
-            throw RBDError(error, images.shown(name))
+            throw RBDError(error, images.displayName(name))
         }
         let child = ImageChild(pool: images.pool.id, namespace: images.pool.namespace, id: id, snap: parent.snap)
         _ = try await there.performGuarded(

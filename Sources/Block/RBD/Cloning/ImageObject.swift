@@ -47,13 +47,13 @@ package struct ImageObject: Sendable {
                     + (snapshot.parent.map { [KeyValue(ImageNaming.parent, $0.encoded)] } ?? [])),
         ]
         guard try await images.performGuarded(steps, on: ImageNaming.header(id), name) else {
-            throw RBDError(errno: Errno.tryAgain, "image '\(images.shown(name))' has changed meanwhile")
+            throw RBDError(errno: Errno.tryAgain, "image '\(images.displayName(name))' has changed meanwhile")
         }
     }
 
     /// True if the snapshot lacks the object, and only the snapshot or only the image shows data of the parent there.
     private func differs(at snapshot: ImageSnapshot) async throws(RBDError) -> Bool {
-        let (then, now) = (shown(of: snapshot.parent), shown(of: header.parent))
+        let (then, now) = (overlap(of: snapshot.parent), overlap(of: header.parent))
         guard then != now else { return false }
         let isThere = try await images.usingDataPool(header, name).performGuarded(
             [.assertExists], on: object, name, in: SnapshotScope(snap: snapshot.id))
@@ -67,7 +67,9 @@ package struct ImageObject: Sendable {
     /// shows through. librbd ignores an error from an ancestor, so the image itself must refuse.
     package func imageShowsBlocks() async throws(RBDError) -> Bool {
         guard header.hasWholeObjects else { return true }
-        for parent in Set(([header.parent] + header.snapshots.map(\.parent)).compactMap { $0?.cut(to: ByteCount(0)) }) {
+        for parent in Set(
+            ([header.parent] + header.snapshots.map(\.parent)).compactMap { $0?.truncated(to: ByteCount(0)) })
+        {
             do throws(RBDError) {
                 if try await images.ancestors(from: parent, name).contains(where: { !$0.header.hasWholeObjects }) {
                     return true
@@ -89,20 +91,20 @@ package struct ImageObject: Sendable {
     package func hasGap() async throws(RBDError) -> Bool {
         guard let versions = try await versions() else { return false }
         let kept = Set(versions.clones.lazy.flatMap(\.snaps))
-        let lacking = header.snapshots.filter { snapshot in
+        let missing = header.snapshots.filter { snapshot in
             !snapshot.isBeingRemoved && !kept.contains(snapshot.id)
                 && (versions.headSize == nil || snapshot.id <= versions.sequence)
         }
-        let parents = lacking.map(\.parent) + (versions.headSize == nil ? [header.parent] : [])
-        guard let widest = parents.max(by: { shown(of: $0) < shown(of: $1) }) else { return false }
-        return try await hasData(widest, in: 0..<shown(of: widest))
+        let parents = missing.map(\.parent) + (versions.headSize == nil ? [header.parent] : [])
+        guard let widest = parents.max(by: { overlap(of: $0) < overlap(of: $1) }) else { return false }
+        return try await hasData(widest, in: 0..<overlap(of: widest))
     }
 
     private func versions() async throws(RBDError) -> ObjectSnapshots? {
         let pool = try await images.usingDataPool(header, name).pool
         let output: Bytes
         do { output = try await pool.perform([.listSnaps], on: object).first ?? .empty } catch {
-            guard error.isAnswer, error.errno == Errno.noEntry else { throw RBDError(error, images.shown(name)) }
+            guard error.isAnswer, error.errno == Errno.noEntry else { throw RBDError(error, images.displayName(name)) }
             return nil
         }
         var reader = ByteReader(output)
@@ -114,7 +116,7 @@ package struct ImageObject: Sendable {
     // MARK: The parent
 
     /// How many bytes of the object lie within the overlap.
-    private func shown(of parent: ImageParent?) -> UInt64 {
+    private func overlap(of parent: ImageParent?) -> UInt64 {
         header.layout.bytes(of: number, before: parent?.overlap.rawValue ?? 0)
     }
 
@@ -127,6 +129,6 @@ package struct ImageObject: Sendable {
                 if try await reader.read(range).contains(where: { !$0.data.isAllZero }) { return true }
             }
             return false
-        } catch { throw RBDError(error, images.shown(name)) }
+        } catch { throw RBDError(error, images.displayName(name)) }
     }
 }

@@ -20,7 +20,8 @@ extension Images {
         _ snapshotName: Name, of name: Name, to child: Name, in target: Images, options: ImageOptions?,
         prepare: (String) async throws(RBDError) -> Void
     ) async throws(RBDError) -> ImageInfo {
-        try await ImageClones(self).clone(snapshotName, of: name, to: child, in: target, options: options, prepare: prepare)
+        try await ImageClones(self).clone(
+            snapshotName, of: name, to: child, in: target, options: options, prepare: prepare)
     }
 
     /// The clones of a snapshot of an image, or of all.

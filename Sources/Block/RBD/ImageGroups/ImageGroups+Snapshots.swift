@@ -86,7 +86,8 @@ extension ImageGroups {
     private func find(_ snapshot: Name, _ id: String, _ name: Name) async throws(RBDError) -> GroupSnapshot {
         guard let found = try await snapshots(ofID: id).first(where: { $0.name == snapshot }) else {
             throw RBDError(
-                errno: Errno.noEntry, "group snapshot '\(shown(name))@\(ImageSpec.shown(snapshot))' does not exist")
+                errno: Errno.noEntry,
+                "group snapshot '\(displayName(name))@\(ImageSpec.shown(snapshot))' does not exist")
         }
         return found
     }
@@ -94,7 +95,7 @@ extension ImageGroups {
     private func alreadyExists(_ snapshot: Name, _ name: Name) -> RBDError {
         RBDError(
             errno: Errno.exists,
-            "group snapshot '\(shown(name))@\(ImageSpec.shown(snapshot))' already exists: choose another name")
+            "group snapshot '\(displayName(name))@\(ImageSpec.shown(snapshot))' already exists: choose another name")
     }
 
     // MARK: Making
@@ -102,7 +103,7 @@ extension ImageGroups {
     /// Makes a snapshot of every image of a group, all at the same moment. It contains the writes that were answered
     /// before the call. If it does not contain a write, it contains no write that was started after that one, on whichever image.
     ///
-    /// The header of each image gets its snapshot together with a hold (`Image.follow`). Clients that have the image
+    /// The header of each image gets its snapshot together with a hold (`ImageHold`). Clients that have the image
     /// open use the new snapshot for the changes that they start from then on, and delay these. When no earlier request
     /// is in progress any more in any of the images, the holds are removed. They end automatically after
     /// `ImageLimits.holdMilliseconds`. If a snapshot takes nearly as long, it is not made.
@@ -110,8 +111,8 @@ extension ImageGroups {
         try await createSnapshot(snapshotName, of: name, for: nil)
     }
 
-    /// Creates a group snapshot, for the scheduled run at `moment` if that is given.
-    func createSnapshot(_ snapshotName: Name, of name: Name, for moment: UInt64?) async throws(RBDError) {
+    /// Creates a group snapshot, for the scheduled run at `scheduledTime` if that is given.
+    func createSnapshot(_ snapshotName: Name, of name: Name, for scheduledTime: UInt64?) async throws(RBDError) {
         try ImageSpec.checkSnapshotName(snapshotName)
         let id = try await id(of: name)
         if let old = try await snapshots(ofID: id).first(where: { $0.name == snapshotName }) {
@@ -135,7 +136,8 @@ extension ImageGroups {
             .create(exclusive: false), .compareOmap(key: nameKey(snapshotName), expected: nil),
             .setOmap(
                 entries: [KeyValue(nameKey(snapshotName), Bytes(snapshot.id)), begun]
-                    + (moment.map { [KeyValue(ImageNaming.scheduledKey(snapshot.id), ImageNaming.number($0))] } ?? [])),
+                    + (scheduledTime.map { [KeyValue(ImageNaming.scheduledKey(snapshot.id), ImageNaming.number($0))] }
+                        ?? [])),
         ]
         guard try await images.performGuarded(steps, on: Self.header(id), name) else {
             throw alreadyExists(snapshotName, name)
@@ -149,7 +151,8 @@ extension ImageGroups {
                 .setOmap(entries: [KeyValue(begun.key, snapshot.encoded)]),
             ]
             guard try await images.performGuarded(end, on: Self.header(id), name) else {
-                throw RBDError(errno: Errno.busy, "group '\(shown(name))' is being changed by someone else: try again")
+                throw RBDError(
+                    errno: Errno.busy, "group '\(displayName(name))' is being changed by someone else: try again")
             }
         } catch {
             // Clean up even if another command is removing the group snapshot, because more images may have been
@@ -159,7 +162,7 @@ extension ImageGroups {
         }
     }
 
-    /// The images with these ids, with their present names.
+    /// The images with these ids, with their current names.
     private func infos(_ ids: [String]) async throws(RBDError) -> [ImageInfo] {
         var infos: [ImageInfo] = []
         for id in ids {
@@ -248,13 +251,13 @@ extension ImageGroups {
         guard snapshot.isComplete else {
             throw RBDError(
                 errno: Errno.invalid,
-                "group snapshot '\(shown(name))@\(ImageSpec.shown(snapshotName))' is not complete: remove it")
+                "group snapshot '\(displayName(name))@\(ImageSpec.shown(snapshotName))' is not complete: remove it")
         }
         let members = try await self.members(ofID: id).filter(\.isAttached).map(\.id)
         guard Set(members) == Set(snapshot.images) else {
             throw RBDError(
                 errno: Errno.invalid,
-                "group '\(shown(name))' has other images than its snapshot '\(ImageSpec.shown(snapshotName))': "
+                "group '\(displayName(name))' has other images than its snapshot '\(ImageSpec.shown(snapshotName))': "
                     + "add or remove the images that differ, or roll images back one by one")
         }
         let infos = try await infos(snapshot.images)
@@ -262,8 +265,8 @@ extension ImageGroups {
         for info in infos {
             // The snapshot may have been removed from this image only.
             _ = try images.find(own, info)
-            try await images.settleClients(of: info)
-            try await images.refuseWatchers(info.id, info.name)
+            try await images.refreshClients(of: info)
+            try await images.requireNoWatchers(info.id, info.name)
         }
         for (index, info) in infos.enumerated() {
             try await images.rollBack(info.name, to: own)

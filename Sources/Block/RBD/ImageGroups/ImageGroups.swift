@@ -31,13 +31,13 @@ public struct ImageGroups: Sendable {
     /// The id of a group. Throws ENOENT when there is none of this name.
     package func id(of name: Name) async throws(RBDError) -> String {
         let key = ImageNaming.nameKey(name)
-        let found = try await images.entries(of: Self.directory, prefix: key, "group '\(shown(name))'") {
+        let found = try await images.entries(of: Self.directory, prefix: key, "group '\(displayName(name))'") {
             entry throws(WireError) -> (Bytes, String) in
             var value = ByteReader(entry.value)
             return (entry.key, try value.readString(atMost: 64))
         }
         guard let id = found.first(where: { $0.0 == key })?.1 else {
-            throw RBDError(errno: Errno.noEntry, "group '\(shown(name))' does not exist")
+            throw RBDError(errno: Errno.noEntry, "group '\(displayName(name))' does not exist")
         }
         return id
     }
@@ -87,7 +87,7 @@ public struct ImageGroups: Sendable {
     }
 
     private func alreadyExists(_ name: Name) -> RBDError {
-        RBDError(errno: Errno.exists, "group '\(shown(name))' already exists: choose another name")
+        RBDError(errno: Errno.exists, "group '\(displayName(name))' already exists: choose another name")
     }
 
     static func check(_ name: Name) throws(RBDError) {
@@ -98,7 +98,7 @@ public struct ImageGroups: Sendable {
         }
     }
 
-    func shown(_ name: Name) -> String { images.shown(name) }
+    func displayName(_ name: Name) -> String { images.displayName(name) }
 
     // MARK: Images
 
@@ -151,7 +151,8 @@ public struct ImageGroups: Sendable {
             [.create(exclusive: false), .setOmap(entries: [KeyValue(memberKey(info.id), Bytes([state]))])]
         }
         guard try await !members(ofID: group).contains(Member(id: info.id, isAttached: true)) else {
-            throw RBDError(errno: Errno.exists, "image '\(shown(image))' is in group '\(shown(name))' already")
+            throw RBDError(
+                errno: Errno.exists, "image '\(displayName(image))' is in group '\(displayName(name))' already")
         }
         try await images.perform(enter(1), on: Self.header(group), name)
         for expected in [nil, membership(group)] as [Bytes?] {
@@ -172,14 +173,14 @@ public struct ImageGroups: Sendable {
         }
         try await images.perform([.removeOmap(keys: [memberKey(info.id)])], on: Self.header(group), name)
         throw RBDError(
-            errno: Errno.exists, "image '\(shown(image))' is in another group: remove it from that group first")
+            errno: Errno.exists, "image '\(displayName(image))' is in another group: remove it from that group first")
     }
 
     /// Removes an image from a group. The group's snapshots of it stay. Throws ENOENT when it is not in the group.
     public func remove(_ image: Name, from name: Name) async throws(RBDError) {
         let (group, info) = (try await id(of: name), try await images.info(image))
         guard let member = try await members(ofID: group).first(where: { $0.id == info.id }) else {
-            throw RBDError(errno: Errno.noEntry, "image '\(shown(image))' is not in group '\(shown(name))'")
+            throw RBDError(errno: Errno.noEntry, "image '\(displayName(image))' is not in group '\(displayName(name))'")
         }
         try await release(member, from: group)
     }
@@ -215,7 +216,8 @@ public struct ImageGroups: Sendable {
         entry: KeyValue, group: String, pool: Int64
     )? {
         let header = ImageNaming.header(info.id)
-        let found = try await images.entries(of: header, prefix: ImageNaming.group, "image '\(shown(info.name))'") {
+        let found = try await images.entries(of: header, prefix: ImageNaming.group, "image '\(displayName(info.name))'")
+        {
             entry throws(WireError) -> (entry: KeyValue, group: String, pool: Int64) in
             var reader = ByteReader(entry.value)
             let (group, pool) = try reader.versioned("group of an image", supported: 1) { r, _ throws(WireError) in

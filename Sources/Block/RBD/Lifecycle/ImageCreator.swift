@@ -38,16 +38,16 @@ struct ImageCreator: Sendable {
         try await create(name, size: size, options: options, parent: nil) { id throws(RBDError) in
             do throws(RBDError) { try await write(images.acting(as: .creator(id: id))) } catch {
                 // In a separate task, because this one may have been cancelled.
-                await Task { try? await ImageRemover(images).removeUnfinished(id, name) }.value
+                await Task { try? await ImageRemover(images).removeIncomplete(id, name) }.value
                 throw error
             }
         }
     }
 
-    /// Creates an image or a clone. `enter` adds a clone to its parent, between steps 3 and 4.
+    /// Creates an image or a clone. `prepare` adds a clone to its parent, between steps 3 and 4.
     func create(
         _ name: Name, size: ByteCount, options: ImageOptions, parent: ImageParent?,
-        enter: (String) async throws(RBDError) -> Void
+        prepare: (String) async throws(RBDError) -> Void
     ) async throws(RBDError) -> ImageInfo {
         try ImageSpec.checkName(name)
         try SizeText.checkImageSize(size)
@@ -69,30 +69,32 @@ struct ImageCreator: Sendable {
         header.features |= features
         try await images.perform(
             [.create(exclusive: true), .setOmap(entries: header.entries)], on: ImageNaming.header(id), name)
-        try await enter(id)
+        try await prepare(id)
         try await finishCreation(id, name)
         return ImageInfo(name: name, id: id, header: header)
     }
 
-    /// Step 4.
+    /// Step 4: makes the image visible.
     func finishCreation(_ id: String, _ name: Name) async throws(RBDError) {
-        let isOurs = try await images.performGuarded(
+        let isOwn = try await images.performGuarded(
             [
                 .compareOmap(key: ImageNaming.claimedID, expected: Bytes(id)),
                 .compareOmap(key: ImageNaming.creating, expected: Bytes("1")),
                 .removeOmap(keys: [ImageNaming.creating]),
             ], on: ImageNaming.idObject(name), name)
-        guard isOurs else {
+        guard isOwn else {
             // A command that has resumed this creation may have finished it. The image may even have another name by now.
-            let isFinished = try await images.note(Images.filledNote, ofID: id, name) != nil
+            let isFinished = try await images.annotation(Images.completedAnnotation, ofID: id, name) != nil
             if !isFinished { try await discard(id, name) }
-            throw .exists(images.shown(name))
+            throw .exists(images.displayName(name))
         }
     }
 
     /// The pool for the data of a new image, if that is not its own pool. Throws ENOENT when there is no such pool.
     private func dataPool(_ options: ImageOptions) async throws(RBDError) -> PoolID? {
-        guard let name = options.dataPool else { return options.knownDataPool == images.pool.id ? nil : options.knownDataPool }
+        guard let name = options.dataPool else {
+            return options.knownDataPool == images.pool.id ? nil : options.knownDataPool
+        }
         do {
             let id = try await images.pool.number(ofPool: name)
             return id == images.pool.id ? nil : id
@@ -109,20 +111,21 @@ struct ImageCreator: Sendable {
             guard let claim = try await images.claim(name) else {
                 let steps: [ObjectOperation] = [.create(exclusive: true), content, .setOmap(entries: entries)]
                 let object = ImageNaming.idObject(name)
-                if try await images.performGuarded(steps, on: object, name, failing: Errno.exists, needsCapacity: true) {
+                if try await images.performGuarded(steps, on: object, name, failing: Errno.exists, needsCapacity: true)
+                {
                     return nil
                 }
-                try await images.clearMovedName(name)
+                try await images.clearStaleName(name)
                 continue
             }
             if !claim.isCreating, let header = try await images.header(of: claim.id, name) {
-                guard header.isBeingRemoved else { throw .exists(images.shown(name)) }
+                guard header.isBeingRemoved else { throw .exists(images.displayName(name)) }
                 throw RBDError(
                     errno: Errno.exists,
-                    "image '\(images.shown(name))' is being removed: repeat the removal if it was interrupted")
+                    "image '\(images.displayName(name))' is being removed: repeat the removal if it was interrupted")
             }
             // Another client may still be filling the image, which takes a while.
-            if claim.isCreating { try await images.refuseWatchers(claim.id, name) }
+            if claim.isCreating { try await images.requireNoWatchers(claim.id, name) }
             // An interrupted creation or removal has left this entry. The guards check that it is unchanged since it
             // was read.
             let steps: [ObjectOperation] = [
@@ -134,7 +137,7 @@ struct ImageCreator: Sendable {
                 return claim.id
             }
         }
-        throw .contended(images.shown(name))
+        throw .contended(images.displayName(name))
     }
 
     /// Step 2. An existing entry for this name belongs to an image that does not exist, or to a creator that we have replaced.

@@ -25,17 +25,17 @@ struct ImageNames: Sendable {
     func rename(_ name: Name, to other: Name) async throws(RBDError) {
         try ImageSpec.checkName(name)
         try ImageSpec.checkName(other)
-        guard name != other else { throw .exists(images.shown(other)) }
+        guard name != other else { throw .exists(images.displayName(other)) }
         guard try await images.claim(name) != nil else {
             if try await completeRename(name, to: other) { return }
-            throw .notFound(images.shown(name))
+            throw .notFound(images.displayName(name))
         }
         let info = try await images.info(name)
         let lease = try await images.takeLease(on: info)
         do throws(RBDError) {
             let now = try await images.info(name)
-            guard now.id == info.id else { throw .contended(images.shown(name)) }
-            try await refuseTrashed(info, lease)
+            guard now.id == info.id else { throw .contended(images.displayName(name)) }
+            try await requireNoTrashMark(info, lease)
             // Ceph's clients do not find an image by a marked name, so the mark waits until the new name is free.
             try await takeName(other, for: info.id)
             try await markName(name, of: info.id)
@@ -43,24 +43,26 @@ struct ImageNames: Sendable {
             if let reserved {
                 let steps = [lease.guardStep, .setOmap(entries: [reserved])]
                 guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), name) else {
-                    throw .contended(images.shown(name))
+                    throw .contended(images.displayName(name))
                 }
             }
-            try await images.keep(lease, name)
+            try await images.renewIfDue(lease, name)
             try await renameInDirectory(other, of: info.id, instead: name)
             try await unmarkName(other, of: info.id)
             if reserved == nil { try await images.removeName(name, of: info.id) }
             let former = FormerName(pool: images.pool.id, namespace: images.pool.namespace, name: other)
-            try await images.end(lease, name, after: [.removeOmap(keys: [former.key])])
+            try await images.release(lease, name, after: [.removeOmap(keys: [former.key])])
         } catch {
-            try? await images.end(lease, name)
+            try? await images.release(lease, name)
             throw error
         }
     }
 
     /// True if the image that had this name has already been renamed to `other`.
     private func completeRename(_ name: Name, to other: Name) async throws(RBDError) -> Bool {
-        guard let left = try await images.storedClaim(name), let found = try await images.claim(other), left.id == found.id else {
+        guard let left = try await images.storedClaim(name), let found = try await images.claim(other),
+            left.id == found.id
+        else {
             return false
         }
         try await unmarkName(other, of: left.id)
@@ -68,10 +70,10 @@ struct ImageNames: Sendable {
         return true
     }
 
-    private func refuseTrashed(_ info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
+    private func requireNoTrashMark(_ info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
         let steps: [ObjectOperation] = [lease.guardStep, .compareOmap(key: ImageNaming.trashed, expected: nil)]
         guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name) else {
-            throw .contended(images.shown(info.name))
+            throw .contended(images.displayName(info.name))
         }
     }
 
@@ -82,10 +84,10 @@ struct ImageNames: Sendable {
         let steps: [ObjectOperation] = [
             .compareOmap(key: ImageNaming.claimedID, expected: Bytes(id)),
             .compareOmap(key: ImageNaming.creating, expected: nil),
-            .setOmap(entries: [KeyValue(ImageNaming.moving, Bytes("1"))]),
+            .setOmap(entries: [KeyValue(ImageNaming.renaming, Bytes("1"))]),
         ]
         guard try await images.performGuarded(steps, on: ImageNaming.idObject(name), name) else {
-            throw .contended(images.shown(name))
+            throw .contended(images.displayName(name))
         }
     }
 
@@ -94,15 +96,19 @@ struct ImageNames: Sendable {
         let steps: [ObjectOperation] = [
             .create(exclusive: true), .writeFull(data: ImageNaming.string(id)),
             .setOmap(entries: [
-                KeyValue(ImageNaming.claimedID, Bytes(id)), KeyValue(ImageNaming.moving, Bytes("1")),
+                KeyValue(ImageNaming.claimedID, Bytes(id)), KeyValue(ImageNaming.renaming, Bytes("1")),
             ]),
         ]
         for _ in 0..<ImageLimits.attempts {
-            if try await images.performGuarded(steps, on: ImageNaming.idObject(name), name, failing: Errno.exists) { return }
+            if try await images.performGuarded(steps, on: ImageNaming.idObject(name), name, failing: Errno.exists) {
+                return
+            }
             guard let claim = try await images.storedClaim(name) else { continue }
             // An interrupted run of the same command has left this entry.
             if claim.id == id { return }
-            guard claim.isMoving, try await images.name(of: claim.id) != name else { throw .exists(images.shown(name)) }
+            guard claim.isRenaming, try await images.name(of: claim.id) != name else {
+                throw .exists(images.displayName(name))
+            }
             // The image gets back the name that it had before it was moved.
             if let former = try await images.image(formerlyCalled: name), former.info.id == id,
                 former.images.poolID == images.poolID
@@ -110,9 +116,9 @@ struct ImageNames: Sendable {
                 try await images.removeName(name, of: claim.id)
                 continue
             }
-            try await images.clearMovedName(name)
+            try await images.clearStaleName(name)
         }
-        throw .contended(images.shown(name))
+        throw .contended(images.displayName(name))
     }
 
     /// Renames the image in the directory from `old`, which is nil if it had no name there. The new name is valid from
@@ -128,22 +134,23 @@ struct ImageNames: Sendable {
                 KeyValue(ImageNaming.nameKey(name), ImageNaming.string(id)),
                 KeyValue(ImageNaming.idKey(id), ImageNaming.string(name)),
             ]))
-        guard try await changeDirectory(steps, name) else { throw .contended(images.shown(name)) }
+        guard try await changeDirectory(steps, name) else { throw .contended(images.displayName(name)) }
     }
 
     /// Removes the mark from a name that the image has now.
     func unmarkName(_ name: Name, of id: String) async throws(RBDError) {
         _ = try await images.performGuarded(
-            [.compareOmap(key: ImageNaming.claimedID, expected: Bytes(id)), .removeOmap(keys: [ImageNaming.moving])],
+            [.compareOmap(key: ImageNaming.claimedID, expected: Bytes(id)), .removeOmap(keys: [ImageNaming.renaming])],
             on: ImageNaming.idObject(name), name)
     }
 
     /// Throws when the image was renamed after it was looked up by this name, and then removes `mark` from its header.
     /// With the mark, it cannot be renamed.
-    func refuseRenamed(_ id: String, _ name: Name, _ mark: Bytes) async throws(RBDError) {
+    func requireSameName(_ id: String, _ name: Name, _ mark: Bytes) async throws(RBDError) {
         guard let found = try await images.name(of: id), found != name else { return }
-        _ = try await images.performGuarded([.assertExists, .removeOmap(keys: [mark])], on: ImageNaming.header(id), name)
-        throw .contended(images.shown(name))
+        _ = try await images.performGuarded(
+            [.assertExists, .removeOmap(keys: [mark])], on: ImageNaming.header(id), name)
+        throw .contended(images.displayName(name))
     }
 
     /// Removes the name's entry only while it belongs to this id, because a new image may have the name already. True when it did.
@@ -175,9 +182,10 @@ struct ImageNames: Sendable {
             return try value.readString(atMost: 64)
         } catch let error as RADOSError {
             if error.errno == Errno.noEntry, error.isAnswer { return nil }
-            throw RBDError(error, images.shown(name))
+            throw RBDError(error, images.displayName(name))
         } catch {
-            throw RBDError(errno: Errno.inputOutput, "the directory of pool '\(images.pool.name)' cannot be read: \(error)")
+            throw RBDError(
+                errno: Errno.inputOutput, "the directory of pool '\(images.pool.name)' cannot be read: \(error)")
         }
     }
 
@@ -193,7 +201,8 @@ struct ImageNames: Sendable {
         }
         guard closed.isEmpty else {
             throw RBDError(
-                errno: Errno.noEntry, "image '\(images.shown(name))': its namespace was removed, or is being removed")
+                errno: Errno.noEntry,
+                "image '\(images.displayName(name))': its namespace was removed, or is being removed")
         }
         return false
     }

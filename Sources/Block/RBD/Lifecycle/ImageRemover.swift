@@ -28,7 +28,7 @@ struct ImageRemover: Sendable {
         let listed = try await ImageNames(images).listedID(name)
         guard let claim = try await images.claim(name) else {
             if let listed, try await ImageNames(images).removeFromDirectory(name, listed) { return }
-            throw .notFound(images.shown(name))
+            throw .notFound(images.displayName(name))
         }
         try await removeContent(of: claim, name, progress)
         try await removeNames(of: claim, name)
@@ -45,13 +45,13 @@ struct ImageRemover: Sendable {
                 claim.isCreating ? .removeIncomplete : header.isBeingRemoved ? .resumeRemoval : .remove
             try await images.require(operation, on: images.leavingRemovedGroup(info))
             // The snapshots of an incomplete image were never visible.
-            if !claim.isCreating { try await refuseSnapshots(of: info, exceptScheduled: true) }
-            if !claim.isCreating { try await images.settleClients(of: info) }
+            if !claim.isCreating { try await requireNoSnapshots(of: info, exceptScheduled: true) }
+            if !claim.isCreating { try await images.refreshClients(of: info) }
             try await markAsRemoving(claim.id, name, ImageNaming.number(header.snapshotSequence))
             do throws(RBDError) {
                 // A snapshot may have been cloned or protected before the mark.
                 if !claim.isCreating, !header.snapshots.isEmpty {
-                    try await refuseSnapshots(of: info, exceptScheduled: true)
+                    try await requireNoSnapshots(of: info, exceptScheduled: true)
                 }
                 if !header.isBeingRemoved { try await confirm() }
             } catch {
@@ -61,7 +61,7 @@ struct ImageRemover: Sendable {
                 }
                 throw error
             }
-            if !claim.isCreating { try await ImageNames(images).refuseRenamed(claim.id, name, ImageNaming.removing) }
+            if !claim.isCreating { try await ImageNames(images).requireSameName(claim.id, name, ImageNaming.removing) }
             if claim.isCreating {
                 try await images.releaseSnapshotIDs(header.snapshots, of: header, name)
             } else if !header.snapshots.isEmpty {
@@ -73,7 +73,7 @@ struct ImageRemover: Sendable {
         }
     }
 
-    /// Step 4.
+    /// Step 4: removes the directory entries and `rbd_id.NAME`.
     private func removeNames(of claim: Images.Claim, _ name: Name) async throws(RBDError) {
         _ = try await ImageNames(images).removeFromDirectory(name, claim.id)
         _ = try await images.performGuarded(
@@ -81,7 +81,7 @@ struct ImageRemover: Sendable {
             on: ImageNaming.idObject(name), name)
     }
 
-    /// Step 1.
+    /// Step 1: marks the header, unless a client watches it.
     private func markAsRemoving(_ id: String, _ name: Name, _ sequence: Bytes) async throws(RBDError) {
         let steps: [ObjectOperation] = [
             .tryWhenFull, .assertExists, .assertUnwatched, .compareOmap(key: ImageNaming.group, expected: nil),
@@ -96,37 +96,38 @@ struct ImageRemover: Sendable {
                 // Another removal is further ahead.
                 if error.isAnswer, error.errno == Errno.noEntry { return }
                 // The image was snapshotted in the meantime.
-                if error.isAnswer, error.errno == Errno.canceled { throw .contended(images.shown(name)) }
-                guard error.isAnswer, error.errno == Errno.busy else { throw RBDError(error, images.shown(name)) }
+                if error.isAnswer, error.errno == Errno.canceled { throw .contended(images.displayName(name)) }
+                guard error.isAnswer, error.errno == Errno.busy else { throw RBDError(error, images.displayName(name)) }
             }
             // The watcher may have gone in the meantime.
-            try await images.refuseWatchers(id, name)
+            try await images.requireNoWatchers(id, name)
         }
-        throw .contended(images.shown(name))
+        throw .contended(images.displayName(name))
     }
 
     /// Throws ENOTEMPTY while an image has snapshots, and names the clones that need them. With `exceptScheduled`,
     /// the snapshots of schedules and services are allowed unless they have clones or protection.
-    func refuseSnapshots(of info: ImageInfo, exceptScheduled: Bool = false) async throws(RBDError) {
+    func requireNoSnapshots(of info: ImageInfo, exceptScheduled: Bool = false) async throws(RBDError) {
         guard !info.header.snapshots.isEmpty else { return }
         try await ImageSnapshots(images).removeUnusedHiddenSnapshots(info.id, info.name)
         try await ImageSnapshots(images).removeStaleCopySnapshots(of: info)
         guard let header = try await images.header(of: info.id, info.name) else { return }
         var left = header.snapshots
         if exceptScheduled {
-            let scheduled = try await ScheduledSnapshots(images).scheduledSnapshots(of: ImageInfo(name: info.name, id: info.id, header: header))
+            let scheduled = try await ScheduledSnapshots(images).scheduledSnapshots(
+                of: ImageInfo(name: info.name, id: info.id, header: header))
             let cloned = Set(try await ImageClones(images).clones(of: info.id, info.name, at: nil).children.map(\.snap))
             let free = Set(scheduled.map(\.snapshot).filter { !$0.isProtected }.map(\.id)).subtracting(cloned)
             left.removeAll { free.contains($0.id) || $0.service != nil && !cloned.contains($0.id) }
         }
         guard !left.isEmpty else { return }
         // A client that is copying the image will finish soon, so report the image as busy.
-        if left.contains(where: \.isOfCopy) { try await images.refuseWatchers(info.id, info.name) }
+        if left.contains(where: \.isOfCopy) { try await images.requireNoWatchers(info.id, info.name) }
         let children = try await images.children(of: info)
         guard children.isEmpty else {
             throw RBDError(
                 errno: Errno.notEmpty,
-                "image '\(images.shown(info.name))' has snapshots with clones: remove or flatten \(await ImageClones(images).describeClones(children)) first"
+                "image '\(images.displayName(info.name))' has snapshots with clones: remove or flatten \(await ImageClones(images).describeClones(children)) first"
             )
         }
         let advice =
@@ -135,11 +136,11 @@ struct ImageRemover: Sendable {
             : "'snap purge'"
         throw RBDError(
             errno: Errno.notEmpty,
-            "image '\(images.shown(info.name))' has \(left.count) snapshots: remove them first with \(advice)")
+            "image '\(images.displayName(info.name))' has \(left.count) snapshots: remove them first with \(advice)")
     }
 
     /// Removes an image that was never complete, and its name if that still refers to it.
-    func removeUnfinished(_ id: String, _ name: Name) async throws(RBDError) {
+    func removeIncomplete(_ id: String, _ name: Name) async throws(RBDError) {
         try await removeIncompleteContent(of: id, name)
         _ = try await ImageNames(images).removeFromDirectory(name, id)
         _ = try await images.performGuarded(
@@ -158,7 +159,9 @@ struct ImageRemover: Sendable {
     /// Removes the header of an image that cannot be opened any more. Before that, it is removed from its parents'
     /// lists of children.
     func removeHeader(_ id: String, _ name: Name) async throws(RBDError) {
-        for parent in try await images.header(of: id, name)?.parents ?? [] { try await ImageClones(images).detachFromParent(parent, id, name) }
+        for parent in try await images.header(of: id, name)?.parents ?? [] {
+            try await ImageClones(images).detachFromParent(parent, id, name)
+        }
         try await images.removeObject(ImageNaming.header(id), name)
     }
 }

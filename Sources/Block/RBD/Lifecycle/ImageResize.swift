@@ -12,13 +12,15 @@ struct ImageResize: Sendable {
     private let progress: Progress?
 
     init(of name: Name, in images: Images, to size: ByteCount, allowShrink: Bool, progress: Progress?) {
-        (self.images, self.name, self.size, self.allowShrink, self.progress) = (images, name, size, allowShrink, progress)
+        (self.images, self.name, self.size, self.allowShrink, self.progress) = (
+            images, name, size, allowShrink, progress
+        )
     }
 
     /// Sets an image's size.
     ///
     /// 1. A smaller size is written to the header.
-    /// 2. The command waits for all clients that have the image open (`notifyOpeners`). From here on, no write beyond the
+    /// 2. The command waits for all clients that have the image open (`notifyWriters`). From here on, no write beyond the
     ///    end is started or in progress. If a client is alive and does not answer, the command fails (ETIMEDOUT, with
     ///    its name), and the image gets back its old size. If the image became smaller, clients whose watches have
     ///    expired are blocklisted.
@@ -32,26 +34,26 @@ struct ImageResize: Sendable {
     func run() async throws(RBDError) -> ImageInfo {
         try SizeText.checkImageSize(size)
         let seen = try await images.info(name)
-        try refuseShrink(seen)
+        try requireShrinkAllowed(seen)
         // Shrinking takes as long as there is data to remove, and so does finishing an interrupted shrink.
         let isQuick = size >= seen.header.size && !seen.header.isShrinking
         let lease = try await images.takeLease(on: seen, pausing: isQuick)
         do throws(RBDError) {
             let info = try await run(under: lease)
-            try await images.end(lease, name, after: [.removeOmap(keys: [ImageNaming.shrinking])])
+            try await images.release(lease, name, after: [.removeOmap(keys: [ImageNaming.shrinking])])
             try await images.requireWithVote(.write, on: info)
             progress?(1, 1)
             return info
         } catch {
-            try? await images.end(lease, name)
+            try? await images.release(lease, name)
             throw error
         }
     }
 
-    private func refuseShrink(_ info: ImageInfo) throws(RBDError) {
+    private func requireShrinkAllowed(_ info: ImageInfo) throws(RBDError) {
         guard size < info.header.size, !allowShrink else { return }
         throw .invalid(
-            "image '\(images.shown(info.name))' has \(info.header.size) bytes, \(size) would cut data off: give --allow-shrink "
+            "image '\(images.displayName(info.name))' has \(info.header.size) bytes, \(size) would cut data off: give --allow-shrink "
                 + "if you mean it")
     }
 
@@ -59,17 +61,19 @@ struct ImageResize: Sendable {
         // The size may have changed before the command had the lease.
         var info = try await images.info(name)
         let (old, parent) = (info.header.size, info.header.parent)
-        guard info.id == lease.id else { throw .contended(images.shown(name)) }
-        try refuseShrink(info)
+        guard info.id == lease.id else { throw .contended(images.displayName(name)) }
+        try requireShrinkAllowed(info)
         if size < old {
             try await CloneFlattener(images).copyUpBeforeShrinking(to: size, of: info, lease)
             try await setSize(size, isShrinking: true, &info, lease)
         }
         do throws(RBDError) {
-            let silent = try await images.notifyOpeners(
-                of: info, for: lease, nil, undone: "image '\(images.shown(name))' was not resized")
+            let silent = try await images.notifyWriters(
+                of: info, for: lease, nil, undone: "image '\(images.displayName(name))' was not resized")
             // Growing needs no blocklisting, unless an earlier shrink died before it reached this step.
-            if size <= old || info.header.isShrinking { try await images.interrupt(silent, of: info, for: lease) }
+            if size <= old || info.header.isShrinking {
+                try await images.blocklistAllowingReopen(silent, of: info, for: lease)
+            }
         } catch {
             if size < old {
                 info.header.parent = parent
@@ -81,9 +85,11 @@ struct ImageResize: Sendable {
         try await trim(info, lease)
         if size > old {
             try await setSize(size, isShrinking: false, &info, lease)
-            _ = try await images.notifyOpeners(
+            _ = try await images.notifyWriters(
                 of: info, for: lease, nil,
-                undone: "image '\(images.shown(name))' has \(size) bytes now, but not all of its clients have seen that")
+                undone:
+                    "image '\(images.displayName(name))' has \(size) bytes now, but not all of its clients have seen that"
+            )
         }
         return info
     }
@@ -102,7 +108,7 @@ struct ImageResize: Sendable {
                     : .removeOmap(keys: [ImageNaming.shrinking]),
             ] + (parent.map { [.setOmap(entries: [KeyValue(ImageNaming.parent, $0.encoded)])] } ?? [])
         guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name) else {
-            throw .contended(images.shown(info.name))
+            throw .contended(images.displayName(info.name))
         }
         info.header.size = size
         info.header.parent = parent
@@ -119,7 +125,7 @@ struct ImageResize: Sendable {
         for number in first..<first + layout.stripeCount {
             let inside = layout.bytes(of: number, before: end)
             guard inside > 0, inside < layout.objectSize else { continue }
-            try await images.keep(lease, info.name)
+            try await images.renewIfDue(lease, info.name)
             try await dataImages.perform(
                 [.tryWhenFull] + (try await CloneFlattener(images).truncationSteps(info, at: inside)),
                 on: ImageNaming.dataObject(prefix: prefix, number: number),

@@ -39,9 +39,9 @@ extension Images {
     /// Creates an image or a clone.
     package func create(
         _ name: Name, size: ByteCount, options: ImageOptions, parent: ImageParent?,
-        enter: (String) async throws(RBDError) -> Void
+        prepare: (String) async throws(RBDError) -> Void
     ) async throws(RBDError) -> ImageInfo {
-        try await ImageCreator(self).create(name, size: size, options: options, parent: parent, enter: enter)
+        try await ImageCreator(self).create(name, size: size, options: options, parent: parent, prepare: prepare)
     }
 
     /// Sets an image's size. Growing adds space that reads as zeros. Shrinking is refused (EINVAL) unless

@@ -40,14 +40,14 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
         "\(cluster).\(pool.rawValue).\(id)" + (snapshot.map { ".\($0.rawValue)" } ?? "")
     }
 
-    /// The present name of the image, whose namespace must be known. Throws ENOENT when it does not exist any more.
+    /// The current name of the image, whose namespace must be known. Throws ENOENT when it does not exist any more.
     public func spec(in namespace: Name, of cluster: Cluster) async throws -> ImageSpec {
         let map = try await cluster.map()
         let gone = RBDError(
             errno: Errno.noEntry, "image \(self) does not exist, or belongs to another namespace or cluster")
         guard map.cluster.description == self.cluster else { throw gone }
         var at = ImagePlace(pool: pool, namespace: namespace, id: id)
-        for _ in 0...ImageLimits.maxMovesFollowed {
+        for _ in 0...ImageLimits.maxMigrationHops {
             guard let pool = map.pools[at.pool]?.name else {
                 // The pool's records of migrated images were deleted with it, so search the other pools.
                 guard let place = try await find(in: map.pools.values.map(\.name), of: cluster) else { throw gone }
@@ -57,7 +57,7 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
             let place = PoolSpec(pool: pool, namespace: at.namespace)
             let images = Images(pool: try await cluster.pool(place))
             if let name = try await images.name(of: at.id) { return try await spec(of: name, in: place, images, gone) }
-            guard let next = try await images.newLocation(afterMoveOf: at.id) else { throw gone }
+            guard let next = try await images.newLocation(afterMigrationOf: at.id) else { throw gone }
             at = next
         }
         throw gone
@@ -70,7 +70,7 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
                 let whole = try await cluster.pool(named: pool)
                 for namespace in try await [""] + Namespaces(pool: whole).list() {
                     let images = Images(pool: try await cluster.pool(named: pool, namespace: namespace))
-                    guard let place = try await images.newLocation(afterMoveOf: id) else { continue }
+                    guard let place = try await images.newLocation(afterMigrationOf: id) else { continue }
                     if try await images.name(of: place.id) != nil { return place }
                 }
             } catch let error as RBDError where error.errno == Errno.notPermitted {

@@ -26,7 +26,7 @@ extension Images {
         _ body: @escaping @Sendable (ClosedRange<UInt32>) async throws(RBDError) -> Void
     ) async throws(RBDError) {
         let parts: [ClosedRange<UInt32>]
-        do { parts = try await pool.parts() } catch { throw RBDError(error, shown(name)) }
+        do { parts = try await pool.parts() } catch { throw RBDError(error, displayName(name)) }
         _ = try await concurrently(
             parts, finished: { progress?(UInt64($0), UInt64(parts.count) + 1) }, body)
     }
@@ -38,7 +38,7 @@ extension Images {
     ) async throws(RBDError) {
         try await forEachListing(prefix: prefix + ".", in: span, name, lease, at: snap) { names throws(RBDError) in
             for object in names {
-                if let lease { try await keep(lease, name) }
+                if let lease { try await renewIfDue(lease, name) }
                 try await body(object)
             }
         }
@@ -53,9 +53,9 @@ extension Images {
         var next: ListingPosition? = ListingPosition(span.lowerBound)
         while let position = next, span.contains(position.reversedHash) {
             let part: ObjectListing
-            if let lease { try await keep(lease, name) }
+            if let lease { try await renewIfDue(lease, name) }
             do { part = try await pool.list(from: position, prefix: Bytes(prefix), at: snap) } catch {
-                throw RBDError(error, shown(name))
+                throw RBDError(error, displayName(name))
             }
             try await body(part.names)
             next = part.next

@@ -11,7 +11,7 @@ extension Images {
     }
 
     package func metadata(of info: ImageInfo, beginningWith prefix: String) async throws(RBDError) -> [Metadata] {
-        try await metadata(in: ImageNaming.header(info.id), prefix, "image '\(shown(info.name))'")
+        try await metadata(in: ImageNaming.header(info.id), prefix, "image '\(displayName(info.name))'")
     }
 
     /// Sets the value of a key.
@@ -29,7 +29,8 @@ extension Images {
     public func removeMetadata(_ key: String, of name: Name) async throws(RBDError) {
         let info = try await info(name)
         guard try await metadata(of: name, beginningWith: key).contains(where: { $0.key == key }) else {
-            throw RBDError(errno: Errno.noEntry, "image '\(shown(name))' has no metadata '\(ImageSpec.shown(key))'")
+            throw RBDError(
+                errno: Errno.noEntry, "image '\(displayName(name))' has no metadata '\(ImageSpec.shown(key))'")
         }
         try await changeHeader(of: info, [.removeOmap(keys: [ImageNaming.metadataKey(key)])])
     }
@@ -70,7 +71,7 @@ extension Images {
             ]
         }
         guard try await performGuarded(guards + steps, on: ImageNaming.header(info.id), info.name) else {
-            throw .contended(shown(info.name))
+            throw .contended(displayName(info.name))
         }
     }
 

@@ -48,8 +48,8 @@ extension Images {
         // This also applies if only a snapshot still shows a parent.
         if !ownOnly, !header.parents.isEmpty { return whole }
         let images = try await usingDataPool(header, info.name)
-        let questions = count * UInt64(snaps.count)
-        guard try await images.isListingWorthwhile(questions, header.objectPrefix + ".", info.name) else {
+        let queries = count * UInt64(snaps.count)
+        guard try await images.isListingWorthwhile(queries, header.objectPrefix + ".", info.name) else {
             return whole
         }
         var numbers: [UInt64] = []
@@ -61,8 +61,8 @@ extension Images {
     package func objectsToDiscard(of info: ImageInfo) async throws(RBDError) -> [UInt64]? {
         guard let header = try await header(of: info.id, info.name) else { return nil }
         let images = try await usingDataPool(header, info.name)
-        let questions = header.objectCount * Self.discardCost
-        guard try await images.isListingWorthwhile(questions, header.objectPrefix + ".", info.name) else { return nil }
+        let queries = header.objectCount * Self.discardCost
+        guard try await images.isListingWorthwhile(queries, header.objectPrefix + ".", info.name) else { return nil }
         return try await images.numbers(of: info, at: .head)
     }
 
@@ -83,19 +83,19 @@ extension Images {
 
     /// Whether listing the pool is less work than this many queries. A first listing shows how much of the pool each
     /// listing covers.
-    func isListingWorthwhile(_ questions: UInt64, _ prefix: String, _ name: Name) async throws(RBDError) -> Bool {
+    func isListingWorthwhile(_ queries: UInt64, _ prefix: String, _ name: Name) async throws(RBDError) -> Bool {
         let first: ObjectListing
         do { first = try await pool.list(from: ListingPosition(0), prefix: Bytes(prefix)) } catch {
-            throw RBDError(error, shown(name))
+            throw RBDError(error, displayName(name))
         }
         guard let next = first.next else { return true }
-        return (1 << 32) / max(1, UInt64(next.reversedHash)) < questions / Self.listingCost
+        return (1 << 32) / max(1, UInt64(next.reversedHash)) < queries / Self.listingCost
     }
 
     /// The numbers of the objects that an image has at a snapshot, or now.
     func numbers(of info: ImageInfo, at snap: SnapID) async throws(RBDError) -> [UInt64] {
         let parts: [ClosedRange<UInt32>]
-        do { parts = try await pool.parts() } catch { throw RBDError(error, shown(info.name)) }
+        do { parts = try await pool.parts() } catch { throw RBDError(error, displayName(info.name)) }
         let (prefix, name) = (info.header.objectPrefix, info.name)
         return try await concurrently(parts) { part async throws(RBDError) -> [UInt64] in
             let bytes = Array(prefix.utf8)

@@ -32,7 +32,7 @@ extension Images {
             } catch {
                 // The object was removed in the meantime.
                 if error.isAnswer, error.errno == Errno.noEntry { return freed }
-                throw RBDError(error, shown(info.name))
+                throw RBDError(error, displayName(info.name))
             }
             for (range, isZero) in data.zeroAndDataRanges(at: extent.lowerBound, of: grain)
             where isZero && range.count >= grain {
@@ -47,7 +47,7 @@ extension Images {
                 } catch {
                     // Something was written there, or the object was removed.
                     guard error.isAnswer, error.errno >= OperationLimits.mismatch || error.errno == Errno.noEntry else {
-                        throw RBDError(error, shown(info.name))
+                        throw RBDError(error, displayName(info.name))
                     }
                 }
             }

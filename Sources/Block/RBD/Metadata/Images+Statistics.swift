@@ -16,10 +16,10 @@ extension Images {
     /// The operations on an image by each client that has it open, since it opened it. Clients that do not reply within
     /// a second, or whose release counts nothing, are omitted. The result is empty if the image does not exist.
     public func statistics(ofID id: String, _ name: Name) async throws(RBDError) -> [Opening: ImageStatistics] {
-        let question = ObjectOperation.notify(
+        let query = ObjectOperation.notify(
             payload: ImageNaming.statisticsWanted, timeoutMilliseconds: UInt32(ImageLimits.statisticsMilliseconds))
         do {
-            let outputs = try await pool.perform([question], on: ImageNaming.header(id))
+            let outputs = try await pool.perform([query], on: ImageNaming.header(id))
             var found: [Opening: ImageStatistics] = [:]
             for answer in try NotifyResult(decoding: outputs.last ?? .empty).answers {
                 guard let statistics = try? ImageStatistics(decoding: answer.payload) else { continue }
@@ -28,10 +28,11 @@ extension Images {
             return found
         } catch let error as RADOSError {
             if error.errno == Errno.noEntry, error.isAnswer { return [:] }
-            throw RBDError(error, shown(name))
+            throw RBDError(error, displayName(name))
         } catch {
             throw RBDError(
-                errno: Errno.inputOutput, "image '\(shown(name))': the answers of its users cannot be read: \(error)")
+                errno: Errno.inputOutput,
+                "image '\(displayName(name))': the answers of its users cannot be read: \(error)")
         }
     }
 

@@ -14,14 +14,14 @@ public struct ImageUsage: Hashable, Sendable {
 }
 
 extension Images {
-    /// The space that an image takes at `moments`, oldest first, where nil is the image itself. Each result counts the
+    /// The space that an image takes at `pointsInTime`, oldest first, where nil is the image itself. Each result counts the
     /// data that was not there at the previous moment. The first counts the data that `since` did not have, or all
     /// data. With a `census` of all images, no image is asked for objects that it does not have.
     public func usage(
-        of info: ImageInfo, at moments: [ImageSnapshot?], since: ImageSnapshot? = nil, census: ObjectCensus? = nil,
+        of info: ImageInfo, at pointsInTime: [ImageSnapshot?], since: ImageSnapshot? = nil, census: ObjectCensus? = nil,
         progress: Progress? = nil
     ) async throws(RBDError) -> [ImageUsage] {
-        let snaps = moments.map { $0?.id ?? .head }
+        let snaps = pointsInTime.map { $0?.id ?? .head }
         let all = snaps + (since.map { [$0.id] } ?? [])
         var known: [Range<UInt64>]?
         if let census { known = try await objects(of: info, at: all, by: census) }
@@ -44,9 +44,9 @@ extension Images {
             }
             return sums
         }
-        return moments.indices.map { index in
+        return pointsInTime.indices.map { index in
             ImageUsage(
-                snapshot: moments[index], provisioned: (moments[index]?.size ?? info.header.size).rawValue,
+                snapshot: pointsInTime[index], provisioned: (pointsInTime[index]?.size ?? info.header.size).rawValue,
                 used: counted.reduce(0) { $0 + $1[index] })
         }
     }
@@ -86,10 +86,10 @@ extension Images {
                 try await pool.perform([.assertExists, step], on: object, in: SnapshotScope(snap: snap)).last ?? .empty)
         } catch let error as RADOSError {
             if error.errno == Errno.noEntry, error.isAnswer { return [] }
-            throw RBDError(error, shown(info.name))
+            throw RBDError(error, displayName(info.name))
         } catch {
             throw RBDError(
-                errno: Errno.inputOutput, "image '\(shown(info.name))': its extents cannot be read: \(error)")
+                errno: Errno.inputOutput, "image '\(displayName(info.name))': its extents cannot be read: \(error)")
         }
     }
 
@@ -99,10 +99,10 @@ extension Images {
             return try ObjectSnapshots(from: &reader)
         } catch let error as RADOSError {
             if error.errno == Errno.noEntry, error.isAnswer { return nil }
-            throw RBDError(error, shown(info.name))
+            throw RBDError(error, displayName(info.name))
         } catch {
             throw RBDError(
-                errno: Errno.inputOutput, "image '\(shown(info.name))': its versions cannot be read: \(error)")
+                errno: Errno.inputOutput, "image '\(displayName(info.name))': its versions cannot be read: \(error)")
         }
     }
 }

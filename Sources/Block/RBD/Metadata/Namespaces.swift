@@ -82,4 +82,3 @@ extension Cluster {
         return Images(pool: pool)
     }
 }
-

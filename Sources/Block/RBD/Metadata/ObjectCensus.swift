@@ -15,7 +15,7 @@ public struct ObjectCensus: Sendable {
     fileprivate var hasAllVersions = false
     private var cost: UInt64 = 0
 
-    fileprivate mutating func note(_ names: [ObjectName]) {
+    fileprivate mutating func record(_ names: [ObjectName]) {
         cost += 1 + UInt64(names.count) * Images.listingCost / UInt64(OperationLimits.listing)
         for name in names {
             guard name.bytes.count > 17 else { continue }
@@ -41,11 +41,11 @@ extension Images {
         census.hasAllVersions = await pool.level.supports(.snapshotListings)
         for (dataPool, infos) in Dictionary(grouping: infos, by: \.header.dataPool) {
             let images = try await usingDataPool(infos[0].header, infos[0].name)
-            let questions = infos.reduce(UInt64(0)) { sum, info in
+            let queries = infos.reduce(UInt64(0)) { sum, info in
                 let (sum, isTooLarge) = sum.addingReportingOverflow(possibleObjects(of: info))
                 return isTooLarge ? .max : sum
             }
-            guard try await images.isListingWorthwhile(questions, ImageNaming.dataMark, infos[0].name) else { continue }
+            guard try await images.isListingWorthwhile(queries, ImageNaming.dataMark, infos[0].name) else { continue }
             let snap = census.hasAllVersions ? SnapID.none : .head
             census.add(try await images.census(infos[0].name, at: snap), of: dataPool)
         }
@@ -54,10 +54,10 @@ extension Images {
 
     private func census(_ name: Name, at snap: SnapID) async throws(RBDError) -> [ObjectCensus] {
         let parts: [ClosedRange<UInt32>]
-        do { parts = try await pool.parts() } catch { throw RBDError(error, shown(name)) }
+        do { parts = try await pool.parts() } catch { throw RBDError(error, displayName(name)) }
         return try await concurrently(parts) { part async throws(RBDError) -> ObjectCensus in
             var census = ObjectCensus()
-            try await forEachListing(prefix: ImageNaming.dataMark, in: part, name, at: snap) { census.note($0) }
+            try await forEachListing(prefix: ImageNaming.dataMark, in: part, name, at: snap) { census.record($0) }
             return census
         }
     }

@@ -10,7 +10,7 @@ final class SplitDataPool: ObjectPool {
     let headerPool: any ObjectPool
     private let data: any ObjectPool
 
-    init(_ home: any ObjectPool, data: any ObjectPool) { (self.headerPool, self.data) = (home, data) }
+    init(_ headerPool: any ObjectPool, data: any ObjectPool) { (self.headerPool, self.data) = (headerPool, data) }
 
     var name: Name { headerPool.name }
     var id: PoolID { headerPool.id }
@@ -52,10 +52,13 @@ final class SplitDataPool: ObjectPool {
 extension Images {
     /// These images, with access to the data pool that `header` names. Throws ENOENT if that pool no longer exists.
     func usingDataPool(_ header: ImageHeader, _ name: Name) async throws(RBDError) -> Images {
-        let home = (pool as? SplitDataPool)?.headerPool ?? pool
-        guard let id = header.dataPool else { return with(home) }
-        do { return with(SplitDataPool(home, data: try await home.neighbour(id, namespace: home.namespace))) } catch {
-            throw RBDError(error, "\(shown(name)), its data")
+        let headerPool = (pool as? SplitDataPool)?.headerPool ?? pool
+        guard let id = header.dataPool else { return with(headerPool) }
+        do {
+            return with(
+                SplitDataPool(headerPool, data: try await headerPool.neighbour(id, namespace: headerPool.namespace)))
+        } catch {
+            throw RBDError(error, "\(displayName(name)), its data")
         }
     }
 
@@ -70,7 +73,7 @@ extension Images {
         guard !snapshots.isEmpty, let images = try await usingDataPoolIfItExists(header, name) else { return }
         for snapshot in snapshots {
             do { try await images.pool.removeSnapshot(snapshot.id) } catch {
-                throw RBDError(error, "\(shown(name))@\(ImageSpec.shown(snapshot.name))")
+                throw RBDError(error, "\(displayName(name))@\(ImageSpec.shown(snapshot.name))")
             }
         }
     }

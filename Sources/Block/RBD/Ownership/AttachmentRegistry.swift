@@ -20,15 +20,19 @@ struct AttachmentRegistry: Sendable {
     func requireAttachments(_ areRequired: Bool, of name: Name) async throws(RBDError) {
         let seen = try await images.leading(to: name).info
         guard seen.header.attachments.areRequired != areRequired else { return }
-        if let reason = await images.pool.level.refusal(of: .attachments) { throw RBDError(errno: Errno.notSupported, reason) }
-        try await images.settleClients(of: seen)
+        if let reason = await images.pool.level.refusal(of: .attachments) {
+            throw RBDError(errno: Errno.notSupported, reason)
+        }
+        try await images.refreshClients(of: seen)
         let lease = try await images.takeLease(on: seen)
         do throws(RBDError) {
-            guard let header = try await images.header(of: seen.id, name) else { throw .notFound(images.shown(name)) }
+            guard let header = try await images.header(of: seen.id, name) else {
+                throw .notFound(images.displayName(name))
+            }
             try await store(areRequired, in: ImageInfo(name: name, id: seen.id, header: header), lease)
-            try await images.end(lease, name)
+            try await images.release(lease, name)
         } catch {
-            try? await images.end(lease, name)
+            try? await images.release(lease, name)
             throw error
         }
     }
@@ -37,14 +41,16 @@ struct AttachmentRegistry: Sendable {
         var attachments = info.header.attachments
         guard attachments.areRequired != areRequired else { return }
         guard attachments.all.isEmpty else {
-            throw RBDError(errno: Errno.busy, "image '\(images.shown(info.name))' has attachments: remove them first")
+            throw RBDError(
+                errno: Errno.busy, "image '\(images.displayName(info.name))' has attachments: remove them first")
         }
-        let writers = try await images.openers(of: info).filter(\.mayHaveWritten)
-        if let writer = try await images.liveWatchers(writers.compactMap(\.watcher), ofHeader: info.id, info.name).first {
+        let writers = try await images.openHandles(of: info).filter(\.mayHaveWritten)
+        if let writer = try await images.liveWatchers(writers.compactMap(\.watcher), ofHeader: info.id, info.name).first
+        {
             let user = await images.describeWatchers([writer], ofHeader: info.id, info.name)
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(images.shown(info.name))' is in use by \(user): close it there first")
+                "image '\(images.displayName(info.name))' is in use by \(user): close it there first")
         }
         try await fence(writers, of: info, by: lease.client)
         attachments.areRequired = areRequired
@@ -55,7 +61,7 @@ struct AttachmentRegistry: Sendable {
             .setOmap(entries: attachments.headerEntries(features: info.header.features)),
         ]
         guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name) else {
-            throw .contended(images.shown(info.name))
+            throw .contended(images.displayName(info.name))
         }
         // A client may have joined those that share the image meanwhile.
         try await endWrites(under: nil, to: info)
@@ -78,41 +84,42 @@ struct AttachmentRegistry: Sendable {
                 continue
             }
             if let known = attachments.all.first(where: { $0.holder == holder }) {
-                try refuseOther(than: known, isReadOnly: isReadOnly, of: name)
+                try requireReusable(known, isReadOnly: isReadOnly, of: name)
                 return known
             }
             guard attachments.all.count < OwnershipLimits.maxAttachments else {
                 throw RBDError(
                     errno: Errno.quota,
-                    "image '\(images.shown(name))' has \(attachments.all.count) attachments, which is the limit: remove some")
+                    "image '\(images.displayName(name))' has \(attachments.all.count) attachments, which is the limit: remove some"
+                )
             }
             let added = attachments.add(holder, isReadOnly: isReadOnly)
-            if info.header.hasExclusiveLock { try refuseSeveralWriters(among: attachments.all, of: name) }
+            if info.header.hasExclusiveLock { try requireSingleWriter(among: attachments.all, of: name) }
             if try await AttachmentRegistry(active).replaceAttachments(of: info, by: attachments) { return added }
         }
-        throw .contended(images.shown(name))
+        throw .contended(images.displayName(name))
     }
 
-    private func refuseOther(than known: ImageAttachment, isReadOnly: Bool, of name: Name) throws(RBDError) {
-        let place = "attachment \(known.number) of image '\(images.shown(name))'"
+    private func requireReusable(_ known: ImageAttachment, isReadOnly: Bool, of name: Name) throws(RBDError) {
+        let label = "attachment \(known.number) of image '\(images.displayName(name))'"
         guard !known.isBeingRemoved else {
-            throw RBDError(errno: Errno.busy, "\(place) is being removed: repeat 'rbd attachment rm' first")
+            throw RBDError(errno: Errno.busy, "\(label) is being removed: repeat 'rbd attachment rm' first")
         }
         guard known.isReadOnly == isReadOnly else {
             throw RBDError(
                 errno: Errno.exists,
-                "'\(ImageSpec.shown(known.holder))' has \(place), which is \(known.isReadOnly ? "read-only" : "writable"): "
+                "'\(ImageSpec.shown(known.holder))' has \(label), which is \(known.isReadOnly ? "read-only" : "writable"): "
                     + "remove it first")
         }
     }
 
-    func refuseSeveralWriters(among attachments: [ImageAttachment], of name: Name) throws(RBDError) {
+    func requireSingleWriter(among attachments: [ImageAttachment], of name: Name) throws(RBDError) {
         let writers = attachments.filter { !$0.isReadOnly }
         guard writers.count > 1 else { return }
-        try refuseOther(than: writers[0], isReadOnly: false, of: name)
+        try requireReusable(writers[0], isReadOnly: false, of: name)
         throw RBDError(
             errno: Errno.busy,
-            "'\(ImageSpec.shown(writers[0].holder))' may write to image '\(images.shown(name))', and exclusive-lock allows one "
+            "'\(ImageSpec.shown(writers[0].holder))' may write to image '\(images.displayName(name))', and exclusive-lock allows one "
                 + "writer: remove attachment \(writers[0].number) first")
     }
 
@@ -142,7 +149,8 @@ struct AttachmentRegistry: Sendable {
             var attachments = info.header.attachments
             guard number > 0, number <= attachments.lastNumber else {
                 throw RBDError(
-                    errno: Errno.noEntry, "image '\(images.shown(name))' has no attachment \(number): see 'rbd attachment ls'")
+                    errno: Errno.noEntry,
+                    "image '\(images.displayName(name))' has no attachment \(number): see 'rbd attachment ls'")
             }
             guard let attachment = attachments[number] else { return }
             guard attachment.isBeingRemoved else {
@@ -157,45 +165,48 @@ struct AttachmentRegistry: Sendable {
                 .compareOmap(key: ImageNaming.owner, expected: owner?.encoded), .removeOmap(keys: [ImageNaming.owner]),
             ]
             let isOwner = owner?.seat == Seat.attachment(number)
-            if try await AttachmentRegistry(active).replaceAttachments(of: info, by: attachments, and: isOwner ? release : []) { return }
+            if try await AttachmentRegistry(active).replaceAttachments(
+                of: info, by: attachments, and: isOwner ? release : [])
+            {
+                return
+            }
         }
-        throw .contended(images.shown(name))
+        throw .contended(images.displayName(name))
     }
 
     /// Ends the writes of the sessions with this attachment, or with none, which the header no longer allows.
     private func endWrites(under attachment: UInt64?, to info: ImageInfo) async throws(RBDError) {
         var confirmed: Set<Bytes> = []
-        var left: [Images.Opener] = []
+        var left: [Images.OpenHandle] = []
         for _ in 0..<ImageLimits.fencingNotices {
             confirmed.formUnion(try await images.notifyHeaderChanged(of: info).aware)
-            left = try await images.openers(of: info).filter {
+            left = try await images.openHandles(of: info).filter {
                 $0.mayHaveWritten && $0.record.attachment == attachment && !confirmed.contains($0.key)
             }
             guard left.contains(where: { $0.watcher != nil }) else { break }
             await images.pause(.milliseconds(ImageLimits.noticePauseMilliseconds))
         }
         let client: UInt64
-        do { client = try await images.pool.client() } catch { throw RBDError(error, images.shown(info.name)) }
+        do { client = try await images.pool.client() } catch { throw RBDError(error, images.displayName(info.name)) }
         try await fence(left, of: info, by: client)
     }
 
     /// Blocklists sessions, and waits until every PG with data of the image refuses their requests.
-    private func fence(_ sessions: [Images.Opener], of info: ImageInfo, by client: UInt64) async throws(RBDError) {
+    private func fence(_ sessions: [Images.OpenHandle], of info: ImageInfo, by client: UInt64) async throws(RBDError) {
         guard !sessions.isEmpty else { return }
-        for session in sessions { try await images.shutOut(session.client, by: client, info.name) }
+        for session in sessions { try await images.blocklist(session.client, by: client, info.name) }
         let (data, prefix) = (try await images.usingDataPool(info.header, info.name), Bytes(info.header.objectPrefix))
         try await data.forEachPart(info.name, nil) { part throws(RBDError) in
             do throws(RADOSError) {
                 _ = try await data.pool.list(from: ListingPosition(part.lowerBound), prefix: prefix)
             } catch {
-                throw RBDError(error, images.shown(info.name))
+                throw RBDError(error, images.displayName(info.name))
             }
         }
         let forget: [ObjectOperation] = [.assertExists, .removeOmap(keys: sessions.map(\.key))]
         _ = try await images.performGuarded(forget, on: ImageNaming.header(info.id), info.name)
     }
 }
-
 
 extension ImageAttachments {
     /// The entries of a header with these attachments, and otherwise these features.

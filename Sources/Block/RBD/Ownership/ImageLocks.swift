@@ -35,9 +35,10 @@ struct ImageLocks: Sendable {
                         tag: state.kind == .shared ? state.tag : nil))
             }
         } catch let error as RADOSError {
-            throw RBDError(error, images.shown(name))
+            throw RBDError(error, images.displayName(name))
         } catch {
-            throw RBDError(errno: Errno.inputOutput, "image '\(images.shown(name))': its locks cannot be read: \(error)")
+            throw RBDError(
+                errno: Errno.inputOutput, "image '\(images.displayName(name))': its locks cannot be read: \(error)")
         }
         return locks
     }
@@ -46,13 +47,13 @@ struct ImageLocks: Sendable {
     func addLock(_ id: Name, sharing tag: Name?, on name: Name) async throws(RBDError) {
         let info = try await images.info(name)
         if let owner = info.header.owner, info.header.hasExclusiveLock {
-            let writers = try await images.openers(of: info).filter {
+            let writers = try await images.openHandles(of: info).filter {
                 $0.mayHaveWritten && (owner.isShared || $0.client == owner.client)
             }.compactMap(\.watcher)
             if let writer = try await images.liveWatchers(writers, ofHeader: info.id, name).first {
                 throw RBDError(
                     errno: Errno.busy,
-                    "image '\(images.shown(name))' is being written by \(await images.describeWatchers([writer], ofHeader: info.id, name)), which has its "
+                    "image '\(images.displayName(name))' is being written by \(await images.describeWatchers([writer], ofHeader: info.id, name)), which has its "
                         + "lock: see 'rbd lock ls'")
             }
         }
@@ -64,13 +65,13 @@ struct ImageLocks: Sendable {
         ]
         do { try await images.pool.perform(steps, on: ImageNaming.header(info.id)) } catch {
             // A client has just started to write.
-            if error.isAnswer, error.errno == Errno.canceled { throw .contended(images.shown(name)) }
+            if error.isAnswer, error.errno == Errno.canceled { throw .contended(images.displayName(name)) }
             guard error.isAnswer, [Errno.busy, Errno.exists].contains(error.errno) else {
-                throw RBDError(error, images.shown(name))
+                throw RBDError(error, images.displayName(name))
             }
             throw RBDError(
                 errno: error.errno,
-                "image '\(images.shown(name))' is locked already\(tag == nil ? "" : ", or with another tag"): see 'rbd lock ls'"
+                "image '\(images.displayName(name))' is locked already\(tag == nil ? "" : ", or with another tag"): see 'rbd lock ls'"
             )
         }
     }
@@ -88,10 +89,12 @@ struct ImageLocks: Sendable {
             // A Ceph client would otherwise keep writing.
             if owner.isOfCeph {
                 do { try await images.pool.blocklist(client, seconds: ImageLimits.exclusionSeconds) } catch {
-                    throw RBDError(error, images.shown(name))
+                    throw RBDError(error, images.displayName(name))
                 }
             }
-            guard try await images.performGuarded(steps, on: header, name) else { throw .contended(images.shown(name)) }
+            guard try await images.performGuarded(steps, on: header, name) else {
+                throw .contended(images.displayName(name))
+            }
             _ = try await images.notifyHeaderChanged(of: info)
             return
         }
@@ -99,9 +102,9 @@ struct ImageLocks: Sendable {
             try await images.pool.perform(
                 [.tryWhenFull, ObjectLock.breakLock(Self.lockName, client: client, cookie: id)], on: header)
         } catch {
-            guard error.isAnswer, error.errno == Errno.noEntry else { throw RBDError(error, images.shown(name)) }
+            guard error.isAnswer, error.errno == Errno.noEntry else { throw RBDError(error, images.displayName(name)) }
             throw RBDError(
-                errno: Errno.noEntry, "image '\(images.shown(name))' has no such lock: see 'rbd lock ls'")
+                errno: Errno.noEntry, "image '\(images.displayName(name))' has no such lock: see 'rbd lock ls'")
         }
     }
 }
@@ -117,4 +120,3 @@ public struct ImageLock: Hashable, Sendable {
     /// The tag that all holders of a shared lock have given; nil for an exclusive lock.
     public var tag: Name?
 }
-

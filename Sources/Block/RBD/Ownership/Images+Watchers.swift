@@ -15,9 +15,9 @@ extension Images {
 
     /// Brings the image's client list up to date before an in-use check. Dead clients are dropped. A client that has just
     /// lost its connection, as happens when its gateway restarts, gets time to reconnect.
-    package func settleClients(of info: ImageInfo) async throws(RBDError) {
+    package func refreshClients(of info: ImageInfo) async throws(RBDError) {
         try await dropDeadClients(of: info)
-        if info.header.mirror != nil { _ = await endRounds(among: try await watchers(of: info)) }
+        if info.header.mirror != nil { _ = await evictMirrorReaders(among: try await watchers(of: info)) }
         for _ in 0..<2 * ImageLimits.returnSeconds {
             guard let owner = try await header(of: info.id, info.name)?.owner, owner.leftAt != 0,
                 UInt64(now().seconds) < owner.leftAt + ImageLimits.returnSeconds, try await watchers(of: info).isEmpty
@@ -28,7 +28,7 @@ extension Images {
 
     /// Blocklists the sessions with which another site copies an image, and returns the other watchers. That site
     /// continues later where it has stopped.
-    private func endRounds(among watchers: [Watcher]) async -> [Watcher] {
+    private func evictMirrorReaders(among watchers: [Watcher]) async -> [Watcher] {
         var others: [Watcher] = []
         for watcher in watchers {
             let isOfPeer = watcher.name.hasPrefix(SiteConnections.clientKind + "@")
@@ -52,20 +52,20 @@ extension Images {
                 break
             } catch { guard error.errno == Errno.busy else { throw error } }
             // The watcher may have gone in the meantime.
-            try await refuseWatchers(info.id, info.name, but: own)
+            try await requireNoWatchers(info.id, info.name, but: own)
         }
-        throw .contended(shown(info.name))
+        throw .contended(displayName(info.name))
     }
 
-    func refuseWatchers(_ id: String, _ name: Name, but own: UInt64? = nil) async throws(RBDError) {
+    func requireNoWatchers(_ id: String, _ name: Name, but own: UInt64? = nil) async throws(RBDError) {
         let all = try await watchers(ofHeader: id, name).filter { $0.cookie != own }
-        let watchers = try await liveWatchers(await endRounds(among: all), ofHeader: id, name)
+        let watchers = try await liveWatchers(await evictMirrorReaders(among: all), ofHeader: id, name)
         guard !watchers.isEmpty else { return }
         let names = await describeWatchers(Array(watchers.prefix(4)), ofHeader: id, name)
         let more = watchers.count > 4 ? " and \(watchers.count - 4) more" : ""
         throw RBDError(
             errno: Errno.busy,
-            "image '\(shown(name))' is in use by \(names)\(more): close it there, or wait "
+            "image '\(displayName(name))' is in use by \(names)\(more): close it there, or wait "
                 + "\(ImageLimits.watchTimeoutMilliseconds / 1000) seconds if the client has crashed. 'rbd disconnect' "
                 + "drops a client of a gateway")
     }

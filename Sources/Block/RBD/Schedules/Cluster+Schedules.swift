@@ -43,7 +43,9 @@ extension Cluster {
         var states: [ScheduleReport.State] = []
         for images in try await poolAndNamespaces(in: pool) {
             states += try await SnapshotSchedules(images).states()
-            states += try await PurgeSchedules(images).storedPurgeSchedules().map { $0.state(.purge, of: images.poolSpecText) }
+            states += try await PurgeSchedules(images).storedPurgeSchedules().map {
+                $0.state(.purge, of: images.poolSpecText)
+            }
         }
         // Monitors of earlier releases refuse this.
         _ = try await command(

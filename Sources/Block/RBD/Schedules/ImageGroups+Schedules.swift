@@ -59,7 +59,7 @@ extension ImageGroups {
     func expiredSnapshots(
         ofID id: String, _ keep: Retention, at now: UInt64, beforeNext: Bool = false
     ) async throws(RBDError) -> [GroupSnapshot] {
-        let moments = try await images.entries(
+        let pointsInTime = try await images.entries(
             of: Self.header(id), prefix: ImageNaming.scheduledPrefix, "the snapshots of a group"
         ) { entry throws(WireError) in
             var reader = ByteReader(entry.value)
@@ -68,7 +68,7 @@ extension ImageGroups {
         let made = try await snapshots(ofID: id).compactMap {
             snapshot -> (snapshot: GroupSnapshot, scheduledTime: UInt64)? in
             let key = ImageNaming.scheduledKey(snapshot.id)
-            guard let scheduledTime = moments.first(where: { $0.0 == key })?.1,
+            guard let scheduledTime = pointsInTime.first(where: { $0.0 == key })?.1,
                 snapshot.name == ImageSnapshot.name(for: scheduledTime)
             else { return nil }
             return (snapshot, scheduledTime)

@@ -12,7 +12,11 @@ extension ImageHeader {
 extension Images {
     /// The scheduled time of each snapshot that a schedule has taken.
     package func scheduledTimes(of info: ImageInfo) async throws(RBDError) -> [SnapID: UInt64] {
-        Dictionary(try await ScheduledSnapshots(self).scheduledSnapshots(of: info).map { ($0.snapshot.id, $0.mark.scheduledTime) }) { $1 }
+        Dictionary(
+            try await ScheduledSnapshots(self).scheduledSnapshots(of: info).map {
+                ($0.snapshot.id, $0.mark.scheduledTime)
+            }
+        ) { $1 }
     }
 
     /// The header entry for the copy of a scheduled snapshot.
@@ -27,7 +31,7 @@ extension Images {
         if try await SnapshotSchedules(self).applies(toID: info.id) { return true }
         guard !namespace.isEmpty else { return false }
         let whole: Images
-        do { whole = try await images(in: poolID, "") } catch { throw RBDError(error, shown(info.name)) }
+        do { whole = try await images(in: poolID, "") } catch { throw RBDError(error, displayName(info.name)) }
         return try await SnapshotSchedules(whole).applies(toID: info.id)
     }
 }

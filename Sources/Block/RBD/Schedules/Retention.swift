@@ -47,9 +47,9 @@ public struct Retention: Hashable, Sendable, CustomStringConvertible {
     public init(parsing text: String) throws(RBDError) {
         var rules: [Rule] = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
-            let word = part.lowercased().filter { !$0.isWhitespace }
-            let period = Period.allCases.last { word.hasSuffix($0.letter) } ?? .snapshot
-            guard let count = Schedule.number(word.dropLast(period.letter.count)), count > 0,
+            let token = part.lowercased().filter { !$0.isWhitespace }
+            let period = Period.allCases.last { token.hasSuffix($0.letter) } ?? .snapshot
+            guard let count = Schedule.number(token.dropLast(period.letter.count)), count > 0,
                 !rules.contains(where: { $0.period == period })
             else {
                 throw .invalid(
@@ -88,14 +88,14 @@ public struct Retention: Hashable, Sendable, CustomStringConvertible {
 
     /// The indices of the snapshots that need not be kept, given their scheduled times in any order. A time after `now`
     /// means that one of the clocks was wrong. Such a snapshot stays, and does not displace another.
-    package func expiredIndices(_ moments: [UInt64], now: UInt64) -> [Int] {
-        let past = moments.indices.filter { moments[$0] <= now }
-        let newestFirst = past.sorted { (moments[$0], $0) > (moments[$1], $1) }
+    package func expiredIndices(_ pointsInTime: [UInt64], now: UInt64) -> [Int] {
+        let past = pointsInTime.indices.filter { pointsInTime[$0] <= now }
+        let newestFirst = past.sorted { (pointsInTime[$0], $0) > (pointsInTime[$1], $1) }
         var kept: Set<Int> = []
         for rule in rules {
             var periods: Set<UInt64> = []
             for index in newestFirst where periods.count < rule.count {
-                if periods.insert(rule.period.number(moments[index], index)).inserted { kept.insert(index) }
+                if periods.insert(rule.period.number(pointsInTime[index], index)).inserted { kept.insert(index) }
             }
         }
         return past.filter { !kept.contains($0) }

@@ -18,10 +18,15 @@ struct ScheduleRunner: Sendable {
         let began = images.now()
         guard let scheduledTime = stored.record.due(stored.schedule, at: UInt64(began.seconds)) else { return [] }
         do throws(RADOSError) { try await (images.pool as? any ClusterClock)?.confirm(UInt64(began.seconds)) } catch {
-            return [RBDError(errno: error.errno, "no schedule of '\(images.poolSpecText)' is run here: \(error.description)")]
+            return [
+                RBDError(
+                    errno: error.errno, "no schedule of '\(images.poolSpecText)' is run here: \(error.description)")
+            ]
         }
         let worker: UInt64
-        do { worker = try await images.pool.client() } catch { throw RBDError(error, "the schedules of '\(images.pool.name)'") }
+        do { worker = try await images.pool.client() } catch {
+            throw RBDError(error, "the schedules of '\(images.pool.name)'")
+        }
         var stored = stored
         var record = stored.record
         record.work(on: scheduledTime, by: worker, at: UInt64(images.now().seconds))
@@ -45,7 +50,8 @@ struct ScheduleRunner: Sendable {
         // A cancelled run leaves the rest to another client.
         guard !Task.isCancelled else { return result.failures }
         record.end(
-            at: UInt64(images.now().seconds), failing: result.isRepeated ? result.failures.first?.description ?? "" : nil)
+            at: UInt64(images.now().seconds),
+            failing: result.isRepeated ? result.failures.first?.description ?? "" : nil)
         _ = try await replace(&stored, with: record)
         return result.failures
     }

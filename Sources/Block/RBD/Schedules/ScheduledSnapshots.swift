@@ -20,7 +20,7 @@ struct ScheduledSnapshots: Sendable {
             if error.errno == Errno.noEntry { return }
             throw error
         }
-        // Leave the snapshots of an image alone while it is being moved.
+        // Leave the snapshots of an image alone while it is being migrated.
         guard info.header.move == nil else { return }
         let own = ImageSnapshot.name(for: run.mark.scheduledTime)
         var failure: RBDError?
@@ -33,7 +33,9 @@ struct ScheduledSnapshots: Sendable {
                 if error.errno == Errno.quota {
                     // The limit may be exactly what the schedule keeps. Then the oldest snapshot must go first.
                     try await prune(ofID: info.id, name, run, beforeNext: true)
-                    do throws(RBDError) { try await ImageSnapshots(images).makeSnapshot(own, of: name, by: run.mark) } catch {
+                    do throws(RBDError) {
+                        try await ImageSnapshots(images).makeSnapshot(own, of: name, by: run.mark)
+                    } catch {
                         failure = error
                     }
                 } else if error.errno != Errno.exists {
@@ -56,7 +58,9 @@ struct ScheduledSnapshots: Sendable {
         let needs = try await needs(of: expired, in: info)
         guard await run.isCurrent() else { return }
         for snapshot in expired where needs[snapshot.id] == nil {
-            do throws(RBDError) { try await ImageSnapshots(images).deleteSnapshot(snapshot, info, evenIfCloned: false) } catch {
+            do throws(RBDError) {
+                try await ImageSnapshots(images).deleteSnapshot(snapshot, info, evenIfCloned: false)
+            } catch {
                 // Another command is changing the image. The next run tries again.
                 guard error.errno == Errno.busy else { throw error }
             }
@@ -86,7 +90,9 @@ struct ScheduledSnapshots: Sendable {
         of info: ImageInfo
     ) async throws(RBDError) -> [(snapshot: ImageSnapshot, mark: ScheduledMark)] {
         let prefix = ImageNaming.scheduledPrefix
-        let found = try await images.entries(of: ImageNaming.header(info.id), prefix: prefix, "image '\(images.shown(info.name))'") {
+        let found = try await images.entries(
+            of: ImageNaming.header(info.id), prefix: prefix, "image '\(images.displayName(info.name))'"
+        ) {
             entry throws(WireError) in (entry.key, try ScheduledMark(entry.value))
         }
         let marks = Dictionary(found) { $1 }
@@ -105,7 +111,7 @@ struct ScheduledSnapshots: Sendable {
         for snapshot in scheduled + header.snapshots.filter({ $0.service != nil }) {
             try await ImageSnapshots(images).deleteSnapshot(snapshot, info, evenIfCloned: false)
         }
-        try await ImageRemover(images).refuseSnapshots(of: info)
+        try await ImageRemover(images).requireNoSnapshots(of: info)
     }
 
     /// Which of these snapshots are still needed, and why. The request that starts a removal checks again for clones.
@@ -130,8 +136,8 @@ struct ScheduledSnapshots: Sendable {
     /// The snapshots that clients have open; nil if a reader does not report which one.
     private func snapshotsBeingRead(of info: ImageInfo) async throws(RBDError) -> Set<SnapID>? {
         // The header lists the clients that have the image itself open.
-        let openers = Set(try await images.openers(of: info).compactMap(\.watcher?.cookie))
-        let readers = try await images.watchers(of: info).filter { !openers.contains($0.cookie) }
+        let openHandles = Set(try await images.openHandles(of: info).compactMap(\.watcher?.cookie))
+        let readers = try await images.watchers(of: info).filter { !openHandles.contains($0.cookie) }
         guard !readers.isEmpty else { return [] }
         let answers = try await images.statistics(ofID: info.id, info.name)
         var read: Set<SnapID> = []
@@ -144,7 +150,9 @@ struct ScheduledSnapshots: Sendable {
         return read
     }
 
-    func reasonsToKeepExpired(of name: Name, _ keep: Retention, by maker: Bytes) async throws(RBDError) -> [SnapshotNeed] {
+    func reasonsToKeepExpired(of name: Name, _ keep: Retention, by maker: Bytes) async throws(RBDError)
+        -> [SnapshotNeed]
+    {
         let info: ImageInfo
         do { info = try await images.info(name) } catch {
             // The image was removed just now.
@@ -172,4 +180,3 @@ extension ImageSnapshot {
         return Name("auto-\(day)-\(digits(parts.tm_hour))\(digits(parts.tm_min))")
     }
 }
-

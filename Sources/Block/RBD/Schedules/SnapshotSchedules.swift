@@ -172,10 +172,10 @@ public struct SnapshotSchedules: Sendable {
     }
 
     /// The name of a schedule's subject, for messages.
-    private func shown(_ subject: SnapshotSchedule.Subject) -> String {
+    private func displayName(_ subject: SnapshotSchedule.Subject) -> String {
         switch subject {
         case .place: "\(images.pool.name)"
-        case .image(let name), .group(let name): images.shown(name)
+        case .image(let name), .group(let name): images.displayName(name)
         }
     }
 
@@ -196,12 +196,12 @@ public struct SnapshotSchedules: Sendable {
         ]
         guard try await !images.performGuarded(steps, on: ImageNaming.schedules, "") else { return }
         guard let old = try await entries().first(where: { $0.stored.key == key }) else {
-            throw .contended(shown(subject))
+            throw .contended(displayName(subject))
         }
         guard old.stored.definition != definition else { return }
         throw RBDError(
             errno: Errno.exists,
-            "'\(shown(subject))' has a schedule, every \(old.stored.schedule.intervalText) keeping \(old.keep): remove that first"
+            "'\(displayName(subject))' has a schedule, every \(old.stored.schedule.intervalText) keeping \(old.keep): remove that first"
         )
     }
 
@@ -210,7 +210,7 @@ public struct SnapshotSchedules: Sendable {
         let key = try await target(subject).key
         guard try await entries().contains(where: { $0.stored.key == key }) else {
             throw RBDError(
-                errno: Errno.noEntry, "'\(shown(subject))' has no schedule of its own: see 'snap schedule ls'")
+                errno: Errno.noEntry, "'\(displayName(subject))' has no schedule of its own: see 'snap schedule ls'")
         }
         try await images.perform([.removeOmap(keys: [key])], on: ImageNaming.schedules, "")
     }
@@ -232,7 +232,8 @@ public struct SnapshotSchedules: Sendable {
         var needs: [SnapshotNeed] = []
         switch schedule.subject {
         case .image(let name):
-            needs = try await ScheduledSnapshots(images).reasonsToKeepExpired(of: name, schedule.keep, by: scheduleTag(.image(id: "")))
+            needs = try await ScheduledSnapshots(images).reasonsToKeepExpired(
+                of: name, schedule.keep, by: scheduleTag(.image(id: "")))
         case .group(let name):
             let id = try await groups.id(of: name)
             for snapshot in try await groups.expiredSnapshots(
@@ -289,7 +290,9 @@ public struct SnapshotSchedules: Sendable {
                 for place in try await coveredNamespaces() {
                     let names = try await place.covered()
                     failures += await concurrently(names) { name async -> [RBDError] in
-                        do throws(RBDError) { try await ScheduledSnapshots(place.images).snapshotOnSchedule(name, run) } catch {
+                        do throws(RBDError) {
+                            try await ScheduledSnapshots(place.images).snapshotOnSchedule(name, run)
+                        } catch {
                             return [error]
                         }
                         return []
@@ -328,8 +331,8 @@ public struct SnapshotSchedules: Sendable {
         return try await images.identities().filter { !others.contains($0.id) }.map(\.name)
     }
 
-    /// Transfers the schedule of a moved image to the new image, which may be in another pool.
-    static func follow(
+    /// Transfers the schedule of a migrated image to the new image, which may be in another pool.
+    static func transfer(
         _ old: (images: Images, info: ImageInfo), to new: (images: Images, info: ImageInfo)
     ) async throws(RBDError) {
         let key = Target.image(id: old.info.id).key
@@ -341,4 +344,3 @@ public struct SnapshotSchedules: Sendable {
         try await old.images.perform([.removeOmap(keys: [key])], on: ImageNaming.schedules, old.info.name)
     }
 }
-

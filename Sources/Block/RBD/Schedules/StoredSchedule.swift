@@ -53,4 +53,3 @@ extension JobResult {
     /// A run that is retried if it has a failure.
     package init(failure: RBDError?) { self.init(failures: failure.map { [$0] } ?? [], isRepeated: failure != nil) }
 }
-

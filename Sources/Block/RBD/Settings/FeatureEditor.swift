@@ -36,7 +36,7 @@ struct FeatureEditor: Sendable {
         let lease = try await images.takeLease(on: seen)
         do throws(RBDError) {
             let info = try await images.info(name)
-            guard info.id == seen.id else { throw .contended(images.shown(name)) }
+            guard info.id == seen.id else { throw .contended(images.displayName(name)) }
             let changed = try await changes(features, isOn, of: info)
             var bits = info.header.features
             var steps: [ObjectOperation] = [
@@ -44,7 +44,9 @@ struct FeatureEditor: Sendable {
             ]
             if changed.contains(.deepFlatten) { bits &= ~ImageFeature.deepFlatten.rawValue }
             if changed.contains(.exclusiveLock) {
-                if isOn { try AttachmentRegistry(images).refuseSeveralWriters(among: info.header.attachments.all, of: name) }
+                if isOn {
+                    try AttachmentRegistry(images).requireSingleWriter(among: info.header.attachments.all, of: name)
+                }
                 steps.append(.compareOmap(key: ImageNaming.attachments, expected: info.header.attachments.stored))
                 bits ^= ImageFeature.withoutLock
                 if isOn {
@@ -55,15 +57,16 @@ struct FeatureEditor: Sendable {
             }
             steps.append(.setOmap(entries: [KeyValue(ImageNaming.features, ImageNaming.number(bits))]))
             guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), name) else {
-                throw .contended(images.shown(name))
+                throw .contended(images.displayName(name))
             }
-            _ = try await images.notifyOpeners(
+            _ = try await images.notifyWriters(
                 of: info, for: lease, nil,
-                undone: "the features of image '\(images.shown(name))' were changed, but not all of its clients have seen that"
+                undone:
+                    "the features of image '\(images.displayName(name))' were changed, but not all of its clients have seen that"
             )
-            try await images.end(lease, name)
+            try await images.release(lease, name)
         } catch {
-            try? await images.end(lease, name)
+            try? await images.release(lease, name)
             throw error
         }
     }
@@ -77,7 +80,7 @@ struct FeatureEditor: Sendable {
         let level = await images.pool.level
         for feature in changed {
             let refusal =
-                "feature '\(feature.name)' of image '\(images.shown(info.name))' cannot be \(isOn ? "en" : "dis")abled"
+                "feature '\(feature.name)' of image '\(images.displayName(info.name))' cannot be \(isOn ? "en" : "dis")abled"
             switch feature {
             case .deepFlatten where !isOn: break
             case .exclusiveLock where !info.header.hasWholeObjects:
@@ -95,8 +98,8 @@ struct FeatureEditor: Sendable {
 
     /// Unresponsive Ceph clients may have writes in transit, and no later owner would wait for them.
     private func blocklistUnresponsiveClients(of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
-        let silent = try await images.openers(of: info).filter { $0.watcher == nil && $0.mayHaveWritten }
-        try await images.shutOut(silent, of: info, for: lease)
+        let silent = try await images.openHandles(of: info).filter { $0.watcher == nil && $0.mayHaveWritten }
+        try await images.blocklist(silent, of: info, for: lease)
     }
 
     /// An owner would keep acting as the exclusive writer, so no owner may still have the image open.
@@ -105,10 +108,11 @@ struct FeatureEditor: Sendable {
         guard let owner = info.header.owner, !owner.isShared else {
             return [isSame, .removeOmap(keys: [ImageNaming.pausedOwner])]
         }
-        guard try await !images.openers(of: info).contains(where: { $0.client == owner.client }) else {
+        guard try await !images.openHandles(of: info).contains(where: { $0.client == owner.client }) else {
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(images.shown(info.name))' is written to by \(ImageSpec.shown(owner.name)): close it there first")
+                "image '\(images.displayName(info.name))' is written to by \(ImageSpec.shown(owner.name)): close it there first"
+            )
         }
         return [
             isSame, .removeOmap(keys: [ImageNaming.owner, ImageNaming.pausedOwner, ImageNaming.devices]),

@@ -18,7 +18,7 @@ struct AtomicSnapshots: Sendable {
         var lease: ChangeLease
         var snapshot: ImageSnapshot
         /// The clients that may have missed it.
-        var silent: [Images.Opener] = []
+        var silent: [Images.OpenHandle] = []
     }
 
     /// Makes a snapshot of several images at the same moment, see `ImageGroups.createSnapshot`. All of them get it, or
@@ -36,20 +36,22 @@ struct AtomicSnapshots: Sendable {
             let began = images.now()
             for (info, lease) in leases {
                 let hold = ObjectOperation.setOmap(entries: [KeyValue(ImageNaming.hold, lease.value)])
-                let snapshot = try await ImageSnapshots(images).addSnapshotToHeader(makeName(lease), info, lease, with: holding ? [hold] : [])
+                let snapshot = try await ImageSnapshots(images).addSnapshotToHeader(
+                    makeName(lease), info, lease, with: holding ? [hold] : [])
                 made.append(TakenSnapshot(info: info, lease: lease, snapshot: snapshot))
             }
             made = try await concurrently(made) { taken async throws(RBDError) in
                 var taken = taken
-                taken.silent = try await images.notifyOpeners(
+                taken.silent = try await images.notifyWriters(
                     of: taken.info, for: taken.lease, nil,
                     undone: holding
                         ? "the snapshot of the group was not made"
-                        : "no snapshot of '\(images.shown(taken.info.name))' was made")
+                        : "no snapshot of '\(images.displayName(taken.info.name))' was made")
                 return taken
             }
             // The wrapping subtraction also fails the check if the clock was set back.
-            guard !holding || images.now().seconds &- began.seconds < UInt32(ImageLimits.groupSnapshotMilliseconds / 1000)
+            guard
+                !holding || images.now().seconds &- began.seconds < UInt32(ImageLimits.groupSnapshotMilliseconds / 1000)
             else {
                 throw RBDError(
                     errno: Errno.timedOut,
@@ -63,7 +65,7 @@ struct AtomicSnapshots: Sendable {
         } catch { failure = error }
         // End the leases first, so that writers can continue.
         for (info, lease) in leases {
-            do throws(RBDError) { try await images.end(lease, info.name) } catch { failure = failure ?? error }
+            do throws(RBDError) { try await images.release(lease, info.name) } catch { failure = failure ?? error }
         }
         _ = await concurrently(leases.map { $0.info }) { info async -> Void in
             _ = try? await images.notifyHeaderChanged(of: info)
@@ -88,13 +90,16 @@ struct AtomicSnapshots: Sendable {
         return sealed
     }
 
-    private func seal(_ taken: TakenSnapshot, as name: Name, _ sealing: Images.Sealing) async throws(RBDError) -> ImageSnapshot
+    private func seal(_ taken: TakenSnapshot, as name: Name, _ sealing: Images.Sealing) async throws(RBDError)
+        -> ImageSnapshot
     {
         let (info, lease) = (taken.info, taken.lease)
-        try await images.interrupt(taken.silent.filter(\.mayHaveWritten), of: info, for: lease)
-        guard try await images.header(of: info.id, info.name)?.snapshots.contains(where: { $0.name == name }) == false else {
+        try await images.blocklistAllowingReopen(taken.silent.filter(\.mayHaveWritten), of: info, for: lease)
+        guard try await images.header(of: info.id, info.name)?.snapshots.contains(where: { $0.name == name }) == false
+        else {
             throw RBDError(
-                errno: Errno.exists, "snapshot '\(images.shown(info.name))@\(ImageSpec.shown(name))' already exists")
+                errno: Errno.exists,
+                "snapshot '\(images.displayName(info.name))@\(ImageSpec.shown(name))' already exists")
         }
         var snapshot = taken.snapshot
         snapshot.name = name
@@ -104,7 +109,7 @@ struct AtomicSnapshots: Sendable {
             .setOmap(entries: [KeyValue(key, snapshot.encoded)]),
         ]
         guard try await images.performGuarded(steps + more, on: ImageNaming.header(info.id), info.name) else {
-            throw .contended(images.shown(info.name))
+            throw .contended(images.displayName(info.name))
         }
         return snapshot
     }

@@ -25,5 +25,3 @@ extension ImageSnapshot {
     /// round of the mirror. Users need not see it.
     public var isTemporary: Bool { isOfCopy || isOfMove || service != nil }
 }
-
-

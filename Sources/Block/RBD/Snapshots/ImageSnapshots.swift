@@ -39,35 +39,35 @@ struct ImageSnapshots: Sendable {
         _ snapshotName: Name, of name: Name, by schedule: ScheduledMark? = nil, progress: Progress? = nil
     ) async throws(RBDError) -> ImageSnapshot {
         let seen = try await images.info(name)
-        try refuseExistingName(snapshotName, seen)
+        try requireCanAdd(snapshotName, seen)
         let lease = try await images.takeLease(on: seen, pausing: true)
         do throws(RBDError) {
             let snapshot = try await addSnapshotToHeader(snapshotName, seen, lease, by: schedule)
             do throws(RBDError) {
-                let silent = try await images.notifyOpeners(
+                let silent = try await images.notifyWriters(
                     of: seen, for: lease, progress,
-                    undone: "snapshot '\(images.shown(name))@\(ImageSpec.shown(snapshotName))' was not made")
+                    undone: "snapshot '\(images.displayName(name))@\(ImageSpec.shown(snapshotName))' was not made")
                 // Unresponsive clients' requests in transit could land in the snapshot after it was copied, and no
                 // later diff would show them.
-                if images.actor == .migration { try await images.shutOut(silent, of: seen, for: lease) }
+                if images.actor == .migration { try await images.blocklist(silent, of: seen, for: lease) }
             } catch {
                 try? await deleteSnapshot(snapshot, seen)
                 throw error
             }
-            try await images.end(lease, name)
+            try await images.release(lease, name)
             progress?(1, 1)
             return snapshot
         } catch {
-            try? await images.end(lease, name)
+            try? await images.release(lease, name)
             throw error
         }
     }
 
-    private func refuseExistingName(_ snapshotName: Name, _ info: ImageInfo) throws(RBDError) {
+    private func requireCanAdd(_ snapshotName: Name, _ info: ImageInfo) throws(RBDError) {
         guard !info.header.snapshots.contains(where: { $0.name == snapshotName }) else {
             throw RBDError(
                 errno: Errno.exists,
-                "snapshot '\(images.shown(info.name))@\(ImageSpec.shown(snapshotName))' already exists: choose another name or "
+                "snapshot '\(images.displayName(info.name))@\(ImageSpec.shown(snapshotName))' already exists: choose another name or "
                     + "remove it first")
         }
         let own = info.header.snapshots.count { !$0.isTemporary }
@@ -76,13 +76,14 @@ struct ImageSnapshots: Sendable {
         {
             throw RBDError(
                 errno: Errno.quota,
-                "image '\(images.shown(info.name))' may have \(limit) snapshots: remove some, or raise the limit with 'snap limit set'"
+                "image '\(images.displayName(info.name))' may have \(limit) snapshots: remove some, or raise the limit with 'snap limit set'"
             )
         }
         guard info.header.snapshots.count < SnapLimits.contextSnaps else {
             throw RBDError(
                 errno: Errno.noSpace,
-                "image '\(images.shown(info.name))' has \(SnapLimits.contextSnaps) snapshots, the limit: remove some")
+                "image '\(images.displayName(info.name))' has \(SnapLimits.contextSnaps) snapshots, the limit: remove some"
+            )
         }
     }
 
@@ -93,11 +94,11 @@ struct ImageSnapshots: Sendable {
     ) async throws(RBDError) -> ImageSnapshot {
         // While this command has the lease, no other one changes the snapshots or the size.
         let info = try await images.info(seen.name)
-        guard info.id == seen.id else { throw .contended(images.shown(seen.name)) }
-        try refuseExistingName(snapshotName, info)
+        guard info.id == seen.id else { throw .contended(images.displayName(seen.name)) }
+        try requireCanAdd(snapshotName, info)
         let data = try await images.usingDataPool(info.header, info.name).pool
         let id: SnapID
-        do { id = try await data.createSnapshot() } catch { throw RBDError(error, images.shown(info.name)) }
+        do { id = try await data.createSnapshot() } catch { throw RBDError(error, images.displayName(info.name)) }
         var snapshot = ImageSnapshot(id: id, name: snapshotName, size: info.header.size, created: images.now())
         snapshot.parent = info.header.parent
         let mark = schedule.map { KeyValue(ImageNaming.scheduledKey(id), $0.encoded) }
@@ -118,7 +119,7 @@ struct ImageSnapshots: Sendable {
             guard
                 try await images.performGuarded(
                     steps + more, on: ImageNaming.header(info.id), info.name, needsCapacity: true)
-            else { throw .contended(images.shown(info.name)) }
+            else { throw .contended(images.displayName(info.name)) }
         } catch {
             // If there was no reply, the snapshot may still get into the header, so its id is freed only after these
             // errors.
@@ -150,7 +151,7 @@ struct ImageSnapshots: Sendable {
         guard let snapshot = info.header.snapshots.first(where: { $0.name == snapshotName }) else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "snapshot '\(images.shown(info.name))@\(ImageSpec.shown(snapshotName))' does not exist")
+                "snapshot '\(images.displayName(info.name))@\(ImageSpec.shown(snapshotName))' does not exist")
         }
         return snapshot
     }
@@ -159,7 +160,7 @@ struct ImageSnapshots: Sendable {
     func deleteSnapshot(
         _ snapshot: ImageSnapshot, _ info: ImageInfo, evenIfCloned: Bool = true
     ) async throws(RBDError) {
-        let spec = "\(images.shown(info.name))@\(ImageSpec.shown(snapshot.name))"
+        let spec = "\(images.displayName(info.name))@\(ImageSpec.shown(snapshot.name))"
         try images.require(.removeSnapshot, on: info)
         guard !snapshot.isProtected else {
             throw RBDError(errno: Errno.busy, "snapshot '\(spec)' is protected: unprotect it first")
@@ -181,14 +182,14 @@ struct ImageSnapshots: Sendable {
                 .setOmap(entries: [KeyValue(key, marked.encoded)]),
             ]
             guard try await images.performGuarded(steps, on: header, info.name) else {
-                throw .contended(images.shown(info.name))
+                throw .contended(images.displayName(info.name))
             }
         }
         try await images.releaseSnapshotIDs([snapshot], of: info.header, info.name)
         _ = try await images.performGuarded(
             [
                 .compareOmap(key: key, expected: marked.encoded),
-                .removeOmap(keys: [key, ImageNaming.scheduledKey(snapshot.id), ImageNaming.noteKey(snapshot.id)]),
+                .removeOmap(keys: [key, ImageNaming.scheduledKey(snapshot.id), ImageNaming.annotationKey(snapshot.id)]),
             ], on: header, info.name)
         if let parent = snapshot.parent { try await ImageClones(images).detachFromParent([parent], info.id, info.name) }
     }
@@ -210,7 +211,8 @@ struct ImageSnapshots: Sendable {
         let left = snapshots.count(where: \.isProtected)
         guard left == 0 else {
             throw RBDError(
-                errno: Errno.busy, "image '\(images.shown(info.name))' has \(left) protected snapshots: unprotect them first")
+                errno: Errno.busy,
+                "image '\(images.displayName(info.name))' has \(left) protected snapshots: unprotect them first")
         }
         progress?(1, 1)
     }
@@ -228,7 +230,7 @@ struct ImageSnapshots: Sendable {
     func protectSnapshot(
         _ snapshot: ImageSnapshot, of info: ImageInfo, _ isProtected: Bool
     ) async throws(RBDError) {
-        let spec = "\(images.shown(info.name))@\(ImageSpec.shown(snapshot.name))"
+        let spec = "\(images.displayName(info.name))@\(ImageSpec.shown(snapshot.name))"
         guard snapshot.service == nil || !isProtected else {
             throw .invalid("snapshot '\(spec)' belongs to a backup or a mirror: take a snapshot of your own")
         }
@@ -242,7 +244,8 @@ struct ImageSnapshots: Sendable {
             guard children.isEmpty else {
                 throw RBDError(
                     errno: Errno.busy,
-                    "snapshot '\(spec)' has clones: remove or flatten \(await ImageClones(images).describeClones(children)) first")
+                    "snapshot '\(spec)' has clones: remove or flatten \(await ImageClones(images).describeClones(children)) first"
+                )
             }
         }
         var changed = snapshot
@@ -251,8 +254,9 @@ struct ImageSnapshots: Sendable {
         let steps: [ObjectOperation] = [
             .compareOmap(key: key, expected: snapshot.encoded), .setOmap(entries: [KeyValue(key, changed.encoded)]),
         ]
-        guard !snapshot.isBeingRemoved, try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name)
-        else { throw .contended(images.shown(info.name)) }
+        guard !snapshot.isBeingRemoved,
+            try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name)
+        else { throw .contended(images.displayName(info.name)) }
     }
 
     // MARK: Rolling back
@@ -261,13 +265,13 @@ struct ImageSnapshots: Sendable {
     func renameSnapshot(_ snapshotName: Name, of name: Name, to other: Name) async throws(RBDError) {
         try ImageSpec.checkSnapshotName(other)
         let seen = try await images.info(name)
-        try refuseRenaming(try find(snapshotName, seen), to: other, seen)
+        try requireCanRename(try find(snapshotName, seen), to: other, seen)
         let lease = try await images.takeLease(on: seen)
         do throws(RBDError) {
             let info = try await images.info(name)
-            guard info.id == seen.id else { throw .contended(images.shown(name)) }
+            guard info.id == seen.id else { throw .contended(images.displayName(name)) }
             let snapshot = try find(snapshotName, info)
-            try refuseRenaming(snapshot, to: other, info)
+            try requireCanRename(snapshot, to: other, info)
             var renamed = snapshot
             renamed.name = other
             let key = ImageNaming.snapshotKey(snapshot.id)
@@ -276,16 +280,16 @@ struct ImageSnapshots: Sendable {
                 .setOmap(entries: [KeyValue(key, renamed.encoded)]),
             ]
             guard try await images.performGuarded(steps + lease.endSteps, on: ImageNaming.header(info.id), name) else {
-                throw .contended(images.shown(name))
+                throw .contended(images.displayName(name))
             }
         } catch {
-            try? await images.end(lease, name)
+            try? await images.release(lease, name)
             throw error
         }
     }
 
-    private func refuseRenaming(_ snapshot: ImageSnapshot, to other: Name, _ info: ImageInfo) throws(RBDError) {
-        guard !snapshot.isBeingRemoved else { throw .contended(images.shown(info.name)) }
+    private func requireCanRename(_ snapshot: ImageSnapshot, to other: Name, _ info: ImageInfo) throws(RBDError) {
+        guard !snapshot.isBeingRemoved else { throw .contended(images.displayName(info.name)) }
         guard !snapshot.isOfGroup, !ImageSnapshot.isOfGroup(other) else {
             throw .invalid("snapshots that belong to groups keep their names: see 'group snap rename'")
         }
@@ -295,7 +299,8 @@ struct ImageSnapshots: Sendable {
         guard !info.header.snapshots.contains(where: { $0.name == other }) else {
             throw RBDError(
                 errno: Errno.exists,
-                "snapshot '\(images.shown(info.name))@\(ImageSpec.shown(other))' already exists: choose another name")
+                "snapshot '\(images.displayName(info.name))@\(ImageSpec.shown(other))' already exists: choose another name"
+            )
         }
     }
 
@@ -306,7 +311,7 @@ struct ImageSnapshots: Sendable {
         if let limit, limit < count {
             throw RBDError(
                 errno: Errno.range,
-                "image '\(images.shown(name))' has \(count) snapshots, more than \(limit): remove some first"
+                "image '\(images.displayName(name))' has \(count) snapshots, more than \(limit): remove some first"
             )
         }
         let change: ObjectOperation =
@@ -338,7 +343,7 @@ struct ImageSnapshots: Sendable {
             .setOmap(entries: [KeyValue(key, hidden.encoded)]),
         ]
         guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name) else {
-            throw .contended(images.shown(info.name))
+            throw .contended(images.displayName(info.name))
         }
     }
 

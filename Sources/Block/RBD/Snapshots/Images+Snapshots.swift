@@ -28,7 +28,7 @@ extension Images {
     ///
     /// It contains all changes that were answered before the call, and none that are started after it has returned. The
     /// header gets the snapshot in one guarded request. Then the command waits for all clients that have the image open
-    /// (`notifyOpeners`). From then on, they send the snapshot with their writes, and none of their earlier writes is
+    /// (`notifyWriters`). From then on, they send the snapshot with their writes, and none of their earlier writes is
     /// in progress. If a client is alive and does not answer, this fails (ETIMEDOUT, with its name), and the snapshot
     /// is removed again. If several clients write while the snapshot is made, it may contain their writes in a
     /// different order than they were acknowledged.

@@ -21,29 +21,29 @@ struct SnapshotRollback: Sendable {
     func run() async throws(RBDError) -> (before: ByteCount, after: ByteCount) {
         let seen = try await images.info(name)
         _ = try images.find(snapshotName, seen)
-        try await images.settleClients(of: seen)
+        try await images.refreshClients(of: seen)
         let lease = try await images.takeLease(on: seen)
         do throws(RBDError) {
             let info = try await images.info(name)
-            guard info.id == seen.id else { throw .contended(images.shown(name)) }
+            guard info.id == seen.id else { throw .contended(images.displayName(name)) }
             let snapshot = try images.find(snapshotName, info)
             try await beginRollback(to: snapshot, info, lease)
             // The image cannot be opened now.
-            try await images.shutOut(try await images.openers(of: info), of: info, for: lease)
+            try await images.blocklist(try await images.openHandles(of: info), of: info, for: lease)
             try await rollObjectsBack(to: snapshot, info, lease)
             let steps: [ObjectOperation] = [
                 lease.guardStep, .removeOmap(keys: [ImageNaming.rollingBack]),
-                .removeOmapRange(from: ImageNaming.openerPrefix, to: ImageNaming.openerEnd),
+                .removeOmapRange(from: ImageNaming.openHandlePrefix, to: ImageNaming.openHandleEnd),
             ]
             guard try await images.performGuarded(steps + lease.endSteps, on: ImageNaming.header(info.id), name) else {
-                throw .contended(images.shown(name))
+                throw .contended(images.displayName(name))
             }
             try await ImageClones(images).detachFromParent(info.header.parents, info.id, name)
             try await images.requireWithVote(.write, on: info)
             progress?(1, 1)
             return (info.header.size, snapshot.size)
         } catch {
-            try? await images.end(lease, name)
+            try? await images.release(lease, name)
             throw error
         }
     }
@@ -57,7 +57,8 @@ struct SnapshotRollback: Sendable {
         guard !snapshot.isBeingRemoved else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "snapshot '\(images.shown(info.name))@\(ImageSpec.shown(snapshot.name))' is being removed: repeat the removal")
+                "snapshot '\(images.displayName(info.name))@\(ImageSpec.shown(snapshot.name))' is being removed: repeat the removal"
+            )
         }
         let before = info.header.rollingBack.map { ImageNaming.number($0.rawValue) }
         let steps: [ObjectOperation] =

@@ -19,7 +19,7 @@ struct ConsistentView: Sendable {
         }
         let watch: ObjectWatch
         do { watch = try await radosPool.watch(info.headerObject) { $0.nonOwnerReply } } catch {
-            guard mayCopyWithoutSnapshot(error.errno) else { throw RBDError(error, images.shown(name)) }
+            guard mayCopyWithoutSnapshot(error.errno) else { throw RBDError(error, images.displayName(name)) }
             try await warnOfWriters(report, info, error.description)
             return try await body(nil)
         }
@@ -72,10 +72,10 @@ struct ConsistentView: Sendable {
     }
 
     private func warnOfWriters(_ report: (String) -> Void, _ info: ImageInfo, _ why: String) async throws(RBDError) {
-        let users = try await images.openers(of: info).compactMap(\.watcher)
+        let users = try await images.openHandles(of: info).compactMap(\.watcher)
         guard let user = users.first else { return }
         report(
-            "image '\(images.shown(info.name))' is copied while "
+            "image '\(images.displayName(info.name))' is copied while "
                 + "\(await images.describeWatchers([user], ofHeader: info.id, info.name)) may write to it, so the copy may "
                 + "be inconsistent: no snapshot could be made for it (\(why))")
     }

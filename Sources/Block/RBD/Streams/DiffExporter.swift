@@ -19,8 +19,8 @@ public final class DiffExporter {
         of image: any ImageAccess, since from: ImageSnapshot? = nil, to: ImageSnapshot? = nil,
         in ranges: [Range<UInt64>]? = nil, wholeObjects: Bool = false
     ) {
-        let question = from.map { ImageQuery.hasChanged(since: $0.id) } ?? .hasData
-        reader = ImageReader(image, ExtentScan(of: image, question, in: ranges, wholeObjects: wholeObjects))
+        let query = from.map { ImageQuery.hasChanged(since: $0.id) } ?? .hasData
+        reader = ImageReader(image, ExtentScan(of: image, query, in: ranges, wholeObjects: wholeObjects))
         isWhole = from == nil
         waiting = []
         if let from { waiting.append(.from(from.name)) }

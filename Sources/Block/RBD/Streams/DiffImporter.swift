@@ -55,7 +55,7 @@ public final class DiffImporter {
             guard try await images.info(name).header.snapshots.allSatisfy({ $0.name != snapshot }) else {
                 throw RBDError(
                     errno: Errno.exists,
-                    "snapshot '\(shown)@\(ImageSpec.shown(snapshot))', to which the diff leads, already exists: it was imported before"
+                    "snapshot '\(displayName)@\(ImageSpec.shown(snapshot))', to which the diff leads, already exists: it was imported before"
                 )
             }
             to = snapshot
@@ -84,14 +84,14 @@ public final class DiffImporter {
 
     /// True up to the first snapshot.
     private var isFirst = true
-    private var shown: String { images.shown(name) }
+    private var displayName: String { images.displayName(name) }
 
     private func expect(_ snapshot: Name) async throws(RBDError) {
         guard try await images.info(name).header.snapshots.contains(where: { $0.name == snapshot }) else {
             throw RBDError(
                 errno: Errno.invalid,
                 """
-                snapshot '\(shown)@\(ImageSpec.shown(snapshot))', at which the diff begins, does not exist: import the \
+                snapshot '\(displayName)@\(ImageSpec.shown(snapshot))', at which the diff begins, does not exist: import the \
                 earlier diffs first
                 """
             )
@@ -104,15 +104,15 @@ public final class DiffImporter {
         let info = try await images.info(name)
         let snapshot = info.header.snapshots.first { $0.name == from }
         let ranges = try await images.occupied(info, at: [.head] + (snapshot.map { [$0.id] } ?? []))
-        let survey = ExtentScan(of: image, snapshot.map { .hasChanged(since: $0.id) } ?? .hasData, in: ranges)
+        let scan = ExtentScan(of: image, snapshot.map { .hasChanged(since: $0.id) } ?? .hasData, in: ranges)
         var isSame = true
-        while isSame, let found = try await survey.next() { isSame = found.isEmpty }
-        await survey.end()
+        while isSame, let found = try await scan.next() { isSame = found.isEmpty }
+        await scan.end()
         guard !isSame else { return }
         let before =
             snapshot.map { "has changed since its snapshot '\(ImageSpec.shown($0.name))', at which the diff begins" }
             ?? "has data already, and the diff begins with an empty image"
-        report("image '\(shown)' \(before): it will differ from the source wherever only the copy was written")
+        report("image '\(displayName)' \(before): it will differ from the source wherever only the copy was written")
     }
 
     private func open() async throws(RBDError) -> ImageWriter {

@@ -53,7 +53,8 @@ public struct ImageHistory: Sendable {
         wholeObjects: Bool = false, _ progress: Progress? = nil, _ body: (DiffRecord) async throws -> Void
     ) async throws {
         try await read(
-            info, at: snapshot, named: named, since: from, in: pool, as: .user, wholeObjects: wholeObjects, progress, body)
+            info, at: snapshot, named: named, since: from, in: pool, as: .user, wholeObjects: wholeObjects, progress,
+            body)
     }
 
     static func read(
@@ -61,9 +62,9 @@ public struct ImageHistory: Sendable {
         in pool: RADOSPool, as actor: ImageActor, wholeObjects: Bool = false, _ progress: Progress? = nil,
         _ body: (DiffRecord) async throws -> Void
     ) async throws {
-        let moments = [snapshot?.id ?? .head] + (from.map { [$0.id] } ?? [])
+        let pointsInTime = [snapshot?.id ?? .head] + (from.map { [$0.id] } ?? [])
         let images = Images(pool: pool)
-        let ranges = try await images.occupied(info, at: moments)
+        let ranges = try await images.occupied(info, at: pointsInTime)
         // The image may have been renamed since.
         let name = try await images.name(of: info.id) ?? info.name
         try await AsyncImage.with(name, at: snapshot?.name, in: pool, as: actor) { image in

@@ -22,15 +22,15 @@ struct ImageTrash: Sendable {
     func moveToTrash(_ name: Name, keptUntil: Timestamp) async throws(RBDError) {
         let info = try await images.info(name)
         try await images.require(.moveToTrash, on: images.leavingRemovedGroup(info))
-        try await images.settleClients(of: info)
+        try await images.refreshClients(of: info)
         // An OSD of an earlier version creates no object when it is full. Then nothing has changed yet.
         try await images.perform([.create(exclusive: false)], on: ImageNaming.trash, name)
         let lease = try await images.takeLease(on: info)
         do throws(RBDError) {
             try await moveToTrash(info, keptUntil: keptUntil, lease)
-            try await images.end(lease, name)
+            try await images.release(lease, name)
         } catch {
-            try? await images.end(lease, name)
+            try? await images.release(lease, name)
             throw error
         }
     }
@@ -40,7 +40,7 @@ struct ImageTrash: Sendable {
     ) async throws(RBDError) {
         let name = info.name
         try await markTrashed(info, lease)
-        try await ImageNames(images).refuseRenamed(info.id, name, ImageNaming.trashed)
+        try await ImageNames(images).requireSameName(info.id, name, ImageNaming.trashed)
         try await ImageNames(images).markName(name, of: info.id)
         let entry = TrashEntry(name: name, deleted: images.now(), keptUntil: keptUntil)
         try await images.perform(
@@ -48,12 +48,14 @@ struct ImageTrash: Sendable {
                 .create(exclusive: false),
                 .setOmap(entries: [KeyValue(ImageNaming.idKey(info.id), entry.encoded)]),
             ], on: ImageNaming.trash, name)
-        try await images.keep(lease, name)
+        try await images.renewIfDue(lease, name)
         let steps: [ObjectOperation] = [
             .compareOmap(key: ImageNaming.idKey(info.id), expected: ImageNaming.string(name)),
             .removeOmap(keys: [ImageNaming.nameKey(name), ImageNaming.idKey(info.id)]),
         ]
-        guard try await images.performGuarded(steps, on: ImageNaming.directory, name) else { throw .contended(images.shown(name)) }
+        guard try await images.performGuarded(steps, on: ImageNaming.directory, name) else {
+            throw .contended(images.displayName(name))
+        }
         try await images.removeName(name, of: info.id)
     }
 
@@ -80,7 +82,8 @@ struct ImageTrash: Sendable {
         guard let found = try await trash().first(where: { $0.id == id }) else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "the trash of pool '\(images.pool.name)' has no image with the id '\(ImageSpec.shown(id))': see 'trash ls'")
+                "the trash of pool '\(images.pool.name)' has no image with the id '\(ImageSpec.shown(id))': see 'trash ls'"
+            )
         }
         return found.entry
     }
@@ -92,7 +95,8 @@ struct ImageTrash: Sendable {
         try ImageSpec.checkName(name)
         guard !entry.isBeingRemoved, let header = try await images.header(of: id, name), !header.isBeingRemoved else {
             throw RBDError(
-                errno: Errno.noEntry, "image '\(images.shown(name))' was being removed from the trash: repeat the removal")
+                errno: Errno.noEntry,
+                "image '\(images.displayName(name))' was being removed from the trash: repeat the removal")
         }
         let info = ImageInfo(name: name, id: id, header: header)
         let lease = try await images.takeLease(on: info)
@@ -106,20 +110,19 @@ struct ImageTrash: Sendable {
             if old != name { try await ImageNames(images).renameInDirectory(name, of: id, instead: old) }
             try await ImageNames(images).unmarkName(name, of: id)
             if let old, old != name { try await images.removeName(old, of: id) }
-            try await images.end(lease, name, after: [.removeOmap(keys: [ImageNaming.trashed])])
+            try await images.release(lease, name, after: [.removeOmap(keys: [ImageNaming.trashed])])
         } catch {
             var restoring = entry
             restoring.state = .restoring
             try? await setTrashState(.normal, of: id, restoring)
-            try? await images.end(lease, name)
+            try? await images.release(lease, name)
             throw error
         }
         try await forgetTrash(id, name)
     }
 
     /// Removes an image from the trash with all its data.
-    func removeFromTrash(_ id: String, isForced: Bool = false, progress: Progress? = nil) async throws(RBDError)
-    {
+    func removeFromTrash(_ id: String, isForced: Bool = false, progress: Progress? = nil) async throws(RBDError) {
         let entry = try await trashEntry(id)
         guard isForced || entry.keptUntil <= images.now() else {
             throw RBDError(
@@ -137,19 +140,23 @@ struct ImageTrash: Sendable {
             }
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(images.shown(named))' is only partly in the trash: repeat 'trash mv' or 'trash restore' first")
+                "image '\(images.displayName(named))' is only partly in the trash: repeat 'trash mv' or 'trash restore' first"
+            )
         }
         do throws(RBDError) {
             // A command that restores the image watches it, and changes the entry first.
-            try await ImageRemover(images).removeContent(of: Images.Claim(id: id, isCreating: false), entry.name, progress) { () throws(RBDError) in
-                guard try await images.name(of: id) == nil else { throw .contended(images.shown(entry.name)) }
+            try await ImageRemover(images).removeContent(
+                of: Images.Claim(id: id, isCreating: false), entry.name, progress
+            ) { () throws(RBDError) in
+                guard try await images.name(of: id) == nil else { throw .contended(images.displayName(entry.name)) }
                 try await setTrashState(.removing, of: id, entry)
             }
         } catch {
             guard error.errno == Errno.notEmpty else { throw error }
             throw RBDError(
                 errno: error.errno,
-                "\(error.description); its snapshots can be removed after 'rbd trash restore \(images.pool.name)/\(id)'")
+                "\(error.description); its snapshots can be removed after 'rbd trash restore \(images.pool.name)/\(id)'"
+            )
         }
         try await forgetTrash(id, entry.name)
         progress?(1, 1)
@@ -166,7 +173,7 @@ struct ImageTrash: Sendable {
             ]
             if try await images.performGuarded(steps, on: ImageNaming.trash, entry.name) { return }
         }
-        throw .contended(images.shown(entry.name))
+        throw .contended(images.displayName(entry.name))
     }
 
     private func forgetTrash(_ id: String, _ name: Name) async throws(RBDError) {
@@ -176,9 +183,9 @@ struct ImageTrash: Sendable {
 
     /// Removes these images from the trash, and returns why some cannot be removed.
     func purge(
-        _ chosen: [(id: String, entry: TrashEntry)], isForced: Bool = true, progress: Progress? = nil
+        _ selected: [(id: String, entry: TrashEntry)], isForced: Bool = true, progress: Progress? = nil
     ) async -> [RBDError] {
-        var (left, failures) = (chosen, [RBDError]())
+        var (left, failures) = (selected, [RBDError]())
         var (removed, before) = (0, -1)
         // An image can be removed only after its clones, which may come later in the list. So while images are being
         // removed, the others are tried again.
@@ -190,7 +197,7 @@ struct ImageTrash: Sendable {
                 do throws(RBDError) {
                     try await removeFromTrash(image.id, isForced: isForced)
                     removed += 1
-                    progress?(UInt64(removed), UInt64(chosen.count) + 1)
+                    progress?(UInt64(removed), UInt64(selected.count) + 1)
                 } catch {
                     failures.append(error)
                     left.append(image)

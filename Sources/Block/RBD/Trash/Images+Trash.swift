@@ -34,9 +34,9 @@ extension Images {
     /// Removes these images from the trash, and returns why some cannot be removed. If forced, also removes those that
     /// must be kept longer.
     public func purge(
-        _ chosen: [(id: String, entry: TrashEntry)], isForced: Bool = true, progress: Progress? = nil
+        _ selected: [(id: String, entry: TrashEntry)], isForced: Bool = true, progress: Progress? = nil
     ) async -> [RBDError] {
-        await ImageTrash(self).purge(chosen, isForced: isForced, progress: progress)
+        await ImageTrash(self).purge(selected, isForced: isForced, progress: progress)
     }
 
     /// The schedules by which this trash is purged, the shortest first.

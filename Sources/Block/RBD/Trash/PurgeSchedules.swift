@@ -20,20 +20,22 @@ struct PurgeSchedules: Sendable {
     func addPurgeSchedule(_ schedule: Schedule) async throws(RBDError) {
         let steps: [ObjectOperation] = [
             .create(exclusive: false), .compareOmap(key: schedule.purgeKey, expected: nil),
-            .setOmap(entries: [KeyValue(schedule.purgeKey, ScheduleProgress(done: UInt64(images.now().seconds)).encoded)]),
+            .setOmap(entries: [
+                KeyValue(schedule.purgeKey, ScheduleProgress(done: UInt64(images.now().seconds)).encoded)
+            ]),
         ]
         _ = try await images.performGuarded(steps, on: ImageNaming.trash, "")
     }
 
     /// Removes one purge schedule, or all if `schedule` is nil.
     func removePurgeSchedules(_ schedule: Schedule?) async throws(RBDError) {
-        let chosen = try await storedPurgeSchedules().map(\.schedule).filter { schedule == nil || $0 == schedule }
-        guard !chosen.isEmpty else {
+        let selected = try await storedPurgeSchedules().map(\.schedule).filter { schedule == nil || $0 == schedule }
+        guard !selected.isEmpty else {
             throw RBDError(
                 errno: Errno.noEntry,
                 "the trash of '\(images.pool.name)' has no such schedule: see 'trash purge schedule ls'")
         }
-        try await images.perform([.removeOmap(keys: chosen.map(\.purgeKey))], on: ImageNaming.trash, "")
+        try await images.perform([.removeOmap(keys: selected.map(\.purgeKey))], on: ImageNaming.trash, "")
     }
 
     func storedPurgeSchedules() async throws(RBDError) -> [StoredSchedule] {
@@ -61,7 +63,6 @@ struct PurgeSchedules: Sendable {
         return failures
     }
 }
-
 
 /// Purge schedules are stored as omap keys of the trash object. The values record their progress.
 extension Schedule {

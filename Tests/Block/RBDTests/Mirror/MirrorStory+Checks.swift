@@ -13,7 +13,7 @@ extension MirrorStory {
     }
 
     /// Once a term has acknowledged a write, no earlier term does.
-    func noteAcknowledgement(_ name: Name, term: UInt64, at site: Int) {
+    func recordAcknowledgement(_ name: Name, term: UInt64, at site: Int) {
         let last = acknowledged[name] ?? (term, site)
         if term < last.term || term == last.term && site != last.site {
             world.fail(

@@ -82,7 +82,7 @@ final class MirrorStory: @unchecked Sendable {
 
     private func startService(_ number: Int) -> SiteProcess {
         let process = sites.process("service", at: number % 2)
-        let worker = PlaceWorker(process, name: "service-\(number)") { [self] in world.note("service-\(number): \($0)")
+        let worker = PoolWorker(process, name: "service-\(number)") { [self] in world.note("service-\(number): \($0)")
         }
         process.task = time.begin { await worker.run() }
         return process
@@ -157,7 +157,7 @@ final class MirrorStory: @unchecked Sendable {
                     ? image.discard(offset: offset, length: UInt64(Self.block), reply: reply)
                     : image.write(offset: offset, data: data, reply: reply)
             } ended: { [self] outcome in
-                if outcome == .done { noteAcknowledgement(name, term: disk.info.header.mirror?.term ?? 0, at: site) }
+                if outcome == .done { recordAcknowledgement(name, term: disk.info.header.mirror?.term ?? 0, at: site) }
                 if outcome == .failed(errno: Errno.readOnly), disk.info.header.mirror?.role == .primary {
                     world.count("a writer was fenced")
                 }

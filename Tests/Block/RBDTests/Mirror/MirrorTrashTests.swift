@@ -13,7 +13,7 @@ import Wire
     private func serve() async {
         let processes = (0..<2).map { sites.process("service", at: $0) }
         for process in processes {
-            let worker = PlaceWorker(process, name: "service") { #expect(!$0.contains("stays in the trash")) }
+            let worker = PoolWorker(process, name: "service") { #expect(!$0.contains("stays in the trash")) }
             process.task = sites.time.begin { await worker.run() }
         }
         await sites.time.pause(60_000)
@@ -45,7 +45,7 @@ import Wire
         return found
     }
 
-    @Test func copyLeavesTheTrashAfterAWeekUnlessAUserHasPutItThere() {
+    @Test func discardedCopyExpiresUnlessUserTrashedIt() {
         nonisolated(unsafe) var found: [[Name]]?
         sites.time.begin {
             do { found = try await story() } catch { Issue.record(error) }

@@ -51,10 +51,10 @@ final class TwoSites: @unchecked Sendable {
         return SiteToken(name: ["site-a", "site-b", "witness"][place], address: address, voteKey: nil)
     }
 
-    func isCut(_ one: Int, _ other: Int) -> Bool { one != other && time.now < cuts[3 - one - other] }
+    func isDisconnected(_ one: Int, _ other: Int) -> Bool { one != other && time.now < cuts[3 - one - other] }
 
     func cut(_ one: Int, _ other: Int, for milliseconds: Int) {
-        guard !isCut(one, other) else { return }
+        guard !isDisconnected(one, other) else { return }
         cuts[3 - one - other] = time.now + milliseconds
         guard one + other == 1 else { return }
         visitors.removeAll(where: \.isDead)
@@ -64,7 +64,7 @@ final class TwoSites: @unchecked Sendable {
     func process(_ kind: String, at site: Int) -> SiteProcess {
         let process = SiteProcess(kind, at: site, in: self)
         visitors.append(process.there)
-        if isCut(0, 1) { process.there.world.cut(process.there, for: cuts[2] - time.now) }
+        if isDisconnected(0, 1) { process.there.world.cut(process.there, for: cuts[2] - time.now) }
         return process
     }
 }
@@ -103,7 +103,7 @@ final class SiteProcess: MirrorSites, SiteNetwork, @unchecked Sendable {
     func local() -> any MirrorSite { WorldSite(host: here, images: here.images(as: here.world.nextNumber())) }
 
     func remote(at address: SiteAddress) async throws(RBDError) -> any MirrorSite {
-        guard !sites.isCut(0, 1) else { throw await timeout() }
+        guard !sites.isDisconnected(0, 1) else { throw await timeout() }
         return WorldSite(host: there, images: there.images(as: there.world.nextNumber()))
     }
 
@@ -129,9 +129,9 @@ final class SiteProcess: MirrorSites, SiteNetwork, @unchecked Sendable {
         let world = here.world
         await sites.time.pause(world.oneIn(200) ? world.draw(2500) : world.draw(5))
         // A suspended process gets an old answer when it wakes up.
-        while here.isCut, !here.isDead { await sites.time.pause(500) }
+        while here.isDisconnected, !here.isDead { await sites.time.pause(500) }
         guard !here.isDead else { throw RBDError(errno: Errno.inputOutput, "the process has ended") }
-        if sites.isCut(place, target) { throw await timeout() }
+        if sites.isDisconnected(place, target) { throw await timeout() }
     }
 
     private func timeout() async -> RBDError {

@@ -26,7 +26,7 @@ import Wire
         return 0
     }
 
-    @Test func fenceRefusesEarlierTermsAndTheOtherSiteOfItsOwn() {
+    @Test func fenceRefusesOlderTermsAndSameTermOfOtherSite() {
         let fence = term(3, b)
         #expect(
             [term(2, a), term(2, b), term(3, a), term(3, b), term(4, a)].map { $0.passes(fence) } == [
@@ -34,7 +34,7 @@ import Wire
             ])
     }
 
-    @Test func fenceNeverFalls() throws {
+    @Test func fenceTermNeverDecreases() throws {
         let voter = try paired()
         #expect(
             [term(3, b), term(3, b), term(3, a), term(2, b)].map { errno(.fence([$0]), voter) } == [
@@ -75,7 +75,7 @@ import Wire
         #expect(errno(.askWitness(first, [image]), witness) == Errno.notConnected)
     }
 
-    @Test func onlyALaterChoiceReplacesTheWitness() throws {
+    @Test func onlyNewerConfigurationReplacesWitness() throws {
         let voter = try paired()
         func choice(_ generation: UInt64, _ id: UInt64) -> MirrorRequest {
             .setWitness(

@@ -31,12 +31,12 @@ final class CephUser {
         (self.number, self.world) = (number, world)
         instance = world.nextInstance()
         world.names[instance] = name
-        let opener = OpenerRecord(client: instance, mayHaveWritten: true, peers: [])
+        let handleRecord = OpenerRecord(client: instance, mayHaveWritten: true, peers: [])
         world.perform(
             .init(
                 steps: [
                     .watch(cookie: instance, timeoutMilliseconds: 30_000),
-                    .setOmap(entries: [KeyValue(ImageNaming.openerKey(instance), opener.encoded)]),
+                    .setOmap(entries: [KeyValue(ImageNaming.openerKey(instance), handleRecord.encoded)]),
                 ], object: Self.header, answer: { _, _ in }, instance: instance), of: worldID)
     }
 
@@ -96,14 +96,14 @@ final class CephUser {
     private func take() {
         send([
             .getOmap(keys: [ImageNaming.owner]), .listWatchers,
-            .listOmap(after: .empty, prefix: ImageNaming.openerPrefix, limit: 64),
+            .listOmap(after: .empty, prefix: ImageNaming.openHandlePrefix, limit: 64),
         ]) { [unowned self] _, outputs in
             var readers = outputs.map { ByteReader($0) }
             let entries = try! readers[0].readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }
             let watchers = try! readers[1].readArray(atMost: 64) { r throws(WireError) in try Watcher(from: &r) }
-            let openers = try! readers[2].readArray(atMost: 64) { r throws(WireError) in try KeyValue(from: &r) }
+            let openHandles = try! readers[2].readArray(atMost: 64) { r throws(WireError) in try KeyValue(from: &r) }
             let former = entries.first.map { try! ImageOwner(decoding: $0.value) }
-            let openings = openers.map { try! OpenerRecord(decoding: $0.value) }
+            let openings = openHandles.map { try! OpenerRecord(decoding: $0.value) }
             let alive = Set(watchers.map(\.client))
             if let former, former.client != instance, openings.contains(where: { $0.client == former.client }) {
                 if alive.contains(former.client) { return ask() }
@@ -112,7 +112,7 @@ final class CephUser {
             }
             // These clients may have writes in flight.
             let silent = openings.filter { $0.mayHaveWritten && !alive.contains($0.client) && $0.client != instance }
-            if !silent.isEmpty { world.shutOut(silent.map(\.client)) }
+            if !silent.isEmpty { world.blocklist(silent.map(\.client)) }
             var named = [KeyValue(ImageNaming.owner, owner.encoded)]
             if let former, !former.seat.isEmpty {
                 named.append(KeyValue(ImageNaming.displacedKey(former.seat), ImageNaming.number(former.leftAt)))

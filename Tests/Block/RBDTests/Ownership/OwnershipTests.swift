@@ -9,26 +9,26 @@ import RBD
 
 /// One host writes an image at a time.
 @Suite struct OwnershipTests {
-    private let mine = ImageOwner(client: 1, name: "a", seat: "A")
+    private let ownEntry = ImageOwner(client: 1, name: "a", seat: "A")
     private let other = ImageOwner(client: 2, name: "b", seat: "B")
 
     @Test func onlyFirstWriteStartsTakeover() {
-        var rule = Ownership(mine)
+        var rule = Ownership(ownEntry)
         #expect(!rule.mayChange && rule.headerWasRead(1, other) == nil)
         #expect(rule.changeWanted() == .waits(begins: true))
         #expect(rule.changeWanted() == .waits(begins: false))
         rule.takeoverSucceeded(nextRead: 4)
         // This header read started before the header named us.
         #expect(rule.headerWasRead(3, other) == nil && !rule.mayChange)
-        #expect(rule.headerWasRead(4, mine) == .isOurs)
-        #expect(rule.mayChange && rule.isOnlyWriter && rule.headerWasRead(5, mine) == nil)
+        #expect(rule.headerWasRead(4, ownEntry) == .isOwn)
+        #expect(rule.mayChange && rule.isOnlyWriter && rule.headerWasRead(5, ownEntry) == nil)
     }
 
     @Test func displacedOwnerCannotWrite() {
-        var rule = Ownership(mine)
+        var rule = Ownership(ownEntry)
         _ = rule.changeWanted()
         rule.takeoverSucceeded(nextRead: 1)
-        _ = rule.headerWasRead(1, mine)
+        _ = rule.headerWasRead(1, ownEntry)
         #expect(rule.headerWasRead(2, other) == .lost(to: other))
         #expect(!rule.isOnlyWriter && rule.changeWanted() == .fails)
         // This holds even after the other owner has left, because our clients' caches are stale.
@@ -37,14 +37,14 @@ import RBD
 
     /// Another client takes the image before our first write.
     @Test func ownerDisplacedBeforeFirstWriteCannotWrite() {
-        var rule = Ownership(mine)
+        var rule = Ownership(ownEntry)
         _ = rule.changeWanted()
         rule.takeoverSucceeded(nextRead: 1)
         #expect(rule.headerWasRead(1, other) == .lost(to: other) && rule.changeWanted() == .fails)
     }
 
     @Test func rejectedClientRetriesWhenOwnerChanges() {
-        var rule = Ownership(mine)
+        var rule = Ownership(ownEntry)
         _ = rule.changeWanted()
         rule.takeoverFailed(other)
         #expect(rule.headerWasRead(1, other) == nil && rule.changeWanted() == .fails)
@@ -55,7 +55,7 @@ import RBD
         var rule = Ownership(.shared)
         _ = rule.changeWanted()
         rule.takeoverSucceeded(nextRead: 1)
-        #expect(rule.headerWasRead(1, .shared) == .isOurs && rule.mayChange && !rule.isOnlyWriter)
+        #expect(rule.headerWasRead(1, .shared) == .isOwn && rule.mayChange && !rule.isOnlyWriter)
         #expect(rule.headerWasRead(2, other) == .lost(to: other))
     }
 

@@ -117,7 +117,7 @@ final class OwnershipWorld {
     func closedCleanly(_ gateway: Int) { banned.remove(gateway) }
 
     /// Blocklists these client instances and expires their watches.
-    func shutOut(_ instances: [UInt64]) {
+    func blocklist(_ instances: [UInt64]) {
         blocklist.formUnion(instances)
         for instance in instances { expire(instance) }
     }
@@ -259,11 +259,11 @@ final class OwnershipGateway: ImageObjects {
         inbox = []
         image = Image(world.info, cookie: instance, objects: self)
         image.requireOwnership(as: ImageOwner(client: instance, name: "gateway \(number)", seat: "seat \(number)"))
-        let opener = KeyValue(
+        let handleRecord = KeyValue(
             ImageNaming.openerKey(instance), OpenerRecord(client: instance, mayHaveWritten: false, peers: []).encoded)
         world.perform(
             .init(
-                steps: [.watch(cookie: instance, timeoutMilliseconds: 30_000), .setOmap(entries: [opener])],
+                steps: [.watch(cookie: instance, timeoutMilliseconds: 30_000), .setOmap(entries: [handleRecord])],
                 object: ImageNaming.header("1"), answer: { _, _ in }, instance: instance), of: number)
     }
 
@@ -351,8 +351,8 @@ final class OwnershipGateway: ImageObjects {
                 let outputs = steps.contains { $0.isWrite } ? [] : outputs
                 if let next = takeover?.answered(errno: errno, outputs) { go(next) }
             }
-        case .shutOut(let instances, _):
-            world.shutOut(instances)
+        case .blocklist(let instances, _):
+            world.blocklist(instances)
             world.count("a sleeper was shut out")
             inbox.append { gateway in if let next = gateway.takeover?.nextStep() { gateway.go(next) } }
         case .pause: inbox.append { gateway in if let next = gateway.takeover?.nextStep() { gateway.go(next) } }

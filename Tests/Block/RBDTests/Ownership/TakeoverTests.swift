@@ -17,8 +17,8 @@ import RBD
         attachment: UInt64? = nil, connection: DeviceConnection? = nil
     ) async throws -> Takeover.End {
         try await MemoryPool.$client.withValue(instance) {
-            let opener = OpenerRecord(client: instance, mayHaveWritten: false, peers: ["peer"])
-            let (info, _) = try await bench.images.watch("x", cookie: instance, as: opener.encoded)
+            let handleRecord = OpenerRecord(client: instance, mayHaveWritten: false, peers: ["peer"])
+            let (info, _) = try await bench.images.watch("x", cookie: instance, as: handleRecord.encoded)
             let claimant = Claimant(
                 ImageOwner(client: instance, name: "run \(instance)", seat: seat), attachment: attachment,
                 connection: connection, now: now, hasEnded: { _ in hasEnded }, isUnreported: { _ in isUnreported })
@@ -27,7 +27,7 @@ import RBD
         }
     }
 
-    private func isShutOut(_ instance: UInt64) async -> Bool {
+    private func isBlocklisted(_ instance: UInt64) async -> Bool {
         await MemoryPool.$client.withValue(instance) { (try? await bench.images.info("x")) == nil }
     }
 
@@ -35,10 +35,10 @@ import RBD
         try await bench.images.create("x", size: ByteCount(1 << 20))
         #expect(try await take(11, seat: "A") == .taken)
         #expect(try await take(12, seat: "B") == .taken)
-        #expect(await !isShutOut(11))
+        #expect(await !isBlocklisted(11))
         bench.expireWatches()
         #expect(try await take(13, seat: "C") == .taken)
-        #expect(await isShutOut(12))
+        #expect(await isBlocklisted(12))
         #expect(try await bench.images.info("x").header.owner?.name == "run 13")
     }
 
@@ -48,7 +48,7 @@ import RBD
         #expect(try await take(11, seat: "A") == .taken)
         bench.pool.objects.answer = { _, _ in nil }
         #expect(try await take(12, seat: "A", hasEnded: true) == .taken)
-        #expect(await isShutOut(11))
+        #expect(await isBlocklisted(11))
         // The next owner does not blocklist it again.
         let info = try await bench.images.info("x")
         let header = bench.pool.objects.object("rbd_header.\(info.id)")
@@ -60,7 +60,7 @@ import RBD
         try await bench.images.create("x", size: ByteCount(1 << 20))
         #expect(try await take(11, seat: "A") == .taken)
         #expect(try await take(12, seat: "B", hasEnded: true) == .taken)
-        #expect(await !isShutOut(11))
+        #expect(await !isBlocklisted(11))
     }
 
     /// The owner's client lost its connection, either before or after another client took the image.
@@ -133,7 +133,7 @@ import RBD
         #expect(try await take(14, device: 7, 2) == .superseded)
     }
 
-    @Test func displacedDeviceIsBarredEvenFromFreeImage() async throws {
+    @Test func displacedDeviceCannotTakeUnownedImage() async throws {
         try await bench.images.create("x", size: ByteCount(1 << 20))
         #expect(try await take(11, device: 7, 1) == .taken)
         #expect(try await take(12, seat: "B") == .taken)
@@ -160,7 +160,7 @@ import RBD
     }
 
     /// The gateway of A was killed, so nobody has recorded when its client left.
-    @Test func markWithoutTimeExpiresAfterImageWasFree() async throws {
+    @Test func displacementExpiresAfterImageHadNoOwner() async throws {
         try await bench.images.create("x", size: ByteCount(1 << 20))
         #expect(try await take(11, seat: "A") == .taken)
         #expect(try await take(12, seat: "B") == .taken)
@@ -181,7 +181,7 @@ import RBD
         #expect(try await take(12, seat: Seat.attachment(writer), attachment: writer) == .taken)
         bench.expireWatches()
         try await bench.images.removeAttachment(writer, of: "x")
-        #expect(await isShutOut(12))
+        #expect(await isBlocklisted(12))
         #expect(try await take(13, seat: Seat.attachment(writer), attachment: writer) == .barred(nil))
     }
 

@@ -63,8 +63,8 @@ private final class MemoryImage: ImageAccess {
                 content.held.remove(block)
             }
             return .done
-        case .ask(let question, let offset, let length):
-            let yes = question == .hasData ? content.held : content.changed
+        case .ask(let query, let offset, let length):
+            let yes = query == .hasData ? content.held : content.changed
             return .extents(
                 blocks(offset, length).map { block in
                     let (start, end) = (max(offset, block * 4096), min(offset + length, block * 4096 + 4096))

@@ -105,7 +105,7 @@ struct DiskHistory {
             let changes = sectors[index]
             let least = floors[offset]
             guard let found = changes.indices.dropFirst(least).first(where: { changes[$0].stamp == stamp }) else {
-                return "sector \(index) reads as \(stamp): \(Self.shown(changes, least))"
+                return "sector \(index) reads as \(stamp): \(Self.displayName(changes, least))"
             }
             // A change that was seen must stay visible. Zeros may come from an earlier change.
             self.floors[index] = max(self.floors[index], found)
@@ -121,7 +121,7 @@ struct DiskHistory {
             let changes = sectors[index]
             guard let found = changeIndex(of: stamp, changes, floors[index], until: end) else {
                 return
-                    "sector \(index) of a snapshot is \(stamp): \(Self.shown(changes, floors[index])), made until \(end)"
+                    "sector \(index) of a snapshot is \(stamp): \(Self.displayName(changes, floors[index])), made until \(end)"
             }
             if stamp != 0, !changes[found].isLost { newest = max(newest, changes[found].began) }
         }
@@ -140,7 +140,7 @@ struct DiskHistory {
         changes.indices.dropFirst(least).last { changes[$0].stamp == stamp && changes[$0].began <= end }
     }
 
-    private static func shown(_ changes: [Change], _ least: Int) -> String {
+    private static func displayName(_ changes: [Change], _ least: Int) -> String {
         let all = changes.dropFirst(least).prefix(6).map { change in
             "\(change.stamp) (\(change.began) to \(change.ended.map(String.init) ?? (change.isLost ? "never" : "now")))"
         }

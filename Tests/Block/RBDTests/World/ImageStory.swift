@@ -8,7 +8,7 @@ final class StoryImage: @unchecked Sendable {
     /// The new name during a rename.
     var nextName: Name?
     var id: String
-    /// The ids of all images that this one was moved from or is being moved to.
+    /// The ids of all images that this one was moved from or is being migrated to.
     var ids: Set<String>
     let isShared: Bool
     let depth: Int
@@ -54,7 +54,7 @@ final class ImageStory: @unchecked Sendable {
     private(set) var images: [StoryImage] = []
     private var isEnding = false
     private var tasks = 0
-    private var lastMoment = 0
+    private var lastTime = 0
     private var lastName = 0
     var isOver: Bool { isEnding || world.failure != nil }
 
@@ -90,8 +90,8 @@ final class ImageStory: @unchecked Sendable {
     }
 
     func moment() -> Int {
-        lastMoment += 1
-        return lastMoment
+        lastTime += 1
+        return lastTime
     }
 
     func newName() -> Name {
@@ -102,7 +102,7 @@ final class ImageStory: @unchecked Sendable {
     // MARK: Gateways
 
     /// Whether abandoned requests of gateways may still arrive.
-    var hasStragglers: Bool { (gateways + former).contains { $0.isCut || $0.hasStragglers } }
+    var hasStragglers: Bool { (gateways + former).contains { $0.isDisconnected || $0.hasStragglers } }
 
     private func disturb() async {
         while !isOver {
@@ -221,11 +221,11 @@ final class ImageStory: @unchecked Sendable {
         _ what: String, isCalm: Bool = false, _ body: @Sendable (WorldHost) async throws(RBDError) -> Answer
     ) async -> Result<Answer, RBDError>? {
         let host = WorldHost("command \(world.draw(2))", in: world)
-        var wasCut = false
+        var wasDisconnected = false
         if !isCalm, world.oneIn(4) {
             world.time.after(world.draw(world.oneIn(2) ? 30 : 400)) { [self] in world.end(host) }
         } else if !isCalm, world.oneIn(12) {
-            wasCut = true
+            wasDisconnected = true
             world.time.after(world.draw(60)) { [self] in world.cut(host, for: world.draw(70_000)) }
         }
         world.note("\(host.name): \(what)")
@@ -234,7 +234,7 @@ final class ImageStory: @unchecked Sendable {
             result = .failure(error)
         }
         world.note("\(host.name): \(what) gave \(result)")
-        if case .failure = result, host.isDead || wasCut {
+        if case .failure = result, host.isDead || wasDisconnected {
             world.count("a command died")
             lost.append(host)
             return nil

@@ -93,17 +93,17 @@ final class ImageWorld: @unchecked Sendable {
     }
 
     private func deliver(_ host: WorldHost, _ channel: Int) {
-        if host.isCut { return host.stalled.append(channel) }
+        if host.isDisconnected { return host.stalled.append(channel) }
         if !host.channels[channel].isEmpty { host.channels[channel].removeFirst()() }
     }
 
     /// Partitions a process for a while. Its messages are delivered afterwards.
     func cut(_ host: WorldHost, for milliseconds: Int) {
-        guard !host.isCut else { return }
+        guard !host.isDisconnected else { return }
         note("\(host.name) is cut off for \(milliseconds) ms")
-        host.isCut = true
+        host.isDisconnected = true
         time.after(milliseconds) { [self] in
-            host.isCut = false
+            host.isDisconnected = false
             note("\(host.name) is back")
             let stalled = host.stalled
             host.stalled = []
@@ -152,7 +152,7 @@ final class ImageWorld: @unchecked Sendable {
     }
 
     /// Counts parent blocks that a writer copies up after another writer has already done so.
-    private func noteTakes(_ steps: [ObjectOperation], on id: ObjectID, by instance: UInt64) {
+    private func recordCopyUps(_ steps: [ObjectOperation], on id: ObjectID, by instance: UInt64) {
         for case .call(let call) in steps where call.method == "take" {
             guard let taken = try? BlockOwnership.decodeTake(by: call.input) else { continue }
             let stored = objects.objects[id]?.attributes[OwnBlocks.attribute]
@@ -188,11 +188,11 @@ final class ImageWorld: @unchecked Sendable {
             acknowledge(number, instance, cookie, payload)
             return answer(0, [.empty])
         }
-        noteTakes(steps, on: id, by: instance)
+        recordCopyUps(steps, on: id, by: instance)
         let (errno, outputs) = objects.execute(
             steps, on: id, group: (seed, Self.groups), client: instance, name: host.name, at: scope.snap,
             context: scope.context)
-        if errno == 0, steps.contains(where: { $0.isWrite }) { noteStray(id.name.description) }
+        if errno == 0, steps.contains(where: { $0.isWrite }) { recordStray(id.name.description) }
         if errno == 0 && steps.contains(where: { $0.isWrite }) || steps == [.remove] { onChange(id.name, steps) }
         for step in steps where errno == 0 {
             if case .watch(let cookie, let timeout) = step {
@@ -202,7 +202,7 @@ final class ImageWorld: @unchecked Sendable {
         answer(errno, outputs)
     }
 
-    private func noteStray(_ name: String) {
+    private func recordStray(_ name: String) {
         guard name.hasPrefix("rbd_data.") else { return }
         let header = objects.object("rbd_header." + name.split(separator: ".")[1])
         if header == nil || header?.omap[ImageNaming.removing] != nil { strays.insert(name) }
@@ -210,17 +210,17 @@ final class ImageWorld: @unchecked Sendable {
 
     /// Sends a request to the monitors.
     func askMonitors<Answer>(
-        from host: WorldHost, _ question: @escaping (inout PoolSnapshots) -> Answer,
+        from host: WorldHost, _ query: @escaping (inout PoolSnapshots) -> Answer,
         _ answer: @escaping (Answer) -> Void
     ) {
         carry(host, 2 * Self.monitors) { [self] in
-            let found = question(&snapshots)
+            let found = query(&snapshots)
             carry(host, 2 * Self.monitors + 1) { answer(found) }
         }
     }
 
     /// Blocklists a client instance and expires its watches.
-    func shutOut(_ instance: UInt64) {
+    func blocklist(_ instance: UInt64) {
         blocklist.insert(instance)
         for key in renewals.keys.filter({ $0.client == instance }).sorted(by: { $0.object < $1.object }) { expire(key) }
     }

@@ -47,11 +47,11 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         _ name: Name, at snapshot: Name? = nil, in host: WorldHost, as user: ImageUser, asks: Bool = true
     ) async throws(RBDError) -> WorldDisk {
         let cookie = host.world.nextNumber()
-        let opener = OpenerRecord(client: cookie, mayHaveWritten: false, peers: [user.seat])
+        let handleRecord = OpenerRecord(client: cookie, mayHaveWritten: false, peers: [user.seat])
         let images = host.images(as: cookie).acting(as: user.actor)
-        // During a move, both names resolve to the authoritative image.
+        // During a migration, both names resolve to the authoritative image.
         var name = snapshot == nil ? name : try await images.leading(to: name).info.name
-        var (info, there) = try await images.watch(name, at: snapshot, cookie: cookie, as: opener.encoded)
+        var (info, there) = try await images.watch(name, at: snapshot, cookie: cookie, as: handleRecord.encoded)
         while snapshot == nil, info.header.move != nil {
             let leading: ImageInfo
             do throws(RBDError) { leading = try await images.leading(to: name).info } catch {
@@ -62,7 +62,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
             guard leading.id != info.id else { break }
             await unwatch(info, cookie, in: host)
             name = leading.name
-            (info, there) = try await images.watch(name, cookie: cookie, as: opener.encoded)
+            (info, there) = try await images.watch(name, cookie: cookie, as: handleRecord.encoded)
         }
         let disk = WorldDisk(info, at: there, cookie, in: host, user, asks: asks)
         if host.isDead { disk.processEnded() } else { host.disks[cookie] = disk }
@@ -166,7 +166,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         let requester = image
         world.send(steps, on: object, scope, from: host, as: cookie) { [self] errno, outputs in
             inFlight -= 1
-            // Drop replies for the old image after a move.
+            // Drop replies for the old image after a migration.
             guard requester === image else { return }
             image.received(OperationReply(number: 1, outcome: .done(errno: errno), outputs: outputs), token: token)
         }
@@ -237,7 +237,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
     }
 
     func askVoters() -> Bool {
-        guard let network = host.network, let term = image.termInQuestion else { return false }
+        guard let network = host.network, let term = image.termToConfirm else { return false }
         let images = host.images(as: cookie)
         world.time.begin { [self] in
             var poll = VotePoll(images, network)

@@ -16,7 +16,7 @@ final class WorldHost: @unchecked Sendable {
     var channels: [[() -> Void]]
     /// The channels whose deliveries were delayed by a partition.
     var stalled: [Int] = []
-    var isCut = false
+    var isDisconnected = false
     private(set) var isDead = false
     /// The monitors of a mirror, as this process reaches them.
     var network: (any SiteNetwork)?
@@ -35,7 +35,7 @@ final class WorldHost: @unchecked Sendable {
     var hasStragglers: Bool { isDead && channels.contains { !$0.isEmpty } }
 
     /// True if any of its messages may still arrive.
-    var hasMessagesInFlight: Bool { isCut || channels.contains { !$0.isEmpty } }
+    var hasMessagesInFlight: Bool { isDisconnected || channels.contains { !$0.isEmpty } }
 
     /// The images of the pool, as a client instance sees them.
     func images(as instance: UInt64) -> Images {
@@ -133,11 +133,11 @@ final class WorldPool: ObjectPool, SitePool, @unchecked Sendable {
     func blocklist(_ client: UInt64, seconds: UInt64) async throws(RADOSError) {
         let world = world
         let _: Bool = try await host.answer { answer in
-            let shutOut = { (_: inout PoolSnapshots) -> Bool in
-                world.shutOut(client)
+            let blocklist = { (_: inout PoolSnapshots) -> Bool in
+                world.blocklist(client)
                 return true
             }
-            world.askMonitors(from: host, shutOut, answer)
+            world.askMonitors(from: host, blocklist, answer)
         }
     }
 }

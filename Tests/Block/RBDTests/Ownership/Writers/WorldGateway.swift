@@ -41,7 +41,7 @@ final class WorldGateway: @unchecked Sendable {
 
     /// Nil if the gateway does not serve.
     func connect(_ client: WorldClient, _ options: ExportName.Options) async -> WorldConnection? {
-        guard !host.isDead, !host.isCut else { return nil }
+        guard !host.isDead, !host.isDisconnected else { return nil }
         let user = user(for: client, options)
         let known = exports.first { $0.key == user.key && $0.disk?.image.isDisplaced != true }
         let export = known ?? Export(user.key)

@@ -114,7 +114,7 @@ import Wire
         for seed in testSeeds(3) { #expect(WriterStory(seed: seed).run(situation.play) == nil, "seed \(seed)") }
     }
 
-    @Test(arguments: Situation.allCases) func formerReleaseViolatesThem(_ situation: Situation) {
+    @Test(arguments: Situation.allCases) func formerReleaseViolatesInvariants(_ situation: Situation) {
         let failure = WriterStory(seed: 1, isFormer: true).run(situation.play)
         #expect(failure?.prefix { $0 != "\n" }.contains(situation.violation) == true, "\(failure ?? "no failure")")
     }
@@ -146,7 +146,7 @@ import Wire
                 try await story.attach(client)
             }
             // Gateways that were cut off learn who owns the image.
-            while gateways.contains(where: \.host.isCut) { await story.pass(seconds: 12) }
+            while gateways.contains(where: \.host.isDisconnected) { await story.pass(seconds: 12) }
             await story.pass(seconds: 6)
             for _ in 0..<5 {
                 await client.write()
@@ -219,14 +219,14 @@ import Wire
         #expect(failure == nil)
     }
 
-    @Test func sessionThatAnAdministratorHasBlocklistedStaysOut() {
+    @Test func manuallyBlocklistedSessionDoesNotReopen() {
         let failure = WriterStory(seed: 1).run { story in
             var user = ImageUser(seat: "A")
             user.reopens = true
             let disk = try await WorldDisk.open("x", in: WorldHost("one", in: story.world), as: user)
             #expect(await Self.perform(disk, [{ $0.write(offset: 8, data: Bytes([7]), reply: $1) }]) == [.done])
             story.world.cut(disk.host, for: 40_000)
-            story.world.shutOut(disk.cookie)
+            story.world.blocklist(disk.cookie)
             try await story.backUp()
             let outcomes = await Self.perform(disk, [{ $0.write(offset: 8, data: Bytes([8]), reply: $1) }])
             #expect(outcomes == [.failed(errno: Errno.blocklisted)])

@@ -1,0 +1,102 @@
+import Protocol
+import RADOS
+import Storage
+import Wire
+
+/// Caching which blocks a clone owns.
+///
+/// The layers below the image never change. The image's own blocks can be cached while no other client adds to them. A
+/// client that wants to write first notifies all clients that have the image open, and waits for their replies
+/// (`Takeover`). The header lists such a client as a possible writer, and also any client that writes without a
+/// takeover. So a reader can cache blocks, too, while the header lists no possible writer and our watch is certainly
+/// valid. Without a valid watch, a writer would not wait for us.
+extension Image {
+    /// True while the image's own blocks can be cached, because no other client adds to them.
+    public var mayRemember: Bool { snapshot != nil || isOnlyWriter || isIdle }
+
+    /// Caches the blocks that the image itself owns. A rollback by a Ceph client can also remove a clone's objects.
+    func cacheOwnBlocks(_ own: OwnBlocks, isComplete: Bool, of object: UInt64, _ layering: Layering) {
+        if !layering.hasWholeObjects || mayRemember { layering.cacheOwnBlocks(own, isComplete: isComplete, 0, object) }
+    }
+
+    /// Always false for a clone that Ceph clients can write to, because they start writing before we have learned of
+    /// them.
+    private var isIdle: Bool {
+        guard let layering, !layering.hasWholeObjects, layering.hasOtherWriters == false, !isShutOut else {
+            return false
+        }
+        return objects.now &- tracker.watch.lastRenewalTime < Self.idleNanoseconds
+    }
+
+    /// Much shorter than the watch timeout.
+    private static var idleNanoseconds: UInt64 { UInt64(ImageLimits.leaseMilliseconds) * 1_000_000 }
+
+    /// Whether the header must be checked for other possible writers. Only clients that are notified of takeovers need
+    /// this.
+    var checksForWriters: Bool {
+        layering?.hasWholeObjects == false && snapshot == nil && tracker.ownership.state != .free
+    }
+
+    /// Reads the header once to find other possible writers. After that, the header is read whenever it changes.
+    func findWriters(_ layering: Layering) {
+        if layering.hasOtherWriters == nil, checksForWriters, !tracker.watch.isRenewing { renew() }
+    }
+
+    /// Handles the result of reading the header. In `outputs`, the open handles follow the header's fields.
+    func updateOtherWriters(_ outputs: [Bytes]) {
+        guard let layering, outputs.count > ImageHeader.steps.count + 1 else { return }
+        var reader = ByteReader(outputs[ImageHeader.steps.count])
+        let openHandles = try? reader.readArray(atMost: Int(ImageLimits.listing)) { r throws(WireError) in
+            try KeyValue(from: &r)
+        }
+        let isComplete = (try? reader.readBool()) == false
+        let hasOthers =
+            !isComplete
+            || openHandles?.contains { handleRecord in
+                handleRecord.key != ImageNaming.openerKey(cookie)
+                    && (try? OpenerRecord(decoding: handleRecord.value))?.mayHaveWritten ?? true
+            } ?? true
+        // Another client may have had the image while our watch was not valid.
+        let wasWatchValid = objects.now &- tracker.watch.lastRenewalTime < Self.idleNanoseconds
+        if hasOthers != layering.hasOtherWriters || !wasWatchValid { layering.forget() }
+        layering.hasOtherWriters = hasOthers
+    }
+
+    /// The layer that is known to hold all of an object range, so that no assembly is needed. Nil for data that the
+    /// image itself certainly has.
+    func soleLayer(of range: Range<UInt64>, in object: UInt64, _ layering: Layering) -> Int? {
+        guard layering.isUniform, let own = known(0, object, layering), !own.has(anyOf: range),
+            layout.bytes(of: object, before: layering.layers[0].overlap) >= range.upperBound
+        else { return nil }
+        if let opened = layering.soleLayers[object] { return opened }
+        var hasSingleLayer = true
+        for layer in 1..<layering.layers.count {
+            let overlap = layering.layers[layer].overlap
+            let own = overlap > 0 ? known(layer, object, layering) : .whole
+            guard let own else { return nil }
+            if own.contains(range) {
+                if hasSingleLayer, own.isWhole { layering.note(opened: layer, of: object) }
+                return layer
+            }
+            let displayName = layout.bytes(of: object, before: overlap)
+            guard !own.has(anyOf: range), displayName >= range.upperBound else { return nil }
+            hasSingleLayer = hasSingleLayer && own == .none && displayName == layout.objectSize
+        }
+        return nil
+    }
+
+    /// Submits a part that a single ancestor can serve.
+    func submitRead(
+        _ range: Range<UInt64>, _ object: UInt64, of layer: Int, _ part: RequestPart, _ layering: Layering
+    ) {
+        let step = ObjectOperation.read(offset: range.lowerBound, length: UInt32(range.count))
+        submit([step], on: object, of: layering.layers[layer], layer, .part(part))
+    }
+}
+
+extension OwnBlocks {
+    /// True if the object owns any block that the range touches.
+    fileprivate func has(anyOf range: Range<UInt64>) -> Bool {
+        self != .none && segments(in: range).contains(where: \.isOwn)
+    }
+}

@@ -1,0 +1,94 @@
+import NIOCore
+import Protocol
+import RADOS
+import Wire
+
+/// How an open image is replaced by the one that it was moved to, while it is in use.
+extension ImageSession {
+    /// The image that this name resolves to, and its pool.
+    static func leading(to name: Name, in pool: RADOSPool, as actor: ImageActor = .user) async throws(RBDError) -> (
+        RADOSPool, ImageInfo
+    ) {
+        let (images, info) = try await Images(pool: pool).acting(as: actor).leading(to: name)
+        guard images.pool.id != pool.id || images.pool.namespace != pool.namespace else { return (pool, info) }
+        do { return (try await pool.sibling(images.pool.id, namespace: images.pool.namespace), info) } catch {
+            throw RBDError(error, info.name.text)
+        }
+    }
+
+    public func moved(to place: ImagePlace) {
+        let (opened, cookie, loop) = (backing, cookie, loop)
+        // A client that takes over the image relies on replies from all possible writers.
+        let handleRecord = OpenerRecord(
+            client: cookie, mayHaveWritten: true, peers: users.listedInHeader, attachment: user.attachment)
+        Task { [weak self] in
+            while self != nil {
+                do throws(RBDError) {
+                    let pool: RADOSPool
+                    do throws(RADOSError) {
+                        pool = try await opened.connection.sibling(place.pool, namespace: place.namespace)
+                    } catch {
+                        throw RBDError(error, place.id)
+                    }
+                    guard let name = try await Images(pool: pool).name(of: place.id) else {
+                        throw .notFound(place.id)
+                    }
+                    let next = try await Self.find(
+                        name, at: opened.snapshot?.name, in: pool, cookie: cookie, as: handleRecord, by: .migration)
+                    guard next.info.id == place.id else {
+                        await Images(pool: next.pool).unwatch(
+                            next.info, cookie: cookie, atSnapshot: next.snapshot != nil)
+                        continue
+                    }
+                    return loop.execute { [weak self] in self?.switchOver(to: next) }
+                } catch {
+                    guard ![Errno.noEntry, Errno.blocklisted, Errno.notPermitted].contains(error.errno) else {
+                        return loop.execute { [weak self] in self?.handleFailedHandover(error) }
+                    }
+                    try? await Task.sleep(for: .milliseconds(ImageLimits.retryMilliseconds))
+                }
+            }
+        }
+    }
+
+    /// Fails all operations from now on, and closes the old image so that no command waits for this session.
+    private func handleFailedHandover(_ error: RBDError) {
+        image.failHandover(error.errno)
+        if error.errno == Errno.notPermitted { report(.barred(error.description)) }
+        if closing == nil { image.close() }
+    }
+
+    func switchOver(to next: Backing) {
+        guard closing == nil else {
+            Task {
+                await Images(pool: next.pool).unwatch(next.info, cookie: next.cookie, atSnapshot: next.snapshot != nil)
+            }
+            return
+        }
+        self.next = next
+        // Ends in `closed`, which continues with the next image.
+        image.close()
+    }
+
+    /// Revokes a hold that a migration has kept for too long. The image resumes only after the hold is removed from the
+    /// header, because the migration relies on the hold until that header marks the image as moved.
+    func revokeExpiredHold(_ holder: Bytes) {
+        guard image.tracker.hold.holder == holder else { return }
+        let (connection, header) = (connection, ImageNaming.header(info.id))
+        let steps: [ObjectOperation] = [
+            .assertExists, .compareOmap(key: ImageNaming.hold, expected: holder), .removeOmap(keys: [ImageNaming.hold]),
+        ]
+        Task { [weak self] in
+            while let self, closing == nil {
+                do throws(RADOSError) {
+                    try await connection.perform(steps, on: header)
+                    break
+                } catch {
+                    if error.isAnswer { break }
+                    try? await Task.sleep(for: .milliseconds(ImageLimits.retryMilliseconds))
+                }
+            }
+            self?.loop.execute { [weak self] in self?.image.renew() }
+        }
+    }
+}

@@ -1,0 +1,113 @@
+import Protocol
+import RADOS
+import Storage
+import Wire
+
+/// The gateway clients that use an image through one session, for display.
+struct SessionUsers: Sendable {
+    private(set) var present: [String]
+    var listedInHeader: [String]
+    /// The header is being updated.
+    var isUpdatingHeader = false
+
+    init(_ peer: String) { (present, listedInHeader) = ([peer].filter { !$0.isEmpty }, [peer].filter { !$0.isEmpty }) }
+
+    /// Records one name for each connection. The last user to leave stays listed until the image is closed.
+    mutating func note(_ clients: [String]) {
+        var seen: Set<String> = []
+        let users = clients.map(ImageUser.truncated).filter { !$0.isEmpty && seen.insert($0).inserted }
+        if !users.isEmpty { present = Array(users.prefix(OwnershipLimits.maxPeers)) }
+    }
+}
+
+extension ImageSession {
+    /// Sets the current users of the image through this session. Must be called on the loop.
+    public func isUsed(by clients: [String]) {
+        users.note(clients)
+        updateUsersInHeader()
+    }
+
+    /// Updates the users in the header. Users may connect or disconnect during the update.
+    func updateUsersInHeader() {
+        guard users.present != users.listedInHeader, !users.isUpdatingHeader, snapshot == nil, closing == nil else {
+            return
+        }
+        users.isUpdatingHeader = true
+        let (images, id, cookie, loop, peers) = (Images(pool: backing.pool), info.id, cookie, loop, users.present)
+        Task { [weak self] in
+            await images.enter(peers, of: cookie, inHeader: id)
+            loop.execute { [weak self] in
+                guard let self else { return }
+                users.listedInHeader = peers
+                users.isUpdatingHeader = false
+                updateUsersInHeader()
+            }
+        }
+    }
+}
+
+extension ImageSession {
+    /// Reserves a former name of the image in this pool, because some users still know the image by it. A failure is
+    /// ignored.
+    public func isUsed(byFormerName name: Name, of pool: RADOSPool) async {
+        try? await Images(pool: pool).note(cookie, asUserOf: name)
+    }
+}
+
+extension Images {
+    /// Writes the users of a session to the header, and keeps the rest of its entry. If that fails, the users are only
+    /// missing from reports.
+    func enter(_ peers: [String], of cookie: UInt64, inHeader id: String) async {
+        let (header, key) = (ImageNaming.header(id), ImageNaming.openerKey(cookie))
+        for _ in 0..<ImageLimits.attempts {
+            guard let outputs = try? await pool.perform([.getOmap(keys: [key])], on: header) else { return }
+            var reader = ByteReader(outputs.first ?? .empty)
+            let entries = try? reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }
+            guard let before = entries?.first?.value, var record = try? OpenerRecord(decoding: before) else { return }
+            record.peers = peers
+            do {
+                try await pool.perform(
+                    [
+                        .tryWhenFull, .assertExists, .compareOmap(key: key, expected: before),
+                        .setOmap(entries: [KeyValue(key, record.encoded)]),
+                    ], on: header)
+                return
+            } catch {
+                // This session may have just taken over the image.
+                guard error.isAnswer, error.errno == Errno.canceled else { return }
+            }
+        }
+    }
+
+    /// The users of the image through each session, by watch cookie.
+    public func users(of info: ImageInfo) async throws(RBDError) -> [UInt64: [String]] {
+        try await users(ofHeader: info.id, info.name)
+    }
+
+    /// The first user of each session, by watch cookie.
+    public func peers(of info: ImageInfo) async throws(RBDError) -> [UInt64: String] {
+        try await users(of: info).compactMapValues(\.first)
+    }
+
+    private func users(ofHeader id: String, _ name: Name) async throws(RBDError) -> [UInt64: [String]] {
+        var peers: [UInt64: [String]] = [:]
+        for handleRecord in try await openHandles(ofHeader: id, name) where !handleRecord.peers.isEmpty {
+            if let watcher = handleRecord.watcher { peers[watcher.cookie] = handleRecord.peers }
+        }
+        return peers
+    }
+
+    /// The watchers of an image as readable text, each with its users.
+    package func describeWatchers(_ watchers: [Watcher], ofHeader id: String, _ name: Name) async -> String {
+        let peers = (try? await users(ofHeader: id, name)) ?? [:]
+        return watchers.map { $0.label(peers[$0.cookie] ?? []) }.joined(separator: ", ")
+    }
+}
+
+extension Watcher {
+    /// `nbd@host:812/10.0.0.7:40112`, with commas between several clients.
+    public func label(_ peers: [String]) -> String {
+        let users = peers.map { ImageSpec.shown($0) }.joined(separator: ",")
+        return ImageSpec.shown(name) + (users.isEmpty ? "" : "\(ImageOwner.separator)\(users)")
+    }
+}

@@ -1,0 +1,74 @@
+import Protocol
+import RADOS
+import Wire
+
+/// Finds what else would be lost with a pool, apart from its own images.
+extension Images {
+    /// All images of this pool and namespace with their headers, including those in the trash. Images that are being
+    /// made or removed may be missing.
+    private func all() async throws(RBDError) -> [ImageInfo] {
+        let named = try await identities().map { (name: $0.name, id: $0.id) }
+        let trashed = try await trash().map { (name: $0.entry.name, id: $0.id) }
+        return try await concurrently(named + trashed) { image async throws(RBDError) -> ImageInfo? in
+            try await header(of: image.id, image.name).map { ImageInfo(name: image.name, id: image.id, header: $0) }
+        }.compactMap(\.self)
+    }
+
+    /// Lines that name the users of the images in this pool and namespace, and their clones and migrations in other
+    /// pools.
+    public func usesElsewhere() async throws(RBDError) -> [String] {
+        try await concurrently(try await all()) { image async throws(RBDError) -> [String] in
+            var lines: [String] = []
+            let watchers = try await liveWatchers(try await watchers(of: image), ofHeader: image.id, image.name)
+            if let move = image.header.move, move.other.pool != pool.id {
+                lines.append("'\(displayName(image.name))' is part of a migration: commit or abort it")
+            }
+            if !watchers.isEmpty {
+                let users = await describeWatchers(watchers, ofHeader: image.id, image.name)
+                lines.append("'\(displayName(image.name))' is in use by \(users)")
+            }
+            // Most images have no snapshots, and then no clones.
+            guard !image.header.snapshots.isEmpty else { return lines }
+            let clones = try await children(of: image).filter { $0.pool != pool.id }
+            if !clones.isEmpty {
+                lines.append(
+                    "\(await ImageClones(self).describeClones(clones)) shows data of '\(displayName(image.name))'")
+            }
+            return lines
+        }.flatMap(\.self)
+    }
+
+    /// Lines that name the images of this pool and namespace that have their data in another pool.
+    public func images(withDataIn other: PoolID) async throws(RBDError) -> [String] {
+        try await all().filter { $0.header.dataPool == other }.map { "'\(displayName($0.name))' keeps its data there" }
+    }
+}
+
+extension Cluster {
+    /// Lines that say what would fail without a pool. They name the images in other pools that use it as their data
+    /// pool. If there are none and `lookingInside` is set, they name its disks in use, and clones and migrations in
+    /// other pools.
+    public func uses(ofPool name: Name, lookingInside: Bool = true) async throws -> [String] {
+        guard let pool = try await pools().first(where: { $0.name == name }) else { return [] }
+        var lines: [String] = []
+        for other in try await pools() where other.id != pool.id {
+            for place in try await poolAndNamespaces(in: other.name) {
+                lines += try await place.images(withDataIn: pool.id)
+            }
+        }
+        // The pool itself may be unavailable, so it is read only if the others give no reason to keep it.
+        guard lookingInside, lines.isEmpty else { return lines }
+        for place in try await poolAndNamespaces(in: name) { lines += try await place.usesElsewhere() }
+        return lines
+    }
+
+    /// The images of a pool, and those of each of its namespaces.
+    func poolAndNamespaces(in pool: Name) async throws -> [Images] {
+        let whole = try await self.pool(named: pool)
+        var places = [Images(pool: whole)]
+        for namespace in try await Namespaces(pool: whole).list() {
+            places.append(Images(pool: try await self.pool(named: pool, namespace: namespace)))
+        }
+        return places
+    }
+}
