@@ -6,19 +6,27 @@ import Wire
 
 /// The mirror of a pool or namespace, as one command or one job of the service sees it.
 ///
-/// Every change is a sequence of guarded requests. Repeated after a crash between any two of them, it completes.
+/// Every change is a sequence of guarded requests, and can be repeated after a crash at any point.
 package struct PoolMirror: Sendable {
     let sites: any MirrorSites
     let local: any MirrorSite
+    private var actor = ImageActor.user
 
     package init(_ sites: any MirrorSites) { (self.sites, local) = (sites, sites.local()) }
 
-    package var images: Images { local.images }
+    /// The same mirror, which uses the local images on behalf of another actor.
+    func acting(as actor: ImageActor) -> PoolMirror {
+        var mirror = self
+        mirror.actor = actor
+        return mirror
+    }
+
+    package var images: Images { local.images.acting(as: actor) }
     package var directory: MirrorDirectory { MirrorDirectory(images) }
     package var network: any SiteNetwork { sites.network }
 
-    func exchange(_ image: MirroredImage) -> ImageExchange {
-        ImageExchange(of: image.mirror.globalID, in: image.images)
+    func mailbox(_ image: MirroredImage) -> StatusMailbox {
+        StatusMailbox(of: image.mirror.globalID, in: image.images)
     }
 
     /// The mirrored images, by name.
@@ -40,7 +48,7 @@ package struct PoolMirror: Sendable {
         return mode
     }
 
-    /// The link with its keys, and its peer. Throws ENOTCONN if there is none.
+    /// The pool's mirror configuration, including its keys, and its peer. Throws ENOTCONN without a peer.
     func pairedLink() async throws(RBDError) -> (link: MirrorLink, peer: SiteToken) {
         guard let link = try await network.link(), let peer = link.peer else {
             throw RBDError(

@@ -34,11 +34,11 @@ extension ImageClass {
             else { throw .errno(Errno.invalid) }
             let header = try StoredHeader(context)
             if let known = try header.parent, !isAgain || !known.isSame(as: parent) { throw .errno(Errno.exists) }
-            var shown = parent
-            shown.overlap = min(parent.overlap, try header.size)
+            var reported = parent
+            reported.overlap = min(parent.overlap, try header.size)
             let features = try header.features | ImageFeature.wholeObjectCloneBits
             try context.set([
-                KeyValue(ImageNaming.parent, shown.encoded),
+                KeyValue(ImageNaming.parent, reported.encoded),
                 KeyValue(ImageNaming.features, ImageNaming.number(features)),
             ])
             try Self.reattachSnapshots(to: parent, context)
@@ -114,7 +114,7 @@ extension ImageClass {
             let header = try StoredHeader(context)
             // Refuse a parent with `ownBlocks`: reads of its partly copied-up objects would fail later.
             guard try !header.hasOwnBlocks else { throw .errno(Errno.notSupported) }
-            guard try !header.isImporting, header[ImageNaming.move] == nil else { throw .errno(Errno.busy) }
+            try header.require(.clone, context)
             guard !child.id.isEmpty else { throw .errno(Errno.invalid) }
             let snapshot = try context.snapshot(child.snap)
             guard !snapshot.isBeingRemoved, !snapshot.isHidden else { throw .errno(Errno.noEntry) }

@@ -23,8 +23,14 @@ public final class AsyncImage: ImageAccess {
     public static func open(
         _ name: Name, at snapshot: Name? = nil, in pool: RADOSPool, toWrite: Bool = false
     ) async throws(RBDError) -> AsyncImage {
+        try await open(name, at: snapshot, in: pool, toWrite: toWrite, as: .user)
+    }
+
+    package static func open(
+        _ name: Name, at snapshot: Name? = nil, in pool: RADOSPool, toWrite: Bool = false, as actor: ImageActor
+    ) async throws(RBDError) -> AsyncImage {
         var user = ImageUser()
-        user.yields = toWrite
+        (user.yields, user.actor) = (toWrite, actor)
         let image = try await ImageSession<PendingOutcome>.open(name, at: snapshot, in: pool, for: user)
         let label = "\(pool.name)/\(ImageSpec.shown(name))" + (snapshot.map { "@\(ImageSpec.shown($0))" } ?? "")
         do {
@@ -42,14 +48,14 @@ public final class AsyncImage: ImageAccess {
             case .read(let offset, let length): image.read(offset: offset, length: length, reply: reply)
             case .write(let offset, let data): image.write(offset: offset, data: data, reply: reply)
             case .discard(let offset, let length): image.discard(offset: offset, length: length, reply: reply)
-            case .ask(let question, let offset, let length):
-                image.ask(question, offset: offset, length: length, isOne: false, reply: reply)
+            case .ask(let query, let offset, let length):
+                image.ask(query, offset: offset, length: length, isOne: false, reply: reply)
             }
         }
         return reply
     }
 
-    /// The present size of the image, which may have been resized.
+    /// The current size of the image, which may have been resized.
     package func currentSize() async throws -> UInt64 { try await image.loop.submit { [image] in image.size }.get() }
 
     /// Throws EBUSY if this is not the image that `info` describes, because a migration has replaced it since.
@@ -76,7 +82,14 @@ extension AsyncImage {
         _ name: Name, at snapshot: Name? = nil, in pool: RADOSPool, toWrite: Bool = false,
         _ body: (AsyncImage) async throws -> Result
     ) async throws -> Result {
-        let image = try await open(name, at: snapshot, in: pool, toWrite: toWrite)
+        try await with(name, at: snapshot, in: pool, toWrite: toWrite, as: .user, body)
+    }
+
+    package static func with<Result>(
+        _ name: Name, at snapshot: Name? = nil, in pool: RADOSPool, toWrite: Bool = false, as actor: ImageActor,
+        _ body: (AsyncImage) async throws -> Result
+    ) async throws -> Result {
+        let image = try await open(name, at: snapshot, in: pool, toWrite: toWrite, as: actor)
         do {
             let result = try await body(image)
             await image.close()
@@ -91,7 +104,13 @@ extension AsyncImage {
     public static func writing<Result>(
         to name: Name, in pool: RADOSPool, _ body: (ImageWriter) async throws -> Result
     ) async throws -> Result {
-        try await with(name, in: pool, toWrite: true) { image in
+        try await writing(to: name, in: pool, as: .user, body)
+    }
+
+    package static func writing<Result>(
+        to name: Name, in pool: RADOSPool, as actor: ImageActor, _ body: (ImageWriter) async throws -> Result
+    ) async throws -> Result {
+        try await with(name, in: pool, toWrite: true, as: actor) { image in
             let writer = ImageWriter(image)
             do {
                 let result = try await body(writer)

@@ -69,7 +69,8 @@ public typealias Progress = @Sendable (_ done: UInt64, _ total: UInt64) -> Void
 /// An id is never used twice, so a client that still works on an image that is gone cannot touch one that took its
 /// name.
 public struct Images: Sendable {
-    package let pool: any ObjectPool
+    package private(set) var pool: any ObjectPool
+    private var explicitActor = ImageActor.user
     package let randomID: @Sendable () -> UInt64
     package let now: @Sendable () -> Timestamp
     package let pause: @Sendable (Duration) async -> Void
@@ -108,8 +109,22 @@ public struct Images: Sendable {
     /// The images' namespace; empty for the default namespace.
     public var namespace: Name { pool.namespace }
 
-    /// The id of the image that this task fills. For this task only, the image exists already.
-    @TaskLocal package static var beingFilled: String?
+    /// On whose behalf this value uses images.
+    package var actor: ImageActor { explicitActor == .user ? LibraryCallback.actor : explicitActor }
+
+    /// The same images, used on behalf of another actor.
+    package func acting(as actor: ImageActor) -> Images {
+        var images = self
+        images.explicitActor = actor
+        return images
+    }
+
+    /// The images of another pool, with the same actor and clock.
+    package func with(_ pool: any ObjectPool) -> Images {
+        var images = self
+        images.pool = pool
+        return images
+    }
 
     // MARK: Finding
 
@@ -151,19 +166,12 @@ public struct Images: Sendable {
     /// Information about an image. Throws ENOENT when it does not exist.
     public func info(_ name: Name) async throws(RBDError) -> ImageInfo {
         try ImageSpec.checkName(name)
-        guard let claim = try await claim(name) else { throw .notFound(shown(name)) }
-        guard !claim.isCreating || claim.id == Self.beingFilled, let header = try await header(of: claim.id, name)
-        else {
-            throw RBDError(
-                errno: Errno.noEntry,
-                "image '\(shown(name))' was not completely created or removed: create it again or remove it")
-        }
-        if header.isBeingRemoved {
-            throw RBDError(
-                errno: Errno.noEntry,
-                "image '\(shown(name))' is being removed: repeat the removal if it was interrupted")
-        }
-        return ImageInfo(name: name, id: claim.id, header: header)
+        guard let claim = try await claim(name) else { throw .notFound(displayName(name)) }
+        if claim.isCreating, actor != .creator(id: claim.id) { try require(.lookUp, on: name, in: .incomplete) }
+        guard let header = try await header(of: claim.id, name) else { throw .incomplete(displayName(name)) }
+        let info = ImageInfo(name: name, id: claim.id, header: header)
+        try require(.lookUp, on: info)
+        return info
     }
 
     /// Information about many images, in the order of `names`, with an error for each lookup that fails.
@@ -209,11 +217,11 @@ public struct Images: Sendable {
     package struct Claim {
         package var id: String
         package var isCreating: Bool
-        /// The image is getting or losing this name: see `claim`.
-        package var isMoving = false
+        /// A rename has marked this name, so the directory decides whether it is valid.
+        package var isRenaming = false
 
-        package init(id: String, isCreating: Bool, isMoving: Bool = false) {
-            (self.id, self.isCreating, self.isMoving) = (id, isCreating, isMoving)
+        package init(id: String, isCreating: Bool, isRenaming: Bool = false) {
+            (self.id, self.isCreating, self.isRenaming) = (id, isCreating, isRenaming)
         }
     }
 
@@ -221,11 +229,11 @@ public struct Images: Sendable {
         let outputs: [Bytes]
         do {
             outputs = try await pool.perform(
-                [.getOmap(keys: [ImageNaming.claimedID, ImageNaming.creating, ImageNaming.moving])],
+                [.getOmap(keys: [ImageNaming.claimedID, ImageNaming.creating, ImageNaming.renaming])],
                 on: ImageNaming.idObject(name))
         } catch {
             if error.errno == Errno.noEntry, error.isAnswer { return nil }
-            throw RBDError(error, shown(name))
+            throw RBDError(error, displayName(name))
         }
         do {
             var reader = ByteReader(outputs.first ?? .empty)
@@ -236,9 +244,9 @@ public struct Images: Sendable {
             guard !id.isEmpty, id.count <= 64 else { throw WireError("an id of \(id.count) bytes") }
             return Claim(
                 id: String(id), isCreating: entries.contains { $0.key == ImageNaming.creating },
-                isMoving: entries.contains { $0.key == ImageNaming.moving })
+                isRenaming: entries.contains { $0.key == ImageNaming.renaming })
         } catch {
-            throw RBDError(errno: Errno.inputOutput, "image '\(shown(name))': its id cannot be read: \(error)")
+            throw RBDError(errno: Errno.inputOutput, "image '\(displayName(name))': its id cannot be read: \(error)")
         }
     }
 
@@ -249,12 +257,13 @@ public struct Images: Sendable {
             outputs = try await pool.perform(ImageHeader.steps, on: ImageNaming.header(id))
         } catch {
             if error.errno == Errno.noEntry, error.isAnswer { return nil }
-            throw RBDError(error, shown(name))
+            throw RBDError(error, displayName(name))
         }
         do {
             return try ImageHeader(decoding: outputs)
         } catch {
-            throw RBDError(errno: Errno.inputOutput, "image '\(shown(name))': its header cannot be used: \(error)")
+            throw RBDError(
+                errno: Errno.inputOutput, "image '\(displayName(name))': its header cannot be used: \(error)")
         }
     }
 
@@ -267,16 +276,17 @@ public struct Images: Sendable {
             }
         } catch let error as RADOSError {
             if error.errno == Errno.noEntry, error.isAnswer { return [] }
-            throw RBDError(error, shown(name))
+            throw RBDError(error, displayName(name))
         } catch {
-            throw RBDError(errno: Errno.inputOutput, "image '\(shown(name))': its watchers cannot be read: \(error)")
+            throw RBDError(
+                errno: Errno.inputOutput, "image '\(displayName(name))': its watchers cannot be read: \(error)")
         }
     }
 
     // MARK: Requests
 
     /// The name of the image with its pool, for messages.
-    package func shown(_ name: Name) -> String { "\(pool.name)/\(ImageSpec.shown(name))" }
+    package func displayName(_ name: Name) -> String { "\(pool.name)/\(ImageSpec.shown(name))" }
 
     package func perform(
         _ steps: [ObjectOperation], on object: ObjectName, _ name: Name, in scope: SnapshotScope = .head,
@@ -285,7 +295,7 @@ public struct Images: Sendable {
         do {
             try await pool.perform(Self.steps(steps, on: object, needsCapacity), on: object, in: scope)
         } catch {
-            throw RBDError(error, shown(name))
+            throw RBDError(error, displayName(name))
         }
     }
 
@@ -307,7 +317,7 @@ public struct Images: Sendable {
             return true
         } catch {
             if error.isAnswer, error.errno == errno || error.errno == Errno.noEntry { return false }
-            throw RBDError(error, shown(name))
+            throw RBDError(error, displayName(name))
         }
     }
 

@@ -3,13 +3,13 @@ import RADOS
 import RBD
 import Wire
 
-/// Reads a difference at the source.
+/// Reads a diff at the source.
 struct DifferenceReader {
     let source: MirroredImage
     let site: any MirrorSite
     let difference: Difference
 
-    /// Passes the difference to a writer, from its offset on.
+    /// Passes the diff to a writer, starting at the writer's resume offset.
     func read(into writer: DifferenceWriter) async throws(RBDError) {
         try await withSnapshot(from: writer.start) { image, ranges throws(RBDError) in
             guard difference.sharesParent else {
@@ -22,19 +22,19 @@ struct DifferenceReader {
 
     private var query: ImageQuery { difference.from.map { .hasChanged(since: $0.id) } ?? .hasData }
 
-    /// Opens the second snapshot. `body` also gets the ranges from `start` on that can differ.
+    /// Opens the diff's end snapshot. `body` also gets the ranges from `start` on that may have changed.
     func withSnapshot(
         from start: UInt64 = 0, _ body: (any ImageAccess, [Range<UInt64>]) async throws(RBDError) -> Void
     ) async throws(RBDError) {
         let ids = [difference.to.id] + (difference.from.map { [$0.id] } ?? [])
         let ranges = try await source.images.occupied(source.info, at: ids).map { $0.clamped(to: start..<UInt64.max) }
-        try await site.withImage(source.info.name, at: difference.to.name) { image, info throws(RBDError) in
+        try await site.withImage(source.info.name, at: difference.to.name, as: .user) { image, info throws(RBDError) in
             guard info.id == source.info.id,
                 info.header.snapshots.contains(where: { $0.id == difference.to.id && $0.name == difference.to.name })
             else { throw .contended(source.label) }
             try await body(image, ranges)
         }
-        // The answers about a snapshot that was removed meanwhile may be incomplete.
+        // If either snapshot was removed during the read, the diff may be incomplete.
         let left = Set(try await source.reloaded().info.header.snapshots.filter { !$0.isBeingRemoved }.map(\.id))
         guard left.isSuperset(of: ids) else {
             throw RBDError(errno: Errno.stale, "a snapshot of '\(source.label)' was removed while it was copied")
@@ -55,7 +55,7 @@ struct DifferenceReader {
 
     // MARK: Clones
 
-    /// Copies what a clone does not inherit, in the next part of the image. Returns the end of that part.
+    /// Copies the clone's own data in the next 256 objects. Returns the offset after them.
     private static func copyOwnData(_ image: any ImageAccess, at start: UInt64, to writer: DifferenceWriter)
         async throws(RBDError) -> UInt64
     {
@@ -71,14 +71,14 @@ struct DifferenceReader {
             if extent.depth == 1 { own.append(offset..<offset + extent.length) }
             offset += extent.length
         }
-        // The parent shows through in the copy where the source has discarded its data.
-        let shown = ExtentScan(of: writer.image, .hasData, in: holes)
+        // Zero the ranges that the source has discarded. Otherwise, the copy would read them from its parent.
+        let inherited = ExtentScan(of: writer.image, .hasData, in: holes)
         do {
-            while let found = try await shown.next() {
+            while let found = try await inherited.next() {
                 for range in found { try await writer.erase(range) }
             }
         } catch {
-            await shown.end()
+            await inherited.end()
             throw error
         }
         try await copy(image, ExtentScan(of: image, .depth, in: own), to: writer)

@@ -3,15 +3,17 @@ import RADOS
 import RBD
 import Wire
 
-/// Brings a copy up to the newest round of its source.
+/// Copies data until a copy matches the newest mirror snapshot of its source.
 extension PoolMirror {
-    /// True if a copy lacks the source's newest round, or does not equal it.
+    /// True if the copy's data does not match the source's newest mirror snapshot.
     static func isBehind(_ copy: MirroredImage, _ source: MirroredImage) -> Bool {
         source.rounds.last.map { copy.counterpart(of: $0) == nil || copy.mirror.content != .equal($0.created) } ?? false
     }
 
-    /// Throws if following the source would replace data of the copy with older data.
-    static func refuseOlder(_ source: MirroredImage, than copy: MirroredImage) throws(RBDError) {
+    /// Throws ESTALE if the source is older than the copy, so that a sync would lose data.
+    static func requireNotOlder(_ source: MirroredImage, than copy: MirroredImage) throws(RBDError) {
+        precondition(
+            source.mirror.globalID == copy.mirror.globalID, "\(source.label) is not the source of \(copy.label)")
         let hasBase = copy.round(copy.mirror.base).map { source.counterpart(of: $0) != nil } ?? true
         guard !hasBase || source.mirror.term < copy.mirror.term else { return }
         throw RBDError(
@@ -20,13 +22,14 @@ extension PoolMirror {
                 + "here to follow it, which keeps that state as a snapshot")
     }
 
-    /// Copies the users' snapshots in order, and then the newest round. Returns the copy and the bytes that travelled.
+    /// Copies the user snapshots in order, and then the newest mirror snapshot. Returns the copy and the bytes
+    /// transferred.
     func receive(
         _ source: MirroredImage, at site: any MirrorSite, into seen: MirroredImage,
         progress: @escaping (UInt64, UInt64, UInt64) async -> Void
     ) async throws(RBDError) -> (copy: MirroredImage, bytes: UInt64) {
-        try Self.refuseOlder(source, than: seen)
-        try await refuseCommand(on: seen)
+        try Self.requireNotOlder(source, than: seen)
+        try await requireNoRunningCommand(on: seen)
         guard let newest = source.rounds.last else { return (seen, 0) }
         var job = try await CopyJob(
             seen, of: self, worker: MirrorWorker.service(images.randomID()), term: source.mirror.term)
@@ -35,7 +38,7 @@ extension PoolMirror {
         while true {
             let from = chain.last { job.copy.counterpart(of: $0) != nil }
             let rest = chain.filter { $0.id > from?.id ?? .none }
-            // A difference that was begun is completed. Otherwise, rounds before the newest are skipped.
+            // Finish an interrupted diff first. Otherwise, skip all mirror snapshots but the newest.
             let begun = rest.first { job.copy.mirror.content == .between(from?.created, $0.created) }
             guard let to = begun ?? rest.first(where: { $0.service == nil || $0.id == newest.id }) else { break }
             var difference = try await Difference(of: source, from: from, to: to)
@@ -50,7 +53,7 @@ extension PoolMirror {
     }
 
     /// Throws EBUSY while a command writes to the copy.
-    private func refuseCommand(on copy: MirroredImage) async throws(RBDError) {
+    private func requireNoRunningCommand(on copy: MirroredImage) async throws(RBDError) {
         guard MirrorWorker.isCommand(copy.mirror.worker) else { return }
         let age = directory.age(of: UInt64(try await images.changed(copy.info).seconds))
         guard try await images.watchers(of: copy.info).isEmpty, age >= MirrorLimits.silenceSeconds else {
@@ -60,11 +63,11 @@ extension PoolMirror {
 
     // MARK: Bases
 
-    /// The newest round that a promotion can begin with. The round of a group counts once all its images have it.
+    /// The newest mirror snapshot that a promotion can use. In a group, all members must have received it.
     func newestCompleteRound(of copy: MirroredImage) async throws(RBDError) -> ImageSnapshot? {
         for round in copy.rounds.reversed() {
             guard round.name != copy.mirror.base else { return round }
-            guard case .group(_, let members)? = try await copy.note(of: round) else { return round }
+            guard case .group(_, let members)? = try await copy.annotation(of: round) else { return round }
             var isComplete = true
             for id in members where isComplete && id != copy.mirror.globalID {
                 isComplete = try await ListedImage(id, in: images).image?.round(round.name) != nil
@@ -74,7 +77,7 @@ extension PoolMirror {
         return nil
     }
 
-    /// Makes the newest complete round the base, and removes those before it that nobody reads.
+    /// Makes the newest complete mirror snapshot the base, and removes older ones that no client has open.
     func advanceBase(of seen: MirroredImage) async throws(RBDError) -> MirroredImage {
         guard let base = try await newestCompleteRound(of: seen) else { return seen }
         let copy = try await seen.store { $0.base = base.name }
@@ -87,7 +90,7 @@ extension PoolMirror {
 
     // MARK: Clones
 
-    /// The snapshot that a snapshot of the source was cloned from, if it is mirrored from the same pool and namespace.
+    /// The parent of a source snapshot; nil unless that parent is mirrored and in the same pool and namespace.
     private func parent(of snapshot: ImageSnapshot?, of source: MirroredImage) async throws(RBDError) -> (
         image: MirroredImage, snapshot: ImageSnapshot
     )? {
@@ -100,7 +103,8 @@ extension PoolMirror {
         return (image, found)
     }
 
-    /// The copy of a clone's parent; nil if the clone needs all its data. Throws EAGAIN while the parent is on its way.
+    /// The local copy of a clone's parent; nil if the clone must be copied in full. Throws EAGAIN while the parent is
+    /// still being copied.
     func parentCopy(for source: MirroredImage) async throws(RBDError) -> Parent? {
         guard let (parent, snapshot) = try await parent(of: source.snapshots.first, of: source) else { return nil }
         let copy = try await ListedImage(parent.mirror.globalID, in: images).image
@@ -119,8 +123,8 @@ extension PoolMirror {
     private func sharesParent(_ copy: MirroredImage, with snapshot: ImageSnapshot, of source: MirroredImage)
         async throws(RBDError) -> Bool
     {
-        guard let own = copy.info.header.parent, let theirs = snapshot.parent, copy.inherits,
-            own.overlap >= min(theirs.overlap, snapshot.size),
+        guard let own = copy.info.header.parent, let sourceParent = snapshot.parent, copy.readsFromParent,
+            own.overlap >= min(sourceParent.overlap, snapshot.size),
             let (_, wanted) = try await parent(of: snapshot, of: source)
         else { return false }
         let snapshots = try await images.header(of: own.id, Name(own.id))?.snapshots ?? []

@@ -7,27 +7,28 @@ import Wire
 
 /// Makes images the primaries of their mirrors.
 ///
-/// If the other site does not answer, that needs force. With a witness, the other site is then fenced at both voters
-/// that it can ask, and its votes expire before this site writes. Without one, a person says that the site is off.
+/// If the other site is unreachable, the promotion must be forced. With a witness, the old primary is fenced here and
+/// at the witness, and its write lease expires before this site writes. Without a witness, the operator must confirm
+/// that the other site is off.
 package struct Promotion {
     private let mirror: PoolMirror
     private let isForced: Bool
-    /// The name of the other site, if a person says that it is off.
+    /// The value of `--site-is-off`, with which the operator confirms that the other site does not write.
     private let siteIsOff: String?
-    private let say: (String) -> Void
+    private let log: (String) -> Void
     private var link: MirrorLink?
     /// The other site; nil if it does not answer.
     private var remote: Images?
-    private var silence = ""
+    private var connectionError = ""
 
-    /// `say` receives lines about what is lost, and about the wait.
-    package init(_ mirror: PoolMirror, isForced: Bool, siteIsOff: String?, say: @escaping (String) -> Void) {
-        (self.mirror, self.isForced, self.siteIsOff, self.say) = (mirror, isForced, siteIsOff, say)
+    /// `log` receives messages for the operator about data loss and waiting times.
+    package init(_ mirror: PoolMirror, isForced: Bool, siteIsOff: String?, log: @escaping (String) -> Void) {
+        (self.mirror, self.isForced, self.siteIsOff, self.log) = (mirror, isForced, siteIsOff, log)
     }
 
     private var peerName: String { link?.peer?.name ?? "the other site" }
 
-    /// Promotes the images, and waits only once for all of them. Returns the failures of single images.
+    /// Promotes the images, with one fencing delay for all of them. Returns the errors of individual images.
     package mutating func promote(_ images: [MirroredImage]) async throws(RBDError) -> [RBDError] {
         guard isForced || siteIsOff == nil else { throw .invalid("--site-is-off needs --force") }
         link = try await mirror.network.link()
@@ -46,22 +47,22 @@ package struct Promotion {
     private mutating func connect() async {
         guard let peer = link?.peer else { return }
         do { remote = try await mirror.sites.remote(at: peer.address).images } catch {
-            (remote, silence) = (nil, " (\(error))")
+            (remote, connectionError) = (nil, " (\(error))")
         }
     }
 
-    /// The image at the other site; nil if that has none, or does not answer.
+    /// The image at the other site; nil if it does not exist there, or the site is unreachable.
     private mutating func source(of image: MirroredImage) async -> MirroredImage? {
         guard let remote else { return nil }
         do { return try await ListedImage(image.mirror.globalID, in: remote).image } catch {
-            (self.remote, silence) = (nil, " (\(error))")
+            (self.remote, connectionError) = (nil, " (\(error))")
             return nil
         }
     }
 
     // MARK: Without force
 
-    /// Promotes an image in order if that is possible. True if it must be forced, and may be.
+    /// Tries a planned promotion. True if force is needed and was requested. Throws if it is needed but not allowed.
     private mutating func needsForce(_ image: MirroredImage) async throws(RBDError) -> Bool {
         switch image.mirror.role {
         case .primary: throw .invalid("image '\(image.label)' is the primary already")
@@ -89,19 +90,20 @@ package struct Promotion {
             let reason =
                 link?.peer == nil
                 ? "the pool has no peer"
-                : remote == nil ? "\(peerName) does not answer\(silence)" : "\(peerName) has not handed it over"
+                : remote == nil ? "\(peerName) does not answer\(connectionError)" : "\(peerName) has not handed it over"
             throw RBDError(
                 errno: Errno.busy, "image '\(image.label)' cannot be promoted, because \(reason): give --force")
         }
         return true
     }
 
-    /// The copies whose disks must agree with this one. Throws if any of them has no complete state.
+    /// The image and the copies in its group, which must be promoted together. Throws if any has not finished its
+    /// initial sync.
     private func withGroup(_ image: MirroredImage) async throws(RBDError) -> [MirroredImage] {
         guard image.mirror.isCopy else { return [image] }
         var all = [image]
         if let base = try await mirror.newestCompleteRound(of: image),
-            case .group(_, let members)? = try await image.note(of: base)
+            case .group(_, let members)? = try await image.annotation(of: base)
         {
             for id in members where id != image.mirror.globalID {
                 if let member = try await ListedImage(id, in: mirror.images).image, member.mirror.isCopy {
@@ -120,16 +122,19 @@ package struct Promotion {
 
     // MARK: With force
 
-    private mutating func force(_ chosen: [MirroredImage]) async throws(RBDError) -> [RBDError] {
-        let site = try await mirror.network.site(), ids = chosen.map(\.mirror.globalID)
+    private mutating func force(_ selected: [MirroredImage]) async throws(RBDError) -> [RBDError] {
+        precondition(isForced, "a promotion is forced without --force")
+        let site = try await mirror.network.site(), ids = selected.map(\.mirror.globalID)
         var fences = try await mirror.network.fences(.ask(ids, by: nil), at: nil)
-        let witness = try await askWitness(about: chosen, adding: &fences)
-        try await describeLoss(chosen)
-        if siteIsOff != nil, remote == nil, link?.peer != nil { try await confirmSilence(chosen) }
+        let witness = try await askWitness(about: selected, adding: &fences)
+        precondition(
+            witness != nil || siteIsOff != nil || link?.peer == nil, "nothing stops the writes at \(peerName)")
+        try await describeLoss(selected)
+        if siteIsOff != nil, remote == nil, link?.peer != nil { try await confirmPeerIsDown(selected) }
 
         // All jobs stop before any base is chosen, so that the images of a group get the same one.
         var (images, terms): ([MirroredImage], [SiteTerm]) = ([], [])
-        for image in chosen {
+        for image in selected {
             images.append(try await stopCopying(image))
             terms.append(try await nextTerm(of: images[images.count - 1], at: site, after: fences))
         }
@@ -142,7 +147,7 @@ package struct Promotion {
                 throw RBDError(errno: error.errno, "the witness: \(error): repeat the command")
             }
             if siteIsOff == nil {
-                say("\(peerName) may not write any more (witness). Waiting \(MirrorTimes.fenceSeconds) s ...")
+                log("\(peerName) may not write any more (witness). Waiting \(MirrorTimes.fenceSeconds) s ...")
                 try await mirror.wait(.seconds(MirrorTimes.fenceSeconds))
             }
         }
@@ -150,12 +155,13 @@ package struct Promotion {
         return await finish(images, terms)
     }
 
-    /// Adds the witness's fences, and returns the witness if it answers. Throws if only a person's word can help.
+    /// Adds the witness's fences to `fences`, and returns the witness if it can fence the other site. If it cannot,
+    /// throws unless `--site-is-off` was given.
     private func askWitness(about images: [MirroredImage], adding fences: inout [SiteTerm]) async throws(RBDError)
         -> WitnessChoice?
     {
         guard let link, link.peer != nil else { return nil }
-        func needsWord(_ reason: String) throws(RBDError) {
+        func requireConfirmation(_ reason: String) throws(RBDError) {
             guard siteIsOff == nil else { return }
             throw RBDError(
                 errno: Errno.notPermitted,
@@ -163,42 +169,42 @@ package struct Promotion {
             )
         }
         guard let address = link.witness.token?.address else {
-            try needsWord("'\(mirror.images.pool.name)' has no witness")
+            try requireConfirmation("'\(mirror.images.pool.name)' has no witness")
             return nil
         }
         if let image = images.first(where: { $0.mirror.witness != link.witness.generation }) {
-            try needsWord("the writers of '\(image.label)' are not known to ask the witness")
+            try requireConfirmation("the writers of '\(image.label)' are not known to ask the witness")
         }
         do {
             fences += try await mirror.network.fences(
                 .askWitness(link.witness.enrolment, images.map(\.mirror.globalID)), at: address)
         } catch {
-            try needsWord("the witness gives no vote (\(error))")
+            try requireConfirmation("the witness gives no vote (\(error))")
             return nil
         }
         let ended = Set(fences.filter { $0.isFinal && $0.site == link.peer?.address.cluster }.map(\.image))
         guard let image = images.first(where: { ended.contains($0.mirror.globalID) }) else { return link.witness }
-        try needsWord("the mirroring of '\(image.label)' was disabled at the other site")
+        try requireConfirmation("the mirroring of '\(image.label)' was disabled at the other site")
         return nil
     }
 
     private func describeLoss(_ images: [MirroredImage]) async throws(RBDError) {
         for image in images where image.mirror.isCopy {
             guard let base = try await mirror.newestCompleteRound(of: image) else { continue }
-            say(
+            log(
                 "\(image.label): this copy is of \(Self.text(UInt64(base.created.seconds))). What was written at \(peerName) since then is not here."
             )
         }
         if remote == nil, let contact = try await mirror.directory.contact() {
-            say("\(peerName) was last heard at \(Self.text(contact.time)).")
+            log("\(peerName) was last heard at \(Self.text(contact.time)).")
         }
     }
 
     private static func text(_ seconds: UInt64) -> String { Layout.time(seconds) }
 
-    /// Waits until the other site has been away for so long that it asks before it writes again.
-    private mutating func confirmSilence(_ images: [MirroredImage]) async throws(RBDError) {
-        say("Waiting \(MirrorTimes.absenceSeconds) s, in case \(peerName) is only restarting ...")
+    /// Waits for `MirrorTimes.absenceSeconds`. A site that was down for that long asks its peer before it writes again.
+    private mutating func confirmPeerIsDown(_ images: [MirroredImage]) async throws(RBDError) {
+        log("Waiting \(MirrorTimes.absenceSeconds) s, in case \(peerName) is only restarting ...")
         try await mirror.wait(.seconds(MirrorTimes.absenceSeconds))
         await connect()
         for image in images where image.mirror.role != .takingOver {
@@ -221,11 +227,11 @@ package struct Promotion {
         throw .contended(seen.label)
     }
 
-    /// A term above all that the other site can have. An interrupted promotion keeps the term that it has fenced.
+    /// A term higher than any that the other site can have. A repeated promotion reuses the term of its own fence.
     private func nextTerm(of image: MirroredImage, at site: UniqueID, after fences: [SiteTerm]) async throws(RBDError)
         -> SiteTerm
     {
-        // The successor of a demoted image has the next term.
+        // Skip one term for a demoted image, because the other site may already have been promoted with it.
         var number = image.mirror.term + (image.mirror.role == .demoted ? 2 : 1)
         for fence in fences where fence.image == image.mirror.globalID {
             number = max(number, fence.site == site ? fence.number : fence.number + 1)
@@ -234,14 +240,16 @@ package struct Promotion {
     }
 
     private func finish(_ images: [MirroredImage], _ terms: [SiteTerm]) async -> [RBDError] {
+        precondition(images.map(\.mirror.globalID) == terms.map(\.image), "the fences \(terms) are for other images")
         var failures: [RBDError] = []
         for (var image, term) in zip(images, terms) {
+            precondition(term.number > image.mirror.term, "\(term) does not supersede \(image.mirror)")
             do throws(RBDError) {
                 if image.mirror.isCopy {
                     guard let base = try await mirror.newestCompleteRound(of: image) else {
                         throw .contended(image.label)
                     }
-                    image = try await image.reset(to: base, as: .control)
+                    image = try await image.reset(to: base, as: .mirror)
                 }
                 try await mirror.becomePrimary(image, term: term.number)
             } catch { failures.append(RBDError(errno: error.errno, "\(error); then repeat the promotion")) }

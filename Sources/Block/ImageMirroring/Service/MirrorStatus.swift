@@ -4,21 +4,21 @@ import RBD
 import Reports
 import Wire
 
-/// The state of a mirrored image at one site, in the words of `rbd mirror`.
+/// The state of a mirrored image at one site, as `rbd mirror` shows it.
 package struct SiteState: Sendable {
     package enum Activity: String, Sendable, CaseIterable {
         case unknown, error, syncing, replaying, stopped
         case starting = "starting_replay"
     }
 
-    /// True if a service runs there, and was heard lately.
+    /// True if the site's mirror service has sent a recent heartbeat.
     package var isUp: Bool
     package var activity: Activity
     package var description: String
     /// When the service last reported; 0 for never.
     package var time: UInt64
 
-    /// `up+replaying`.
+    /// The state as text, such as `up+replaying`.
     package var text: String { (isUp ? "up+" : "down+") + activity.rawValue }
 
     init(_ report: MirrorReport?, isUp: Bool, peerRole: ImageMirror.Role?) {
@@ -41,12 +41,12 @@ package struct SiteState: Sendable {
             }
             let isComplete = report.percent == nil && report.baseTime >= report.sourceTime
             if peerRole == .demoted, isComplete { return (.unknown, "remote image demoted") }
-            return (.replaying, "replaying, " + figures(report))
+            return (.replaying, "replaying, " + metricsJSON(report))
         }
     }
 
     /// The JSON that ceph-csi and other programs read from a description.
-    private static func figures(_ report: MirrorReport) -> String {
+    private static func metricsJSON(_ report: MirrorReport) -> String {
         let rate = UInt64(Double(report.bytes) * 1000 / Double(max(1, report.milliseconds)))
         var fields = [
             "bytes_per_second": "\(rate).0", "bytes_per_snapshot": "\(report.bytes).0",
@@ -62,7 +62,7 @@ package struct SiteState: Sendable {
     }
 }
 
-/// The state of a mirrored image at both sites. It is read here alone, so it is available while the link is cut.
+/// The state of a mirrored image at both sites. It comes from local records, so it is available while the link is down.
 package struct MirrorStatus: Sendable {
     package var image: MirroredImage
     package var own: SiteState
@@ -71,7 +71,7 @@ package struct MirrorStatus: Sendable {
     /// The time of the newest complete copy; nil if there is none.
     package var copiedTime: UInt64?
 
-    /// The state that counts for the pool: that of the site with the copy, unless this site has a problem.
+    /// The state for the pool's summary. A healthy primary reports the state of its copy.
     package var summary: SiteState { image.mirror.role == .primary && own.activity != .error ? peer ?? own : own }
 }
 
@@ -82,15 +82,15 @@ extension PoolMirror {
             $0.hasService && directory.age(of: $0.time) < MirrorLimits.silenceSeconds
         }
         return try await concurrently(all) { image async throws(RBDError) in
-            var own = try await exchange(image).report(by: .own) ?? MirrorReport()
+            var own = try await mailbox(image).report(by: .own) ?? MirrorReport()
             // The service may not have seen a change of the role yet.
             if own.role != image.mirror.role { (own.problem, own.percent) = ("", nil) }
-            own.follow(image)
-            let theirs = try await exchange(image).report(by: .peer)
-            let copy = image.mirror.isCopy ? own : theirs?.role == .secondary ? theirs : nil
+            own.update(from: image)
+            let peerReport = try await mailbox(image).report(by: .peer)
+            let copy = image.mirror.isCopy ? own : peerReport?.role == .secondary ? peerReport : nil
             return MirrorStatus(
-                image: image, own: SiteState(own, isUp: isUp, peerRole: theirs?.role),
-                peer: hasPeer ? SiteState(theirs, isUp: isPeerUp ?? false, peerRole: own.role) : nil,
+                image: image, own: SiteState(own, isUp: isUp, peerRole: peerReport?.role),
+                peer: hasPeer ? SiteState(peerReport, isUp: isPeerUp ?? false, peerRole: own.role) : nil,
                 copiedTime: copy.flatMap { $0.baseTime == 0 ? nil : $0.baseTime })
         }
     }

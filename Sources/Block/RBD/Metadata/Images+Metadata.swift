@@ -11,7 +11,7 @@ extension Images {
     }
 
     package func metadata(of info: ImageInfo, beginningWith prefix: String) async throws(RBDError) -> [Metadata] {
-        try await metadata(in: ImageNaming.header(info.id), prefix, "image '\(shown(info.name))'")
+        try await metadata(in: ImageNaming.header(info.id), prefix, "image '\(displayName(info.name))'")
     }
 
     /// Sets the value of a key.
@@ -29,7 +29,8 @@ extension Images {
     public func removeMetadata(_ key: String, of name: Name) async throws(RBDError) {
         let info = try await info(name)
         guard try await metadata(of: name, beginningWith: key).contains(where: { $0.key == key }) else {
-            throw RBDError(errno: Errno.noEntry, "image '\(shown(name))' has no metadata '\(ImageSpec.shown(key))'")
+            throw RBDError(
+                errno: Errno.noEntry, "image '\(displayName(name))' has no metadata '\(ImageSpec.shown(key))'")
         }
         try await changeHeader(of: info, [.removeOmap(keys: [ImageNaming.metadataKey(key)])])
     }
@@ -57,6 +58,22 @@ extension Images {
     }
 
     // MARK: Helpers
+
+    /// Changes entries of an image's header other than size and snapshots. Throws when the image is being removed.
+    package func changeHeader(of info: ImageInfo, _ steps: [ObjectOperation]) async throws(RBDError) {
+        try await requireWithVote(.changeHeader, on: info)
+        var guards: [ObjectOperation] = [.assertExists, .compareOmap(key: ImageNaming.removing, expected: nil)]
+        if let move = info.header.move {
+            // A migration copies the header under a hold, just before the switch. A later change would be lost.
+            guards += [
+                .compareOmap(key: ImageNaming.hold, expected: nil),
+                .compareOmap(key: ImageNaming.move, expected: move.encoded),
+            ]
+        }
+        guard try await performGuarded(guards + steps, on: ImageNaming.header(info.id), info.name) else {
+            throw .contended(displayName(info.name))
+        }
+    }
 
     private static func metadataEntry(_ key: String, _ value: String) throws(RBDError) -> KeyValue {
         guard (1...ImageLimits.metadataKeyBytes).contains(key.utf8.count) else {

@@ -10,7 +10,7 @@ final class SplitDataPool: ObjectPool {
     let headerPool: any ObjectPool
     private let data: any ObjectPool
 
-    init(_ home: any ObjectPool, data: any ObjectPool) { (self.headerPool, self.data) = (home, data) }
+    init(_ headerPool: any ObjectPool, data: any ObjectPool) { (self.headerPool, self.data) = (headerPool, data) }
 
     var name: Name { headerPool.name }
     var id: PoolID { headerPool.id }
@@ -52,15 +52,14 @@ final class SplitDataPool: ObjectPool {
 extension Images {
     /// These images, with access to the data pool that `header` names. Throws ENOENT if that pool no longer exists.
     func usingDataPool(_ header: ImageHeader, _ name: Name) async throws(RBDError) -> Images {
-        let home = (pool as? SplitDataPool)?.headerPool ?? pool
-        guard let id = header.dataPool else { return with(home) }
-        do { return with(SplitDataPool(home, data: try await home.neighbour(id, namespace: home.namespace))) } catch {
-            throw RBDError(error, "\(shown(name)), its data")
+        let headerPool = (pool as? SplitDataPool)?.headerPool ?? pool
+        guard let id = header.dataPool else { return with(headerPool) }
+        do {
+            return with(
+                SplitDataPool(headerPool, data: try await headerPool.neighbour(id, namespace: headerPool.namespace)))
+        } catch {
+            throw RBDError(error, "\(displayName(name)), its data")
         }
-    }
-
-    private func with(_ pool: any ObjectPool) -> Images {
-        Images(pool: pool, drawID: randomID, now: now, pause: pause, hasEnded: hasEnded)
     }
 
     /// Removes all data of an image. If its pool does not exist any more, the data is gone already.
@@ -70,11 +69,11 @@ extension Images {
     }
 
     /// Asks the monitors to remove snapshots of an image. If its data pool no longer exists, they are gone already.
-    func forget(_ snapshots: [ImageSnapshot], of header: ImageHeader, _ name: Name) async throws(RBDError) {
+    func releaseSnapshotIDs(_ snapshots: [ImageSnapshot], of header: ImageHeader, _ name: Name) async throws(RBDError) {
         guard !snapshots.isEmpty, let images = try await usingDataPoolIfItExists(header, name) else { return }
         for snapshot in snapshots {
             do { try await images.pool.removeSnapshot(snapshot.id) } catch {
-                throw RBDError(error, "\(shown(name))@\(ImageSpec.shown(snapshot.name))")
+                throw RBDError(error, "\(displayName(name))@\(ImageSpec.shown(snapshot.name))")
             }
         }
     }

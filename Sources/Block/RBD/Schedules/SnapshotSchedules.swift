@@ -172,10 +172,10 @@ public struct SnapshotSchedules: Sendable {
     }
 
     /// The name of a schedule's subject, for messages.
-    private func shown(_ subject: SnapshotSchedule.Subject) -> String {
+    private func displayName(_ subject: SnapshotSchedule.Subject) -> String {
         switch subject {
         case .place: "\(images.pool.name)"
-        case .image(let name), .group(let name): images.shown(name)
+        case .image(let name), .group(let name): images.displayName(name)
         }
     }
 
@@ -196,12 +196,12 @@ public struct SnapshotSchedules: Sendable {
         ]
         guard try await !images.performGuarded(steps, on: ImageNaming.schedules, "") else { return }
         guard let old = try await entries().first(where: { $0.stored.key == key }) else {
-            throw .contended(shown(subject))
+            throw .contended(displayName(subject))
         }
         guard old.stored.definition != definition else { return }
         throw RBDError(
             errno: Errno.exists,
-            "'\(shown(subject))' has a schedule, every \(old.stored.schedule.intervalText) keeping \(old.keep): remove that first"
+            "'\(displayName(subject))' has a schedule, every \(old.stored.schedule.intervalText) keeping \(old.keep): remove that first"
         )
     }
 
@@ -210,7 +210,7 @@ public struct SnapshotSchedules: Sendable {
         let key = try await target(subject).key
         guard try await entries().contains(where: { $0.stored.key == key }) else {
             throw RBDError(
-                errno: Errno.noEntry, "'\(shown(subject))' has no schedule of its own: see 'snap schedule ls'")
+                errno: Errno.noEntry, "'\(displayName(subject))' has no schedule of its own: see 'snap schedule ls'")
         }
         try await images.perform([.removeOmap(keys: [key])], on: ImageNaming.schedules, "")
     }
@@ -232,7 +232,8 @@ public struct SnapshotSchedules: Sendable {
         var needs: [SnapshotNeed] = []
         switch schedule.subject {
         case .image(let name):
-            needs = try await images.needs(of: name, schedule.keep, by: scheduleTag(.image(id: "")))
+            needs = try await ScheduledSnapshots(images).reasonsToKeepExpired(
+                of: name, schedule.keep, by: scheduleTag(.image(id: "")))
         case .group(let name):
             let id = try await groups.id(of: name)
             for snapshot in try await groups.expiredSnapshots(
@@ -244,7 +245,7 @@ public struct SnapshotSchedules: Sendable {
             for place in try await coveredNamespaces() {
                 let (names, maker) = (try await place.covered(), self.scheduleTag(.allImages))
                 needs += try await concurrently(names) { name async throws(RBDError) in
-                    try await place.images.needs(of: name, schedule.keep, by: maker)
+                    try await ScheduledSnapshots(place.images).reasonsToKeepExpired(of: name, schedule.keep, by: maker)
                 }.flatMap(\.self)
             }
         }
@@ -282,14 +283,16 @@ public struct SnapshotSchedules: Sendable {
             case .image(let id):
                 // An image in the trash keeps its schedule, because it may be restored.
                 if let name = try await images.name(of: id) {
-                    try await images.snapshotOnSchedule(name, run)
+                    try await ScheduledSnapshots(images).snapshotOnSchedule(name, run)
                 }
             case .allImages:
                 var failures: [RBDError] = []
                 for place in try await coveredNamespaces() {
                     let names = try await place.covered()
                     failures += await concurrently(names) { name async -> [RBDError] in
-                        do throws(RBDError) { try await place.images.snapshotOnSchedule(name, run) } catch {
+                        do throws(RBDError) {
+                            try await ScheduledSnapshots(place.images).snapshotOnSchedule(name, run)
+                        } catch {
                             return [error]
                         }
                         return []
@@ -328,8 +331,8 @@ public struct SnapshotSchedules: Sendable {
         return try await images.identities().filter { !others.contains($0.id) }.map(\.name)
     }
 
-    /// Transfers the schedule of a moved image to the new image, which may be in another pool.
-    static func follow(
+    /// Transfers the schedule of a migrated image to the new image, which may be in another pool.
+    static func transfer(
         _ old: (images: Images, info: ImageInfo), to new: (images: Images, info: ImageInfo)
     ) async throws(RBDError) {
         let key = Target.image(id: old.info.id).key
@@ -339,18 +342,5 @@ public struct SnapshotSchedules: Sendable {
         try await new.images.perform(
             [.create(exclusive: false), .setOmap(entries: [moved])], on: ImageNaming.schedules, new.info.name)
         try await old.images.perform([.removeOmap(keys: [key])], on: ImageNaming.schedules, old.info.name)
-    }
-}
-
-extension Images {
-    fileprivate func needs(of name: Name, _ keep: Retention, by maker: Bytes) async throws(RBDError) -> [SnapshotNeed] {
-        let info: ImageInfo
-        do { info = try await self.info(name) } catch {
-            // The image was removed just now.
-            if error.errno == Errno.noEntry { return [] }
-            throw error
-        }
-        let expired = try await expiredSnapshots(of: info, keep, by: maker, at: UInt64(now().seconds))
-        return expired.isEmpty ? [] : Array(try await needs(of: expired, in: info).values)
     }
 }

@@ -6,7 +6,7 @@ import Wire
 /// the snapshot that they lead to. So an interrupted diff leaves no snapshot, and can be imported again.
 public final class DiffImporter {
     private let pool: RADOSPool
-    private let images: Images
+    private var images: Images
     private let name: Name
     /// True if the image was created for this import, so that everything not written is zero.
     private let isNew: Bool
@@ -36,6 +36,13 @@ public final class DiffImporter {
         images = Images(pool: pool)
     }
 
+    package convenience init(
+        _ name: Name, in pool: RADOSPool, as actor: ImageActor, isNew: Bool, grain: Int = ImageLimits.sparseBlock
+    ) {
+        self.init(name, in: pool, isNew: isNew, grain: grain)
+        images = images.acting(as: actor)
+    }
+
     /// Applies the next record. Throws EINVAL when the image lacks the snapshot at which the diff begins, EEXIST when
     /// it has the one that the diff leads to. In both cases, nothing has changed.
     public func take(_ record: DiffRecord) async throws(RBDError) {
@@ -48,7 +55,7 @@ public final class DiffImporter {
             guard try await images.info(name).header.snapshots.allSatisfy({ $0.name != snapshot }) else {
                 throw RBDError(
                     errno: Errno.exists,
-                    "snapshot '\(shown)@\(ImageSpec.shown(snapshot))', to which the diff leads, already exists: it was imported before"
+                    "snapshot '\(displayName)@\(ImageSpec.shown(snapshot))', to which the diff leads, already exists: it was imported before"
                 )
             }
             to = snapshot
@@ -77,14 +84,14 @@ public final class DiffImporter {
 
     /// True up to the first snapshot.
     private var isFirst = true
-    private var shown: String { images.shown(name) }
+    private var displayName: String { images.displayName(name) }
 
     private func expect(_ snapshot: Name) async throws(RBDError) {
         guard try await images.info(name).header.snapshots.contains(where: { $0.name == snapshot }) else {
             throw RBDError(
                 errno: Errno.invalid,
                 """
-                snapshot '\(shown)@\(ImageSpec.shown(snapshot))', at which the diff begins, does not exist: import the \
+                snapshot '\(displayName)@\(ImageSpec.shown(snapshot))', at which the diff begins, does not exist: import the \
                 earlier diffs first
                 """
             )
@@ -97,20 +104,20 @@ public final class DiffImporter {
         let info = try await images.info(name)
         let snapshot = info.header.snapshots.first { $0.name == from }
         let ranges = try await images.occupied(info, at: [.head] + (snapshot.map { [$0.id] } ?? []))
-        let survey = ExtentScan(of: image, snapshot.map { .hasChanged(since: $0.id) } ?? .hasData, in: ranges)
+        let scan = ExtentScan(of: image, snapshot.map { .hasChanged(since: $0.id) } ?? .hasData, in: ranges)
         var isSame = true
-        while isSame, let found = try await survey.next() { isSame = found.isEmpty }
-        await survey.end()
+        while isSame, let found = try await scan.next() { isSame = found.isEmpty }
+        await scan.end()
         guard !isSame else { return }
         let before =
             snapshot.map { "has changed since its snapshot '\(ImageSpec.shown($0.name))', at which the diff begins" }
             ?? "has data already, and the diff begins with an empty image"
-        report("image '\(shown)' \(before): it will differ from the source wherever only the copy was written")
+        report("image '\(displayName)' \(before): it will differ from the source wherever only the copy was written")
     }
 
     private func open() async throws(RBDError) -> ImageWriter {
         if let writer { return writer }
-        let image = try await AsyncImage.open(name, in: pool, toWrite: true)
+        let image = try await AsyncImage.open(name, in: pool, toWrite: true, as: images.actor)
         let writer = ImageWriter(image)
         (self.image, self.writer) = (image, writer)
         return writer

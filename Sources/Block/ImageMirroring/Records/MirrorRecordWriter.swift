@@ -1,0 +1,99 @@
+import Protocol
+import RADOS
+import RBD
+import Storage
+import Wire
+
+/// Replaces the mirror record of an image under its `ChangeLease`. When it returns, every writer has applied the new
+/// record or is blocklisted.
+struct MirrorRecordWriter: Sendable {
+    private let images: Images
+
+    init(_ images: Images) { self.images = images.acting(as: .mirror) }
+
+    /// Replaces the record in `info`; nil ends mirroring. See `MirroredImage.transition`.
+    func storeMirror(
+        _ next: ImageMirror?, of info: ImageInfo, excluding exclusion: MirroredImage.Exclusion = .nobody,
+        isWitnessed: Bool? = nil
+    ) async throws(RBDError) {
+        try await requireNoOpenHandles(of: info, exclusion)
+        let lease = try await images.takeLease(on: info, pausing: true)
+        do throws(RBDError) {
+            try await storeMirror(next, of: info, exclusion, isWitnessed, lease)
+            try await images.release(lease, info.name)
+        } catch {
+            try? await images.release(lease, info.name)
+            throw error
+        }
+    }
+
+    private func storeMirror(
+        _ next: ImageMirror?, of seen: ImageInfo, _ exclusion: MirroredImage.Exclusion, _ isWitnessed: Bool?,
+        _ lease: ChangeLease
+    ) async throws(RBDError) {
+        guard let header = try await images.header(of: seen.id, seen.name) else {
+            throw .notFound(images.displayName(seen.name))
+        }
+        let before = (mirror: seen.header.mirror, features: header.features)
+        var features = header.features & ~(ImageFeature.mirrored | ImageFeature.witnessed)
+        if next != nil {
+            features |= ImageFeature.mirrored | (isWitnessed ?? header.isWitnessed ? ImageFeature.witnessed : 0)
+        }
+        func replace(_ old: ImageMirror?, with new: ImageMirror?, _ features: UInt64) async throws(RBDError) {
+            let steps: [ObjectOperation] = [
+                lease.guardStep, .compareOmap(key: ImageNaming.mirror, expected: old?.encoded),
+                .setOmap(entries: [KeyValue(ImageNaming.features, ImageNaming.number(features))]),
+                new.map { .setOmap(entries: [KeyValue(ImageNaming.mirror, $0.encoded)]) }
+                    ?? .removeOmap(keys: [ImageNaming.mirror, ImageNaming.mirrorOffset]),
+            ]
+            guard try await images.performGuarded(steps, on: seen.headerObject, seen.name) else {
+                throw .contended(images.displayName(seen.name))
+            }
+        }
+        // Only mirror jobs open a copy. Blocklist them, because they may wait forever for an unreachable site.
+        if before.mirror?.isCopy == true {
+            let jobs = try await images.openHandles(of: seen)
+            try await images.blocklist(jobs, of: seen, for: lease)
+            try await replace(before.mirror, with: next, features)
+            // Another job may have opened the image just now. It finds the new record before it writes.
+            return try await removeRecords(jobs, of: seen)
+        }
+        try await replace(before.mirror, with: next, features)
+        do throws(RBDError) {
+            // A Ceph client may have opened the image just now, and it would ignore the new record.
+            if exclusion != .nobody { try await requireNoOpenHandles(of: seen, .cephClients) }
+            let silent = try await images.notifyWriters(
+                of: seen, for: lease, nil, undone: "image '\(images.displayName(seen.name))'")
+            let writers = silent.filter(\.mayHaveWritten)
+            if before.mirror == nil {
+                try await images.blocklistAllowingReopen(writers, of: seen, for: lease)
+            } else {
+                try await images.blocklist(writers, of: seen, for: lease)
+            }
+        } catch {
+            // Undo the enabling: a gateway of an earlier release does not reply, and would keep writing.
+            if before.mirror == nil { try? await replace(next, with: nil, before.features) }
+            throw error
+        }
+    }
+
+    private func removeRecords(_ jobs: [Images.OpenHandle], of info: ImageInfo) async throws(RBDError) {
+        guard !jobs.isEmpty else { return }
+        let steps: [ObjectOperation] = [.assertExists, .removeOmap(keys: jobs.map(\.key))]
+        _ = try await images.performGuarded(steps, on: info.headerObject, info.name)
+    }
+
+    /// Throws EBUSY, naming an excluded client that has the image open. Readers of snapshots do not count.
+    func requireNoOpenHandles(of info: ImageInfo, _ exclusion: MirroredImage.Exclusion) async throws(RBDError) {
+        guard exclusion != .nobody else { return }
+        let watchers = try await images.openHandles(of: info).filter { exclusion == .everybody || $0.isOfCeph }
+            .compactMap(
+                \.watcher)
+        guard let user = try await images.liveWatchers(watchers, ofHeader: info.id, info.name).first else { return }
+        let reason = exclusion == .cephClients ? ", and Ceph's clients cannot ask a witness" : ""
+        throw RBDError(
+            errno: Errno.busy,
+            "image '\(images.displayName(info.name))' is in use by \(await images.describeWatchers([user], ofHeader: info.id, info.name))"
+                + "\(reason): close it there first")
+    }
+}

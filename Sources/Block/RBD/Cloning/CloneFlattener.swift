@@ -1,0 +1,324 @@
+import Protocol
+import RADOS
+import Storage
+import Synchronization
+import Wire
+
+/// Copies a parent's data into a clone, for a flatten or a shrink. The clone may be in use, and reads the same after
+/// every step.
+struct CloneFlattener: Sendable {
+    private let images: Images
+
+    init(_ images: Images) { self.images = images }
+
+    /// Copies all data that a clone shows of its parent, while the clone is in use.
+    ///
+    /// 1. Blocks that the image does not have are copied in the same way as for a write, so the image reads the same
+    ///    after each step.
+    /// 2. The header says that the image was flattened instead of naming its parent. The command waits for all clients
+    ///    that have the image open. Until then, some clients look in the parent for each block that is not marked as
+    ///    the image's own, so the others continue to mark what they write. Clients whose watches have expired are
+    ///    blocklisted.
+    /// 3. The header drops the parent, and the parent drops the image as a child, unless older snapshots still refer to
+    ///    it. With `deep-flatten`, none does: they got their data when the image did, or before it was made smaller.
+    ///
+    /// During the copy, the command lends its `ChangeLease` from time to time, so that the image can get snapshots,
+    /// another size or another name. After a crash, the repeated command continues.
+    func flatten(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
+        var seen = try await images.info(name)
+        // Ceph clients cannot remove the hidden snapshots of a block-level clone, and these would keep it a clone.
+        if !seen.header.hasWholeObjects, !seen.header.snapshots.isEmpty {
+            do throws(RBDError) { try await ImageSnapshots(images).removeUnusedHiddenSnapshots(seen.id, name) } catch {
+                guard error.errno == Errno.busy else { throw error }
+            }
+            seen = try await reload(seen)
+        }
+        try requireParent(seen)
+        let copy = try await copyUp(of: seen)
+        let lease = try await images.takeLease(on: seen)
+        do throws(RBDError) {
+            var info = try await reload(seen)
+            try requireParent(info)
+            if let copy { try await copyUp(copy, &info, lease, progress) }
+            let parents = info.header.parents
+            if let parent = info.header.parent {
+                let steps: [ObjectOperation] = [
+                    .assertExists, lease.guardStep,
+                    .compareOmap(key: ImageNaming.parent, expected: parent.encoded),
+                    .removeOmap(keys: [ImageNaming.parent]),
+                    .setOmap(entries: [KeyValue(ImageNaming.flattened, parent.encoded)]),
+                ]
+                guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), name) else {
+                    throw .contended(images.displayName(name))
+                }
+                info.header.parent = nil
+            }
+            if info.header.flattensDeeply { try await detachSnapshots(of: info, lease) }
+            let silent = try await images.notifyWriters(
+                of: info, for: lease, nil,
+                undone:
+                    "image '\(images.displayName(name))' has all its data, but still keeps its parent: repeat the command"
+            )
+            try await images.blocklistAllowingReopen(silent, of: info, for: lease)
+            let last = try await removeBlockOwnership(of: reload(info), lease)
+            try await images.release(lease, name, after: [.removeOmap(keys: [ImageNaming.flattened])] + last)
+            try await ImageClones(images).detachFromParent(parents, info.id, name)
+            progress?(1, 1)
+        } catch {
+            try? await images.release(lease, name)
+            throw error
+        }
+    }
+
+    /// Removes the parent from the entries of all snapshots. Other commands may protect or remove one meanwhile.
+    private func detachSnapshots(of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
+        for _ in 0..<ImageLimits.attempts {
+            let attached = try await reload(info).header.snapshots.filter { $0.parent != nil && !$0.isBeingRemoved }
+            if attached.isEmpty { return }
+            for snapshot in attached {
+                var detached = snapshot
+                detached.parent = nil
+                let key = ImageNaming.snapshotKey(snapshot.id)
+                let steps: [ObjectOperation] = [
+                    lease.guardStep, .compareOmap(key: key, expected: snapshot.encoded),
+                    .setOmap(entries: [KeyValue(key, detached.encoded)]),
+                ]
+                try await images.renewIfDue(lease, info.name)
+                _ = try await images.performGuarded(steps, on: ImageNaming.header(info.id), info.name)
+            }
+        }
+        throw .contended(images.displayName(info.name))
+    }
+
+    /// Before a clone shrinks, copies up the parent data that only its snapshots will still show. A later flatten would
+    /// not reach that data, and Ceph clients rely on the copy.
+    func copyUpBeforeShrinking(to size: ByteCount, of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
+        guard info.header.hasWholeObjects, let overlap = info.header.parent?.overlap.rawValue, size.rawValue < overlap,
+            !info.header.overlaps.isEmpty, let copy = try await copyUp(of: info)
+        else { return }
+        let (layout, dataImages) = (info.header.layout, try await images.usingDataPool(info.header, info.name))
+        let truncated = copy.numbers.filter {
+            layout.bytes(of: $0, before: size.rawValue) < layout.bytes(of: $0, before: overlap)
+        }
+        _ = try await concurrently(truncated) { number throws(RBDError) in
+            try await images.renewIfDue(lease, info.name)
+            try await CloneFlattener(dataImages).copyUp(number, upTo: overlap, from: copy.reader, info, lease)
+        }
+    }
+
+    /// Turns an image that has all its data into a plain image, for Ceph clients too, by removing the own-block
+    /// attributes of its objects. An image with snapshots stays a clone, because they refer to the parent. Returns the
+    /// steps that update the header.
+    private func removeBlockOwnership(of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError)
+        -> [ObjectOperation]
+    {
+        let header = info.header
+        guard header.snapshots.isEmpty, header.parent == nil else { return [] }
+        // Clients that have the image open keep marking their own blocks. A later flatten of the closed image finishes
+        // this.
+        guard try await !images.openHandles(of: info).contains(where: { $0.watcher != nil }) else { return [] }
+        if !header.hasWholeObjects {
+            let dataImages = try await images.usingDataPool(header, info.name)
+            try await dataImages.forEachPart(info.name, nil) { part throws(RBDError) in
+                try await dataImages.forEachObject(prefix: header.objectPrefix, in: part, info.name, nil) {
+                    object throws(RBDError) in
+                    try await images.renewIfDue(lease, info.name)
+                    _ = try await dataImages.performGuarded(
+                        [.assertExists, .removeAttribute(name: OwnBlocks.attribute)], on: object, info.name)
+                }
+            }
+        }
+        let features = header.features & ~(ImageFeature.cloneBits | ImageFeature.wholeObjectCloneBits)
+        return [.setOmap(entries: [KeyValue(ImageNaming.features, ImageNaming.number(features))])]
+    }
+
+    private func requireParent(_ info: ImageInfo) throws(RBDError) {
+        let isClone = info.header.parent != nil || info.header.flattened != nil
+        guard !isClone, info.header.hasWholeObjects || !info.header.snapshots.isEmpty else { return }
+        throw .invalid("image '\(images.displayName(info.name))' has no parent: there is nothing to flatten")
+    }
+
+    /// The current state of the image, whatever its name is. Throws EBUSY when it was rolled back since, or has another parent.
+    private func reload(_ seen: ImageInfo) async throws(RBDError) -> ImageInfo {
+        guard let header = try await images.header(of: seen.id, seen.name), !header.isBeingRemoved else {
+            throw .notFound(images.displayName(seen.name))
+        }
+        let isSame =
+            if let now = header.parent, let before = seen.header.parent { now.isSame(as: before) } else { true }
+        guard isSame, header.lastRollback == seen.header.lastRollback else {
+            throw .contended(images.displayName(seen.name))
+        }
+        return ImageInfo(name: try await images.name(of: seen.id) ?? seen.name, id: seen.id, header: header)
+    }
+
+    /// The data to copy from the layers below.
+    private struct CopyUp: Sendable {
+        var reader: LayerReader
+        /// The numbers of the image's objects where these layers show through.
+        var numbers: [UInt64]
+    }
+
+    private func copyUp(of info: ImageInfo) async throws(RBDError) -> CopyUp? {
+        guard let parent = info.header.parent else { return nil }
+        let layers = try await images.layers(from: parent, info.name)
+        do {
+            let reader = try await images.reader(of: layers)
+            return CopyUp(reader: reader, numbers: try await objects(showing: layers, parent.overlap.rawValue, info))
+        } catch let error as RADOSError {
+            throw RBDError(error, images.displayName(info.name))
+        } catch let error as RBDError {
+            throw error
+        } catch { preconditionFailure("\(error)") }
+    }
+
+    /// Copies the parent's data that shows through. The cost depends on the amount of data in the layers below, not on
+    /// the size of the image. `info` becomes the state of the image at the end.
+    private func copyUp(
+        _ copy: CopyUp, _ info: inout ImageInfo, _ lease: ChangeLease, _ progress: Progress?
+    ) async throws(RBDError) {
+        let batchSize = Int(max(1, min(1024, ImageLimits.flattenBatchBytes / info.header.objectSize)))
+        var (done, began) = (0, images.now())
+        while done < copy.numbers.count {
+            if images.now().seconds &- began.seconds > ImageLimits.leaseYieldSeconds {
+                try await images.yieldLease(lease, info.name)
+                began = images.now()
+                try await images.acquire(lease, on: info)
+                lease.renewed(began)
+                info = try await reload(info)
+            }
+            // Another command has flattened the image.
+            guard let parent = info.header.parent else { return }
+            let (dataImages, seen, before) = (try await images.usingDataPool(info.header, info.name), info, done)
+            let numbers = Array(copy.numbers[done..<min(done + batchSize, copy.numbers.count)])
+            _ = try await concurrently(
+                numbers, finished: { progress?(UInt64(before + $0), UInt64(copy.numbers.count) + 1) }
+            ) { number throws(RBDError) in
+                try await CloneFlattener(dataImages).copyUp(
+                    number, upTo: parent.overlap.rawValue, from: copy.reader, seen, lease)
+            }
+            done += numbers.count
+        }
+    }
+
+    /// The numbers of the image's objects where objects of the layers below show through.
+    private func objects(
+        showing layers: [ImageLayer], _ overlap: UInt64, _ info: ImageInfo
+    ) async throws(RBDError) -> [UInt64] {
+        let found = Mutex<Set<UInt64>>([])
+        var overlap = overlap
+        for layer in layers {
+            let there: Images
+            do { there = try await images.images(in: layer.pool, layer.namespace) } catch {
+                throw RBDError(error, images.displayName(info.name))
+            }
+            let (end, layout) = (overlap, info.header.layout)
+            try await there.forEachPart(info.name, nil) { part throws(RBDError) in
+                try await there.forEachObject(
+                    prefix: String(decoding: layer.prefix, as: UTF8.self), in: part, info.name, nil, at: layer.snap
+                ) { object throws(RBDError) in
+                    guard let number = ImageNaming.number(of: object, prefix: layer.prefix) else { return }
+                    let part = 0..<layer.layout.bytes(of: number, before: end)
+                    for range in layer.layout.ranges(of: part, in: number) {
+                        found.withLock { $0.formUnion(layout.objects(of: range)) }
+                    }
+                }
+            }
+            overlap = min(overlap, layer.overlap)
+        }
+        return found.withLock { $0.sorted() }
+    }
+
+    /// Copies the blocks that one object of the image lacks, in pieces that fit into a request.
+    private func copyUp(
+        _ number: UInt64, upTo overlap: UInt64, from reader: LayerReader, _ info: ImageInfo, _ lease: ChangeLease
+    ) async throws(RBDError) {
+        let layout = info.header.layout
+        let object = ImageNaming.dataObject(prefix: Array(info.header.objectPrefix.utf8), number: number)
+        let end = layout.bytes(of: number, before: overlap)
+        if info.header.hasWholeObjects {
+            return try await copyWhole(number, object, end, from: reader, info, lease)
+        }
+        let own = try await ownBlocks(object, info.name)
+        for run in own.segments(in: 0..<end) where !run.isOwn {
+            var start = run.range.lowerBound
+            while start < run.range.upperBound {
+                let stop = min(run.range.upperBound, start + ImageLimits.copiedBytes)
+                try await images.renewIfDue(lease, info.name)
+                var pieces: [(offset: UInt64, data: Bytes)] = []
+                for range in layout.ranges(of: start..<stop, in: number) {
+                    do { pieces += try await reader.read(range) } catch {
+                        throw RBDError(error, images.displayName(info.name))
+                    }
+                }
+                let data = LayerPieces.join(
+                    pieces.map { (layout.locate(of: $0.offset).offset, $0.data) }, in: start..<stop)
+                // An all-zero block is skipped, because the image reads as zeros without it.
+                if !data.isAllZero {
+                    try await images.perform(
+                        [BlockOwnership.take(0..<0, filling: [.init(offset: start, data: data)])], on: object,
+                        info.name, in: SnapshotScope(context: info.header.context))
+                }
+                start = stop
+            }
+        }
+    }
+
+    /// Copies up an object of a whole-object clone. One request writes all of the parent's data, unless another client
+    /// was faster.
+    private func copyWhole(
+        _ number: UInt64, _ object: ObjectName, _ end: UInt64, from reader: LayerReader, _ info: ImageInfo,
+        _ lease: ChangeLease
+    ) async throws(RBDError) {
+        guard try await ownBlocks(object, info.name) == .none else { return }
+        let layout = info.header.layout
+        var pieces: [(offset: UInt64, data: Bytes)] = []
+        for range in layout.ranges(of: 0..<end, in: number) {
+            do { pieces += try await reader.read(range) } catch { throw RBDError(error, images.displayName(info.name)) }
+        }
+        let parent = pieces.map { (offset: layout.locate(of: $0.offset).offset, data: $0.data) }
+        let steps = [.create(exclusive: true)] + LayerPieces.writes(parent, in: 0..<end)
+        // If the parent has only zeros here, a missing object reads the same.
+        guard steps.count > 1 else { return }
+        try await images.renewIfDue(lease, info.name)
+        _ = try await images.performGuarded(
+            steps, on: object, info.name, failing: Errno.exists,
+            in: SnapshotScope(context: info.header.copyUpContext(of: number)))
+    }
+
+    /// The blocks that an object owns.
+    private func ownBlocks(_ object: ObjectName, _ name: Name) async throws(RBDError) -> OwnBlocks {
+        do {
+            return try BlockOwnership.decode(
+                try await images.pool.perform([BlockOwnership.get], on: object).first ?? .empty)
+        } catch let error as RADOSError {
+            if error.isAnswer, error.errno == Errno.noEntry { return .none }
+            throw RBDError(error, images.displayName(name))
+        } catch {
+            throw RBDError(
+                errno: Errno.inputOutput, "image '\(images.displayName(name))': an object cannot be read: \(error)")
+        }
+    }
+
+    /// The operations that zero an object beyond `inside` bytes, where the image ends. A block that is cut is marked as
+    /// owned, or the parent would show through its tail when the image grows. In a striped image, only one object is
+    /// cut within a block.
+    func truncationSteps(_ info: ImageInfo, at inside: UInt64) async throws(RBDError) -> [ObjectOperation] {
+        let header = info.header
+        // Ceph's `deep cp` fails on an object that is longer than its part of the image.
+        guard let parent = header.parent, !header.hasWholeObjects else { return [.truncate(size: inside)] }
+        let zero = ObjectOperation.zero(offset: inside, length: header.objectSize - inside)
+        let (end, block) = (header.size.rawValue, OwnBlocks.block)
+        guard end < parent.overlap.rawValue, inside % block != 0 else { return [zero] }
+        let range = end / block * block..<min(parent.overlap.rawValue, end / block * block + block)
+        do {
+            let pieces = try await images.reader(of: try await images.layers(from: parent, info.name)).read(range)
+            let start = inside / block * block
+            let filling = BlockOwnership.Filling(offset: start, data: LayerPieces.join(pieces, in: range))
+            return [BlockOwnership.take(inside..<start + block, filling: [filling]), zero]
+        } catch let error as RADOSError {
+            throw RBDError(error, images.displayName(info.name))
+        } catch let error as RBDError {
+            throw error
+        } catch { preconditionFailure("\(error)") }
+    }
+}

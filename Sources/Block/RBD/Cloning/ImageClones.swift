@@ -1,0 +1,229 @@
+import Protocol
+import RADOS
+import Storage
+import Wire
+
+/// Creates clones, and maintains the links between parents and children.
+///
+/// A clone's header names its parent for as long as the parent's header lists the clone. So a listed child that does
+/// not name the parent was left by an interrupted command, and is removed from the list when it is found.
+struct ImageClones: Sendable {
+    private let images: Images
+
+    init(_ images: Images) { self.images = images }
+
+    /// Makes an image that has the contents of this snapshot, and takes no space until it is written.
+    @discardableResult
+    func clone(
+        _ snapshotName: Name, of name: Name, to child: Name, in target: Images, options: ImageOptions? = nil
+    ) async throws(RBDError) -> ImageInfo {
+        try await clone(snapshotName, of: name, to: child, in: target, options: options) { _ in }
+    }
+
+    /// Makes a clone. `prepare` gets its id, and changes its header before it can be opened.
+    func clone(
+        _ snapshotName: Name, of name: Name, to child: Name, in target: Images, options: ImageOptions?,
+        prepare: (String) async throws(RBDError) -> Void
+    ) async throws(RBDError) -> ImageInfo {
+        let info = try await images.info(name)
+        try images.require(.clone, on: info)
+        let snapshot = try images.find(snapshotName, info)
+        let parent = ImageParent(
+            pool: images.pool.id, namespace: images.pool.namespace, id: info.id, snap: snapshot.id,
+            overlap: snapshot.size)
+        let metadata = try await images.metadata(of: info, beginningWith: "").map {
+            KeyValue(ImageNaming.metadataKey($0.key), Bytes($0.value))
+        }
+        // A clone that is too deep could not be opened.
+        do throws(RBDError) { _ = try await target.layers(from: parent, child) } catch {
+            // If the snapshot was removed, this error contains only its id.
+            if error.errno == Errno.noEntry { _ = try await reloadSnapshot(snapshot, of: info) }
+            throw error
+        }
+        var options = options ?? ImageOptions(order: info.header.order)
+        // As in Ceph, a clone inherits `exclusive-lock` from its parent unless the options say otherwise.
+        if options.features == nil, options.clonesWholeObjects != false, !info.header.hasExclusiveLock {
+            options.isShared = true
+        }
+        // Ceph's clients could open a clone of whole objects, and would then fail to read its parent.
+        if !info.header.hasWholeObjects { options.prefersWholeObjects = false }
+        var made: String?
+        do throws(RBDError) {
+            return try await target.create(
+                child, size: snapshot.size, options: options, parent: parent
+            ) { id throws(RBDError) in
+                made = id
+                try await prepare(id)
+                if !metadata.isEmpty {
+                    try await target.perform([.setOmap(entries: metadata)], on: ImageNaming.header(id), child)
+                }
+                try await add(
+                    ImageChild(
+                        pool: target.pool.id, namespace: target.pool.namespace, id: id, snap: snapshot.id),
+                    to: snapshot, of: info)
+            }
+        } catch {
+            // The snapshot was removed in the meantime. The name may belong to another image by now.
+            if let made, error.errno == Errno.noEntry { try? await ImageRemover(target).removeIncomplete(made, child) }
+            throw error
+        }
+    }
+
+    /// The current state of a snapshot. Throws ENOENT when it was removed since, or is being removed.
+    private func reloadSnapshot(_ snapshot: ImageSnapshot, of parent: ImageInfo) async throws(RBDError) -> ImageSnapshot
+    {
+        let found = try await images.header(of: parent.id, parent.name)
+        if let found { try images.require(.clone, on: ImageInfo(name: parent.name, id: parent.id, header: found)) }
+        guard let now = found?.snapshots.first(where: { $0.id == snapshot.id }), !now.isBeingRemoved, !now.isHidden
+        else {
+            throw RBDError(
+                errno: Errno.noEntry,
+                "snapshot '\(images.displayName(parent.name))@\(ImageSpec.shown(snapshot.name))' was removed meanwhile")
+        }
+        return now
+    }
+
+    /// Adds a child, if its snapshot exists and is not being removed.
+    private func add(_ child: ImageChild, to snapshot: ImageSnapshot, of parent: ImageInfo) async throws(RBDError) {
+        for _ in 0..<ImageLimits.attempts {
+            let snapshot = try await reloadSnapshot(snapshot, of: parent)
+            let steps: [ObjectOperation] = [
+                .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
+                .compareOmap(key: ImageNaming.move, expected: nil),
+                .compareOmap(key: ImageNaming.snapshotKey(snapshot.id), expected: snapshot.encoded),
+                .setOmap(entries: [
+                    KeyValue(ImageNaming.childKey(child), child.encoded),
+                    KeyValue(ImageNaming.childrenChanged, ImageNaming.number(images.randomID())),
+                ]),
+            ]
+            if try await images.performGuarded(steps, on: ImageNaming.header(parent.id), parent.name) { return }
+        }
+        throw .contended(images.displayName(parent.name))
+    }
+
+    // MARK: Children
+
+    /// The clones of a snapshot of an image, or of all.
+    func children(of info: ImageInfo, at snap: SnapID? = nil) async throws(RBDError) -> [ImageChild] {
+        try await clones(of: info.id, info.name, at: snap).children
+    }
+
+    /// The clones, and the header value that changes whenever a child is added.
+    func clones(
+        of id: String, _ name: Name, at snap: SnapID?
+    ) async throws(RBDError) -> (children: [ImageChild], mark: Bytes?) {
+        var (listed, mark, after): ([ImageChild], Bytes?, Bytes?) = ([], nil, .empty)
+        while let last = after {
+            do {
+                let outputs = try await images.pool.perform(
+                    [
+                        .getOmap(keys: [ImageNaming.childrenChanged]),
+                        .listOmap(after: last, prefix: ImageNaming.children(of: snap), limit: ImageLimits.listing),
+                    ], on: ImageNaming.header(id))
+                guard outputs.count == 2 else { throw WireError("an answer is missing") }
+                var reader = ByteReader(outputs[0])
+                let marks = try reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }
+                if last.isEmpty { mark = marks.first?.value }
+                reader = ByteReader(outputs[1])
+                let entries = try reader.readArray(atMost: Int(ImageLimits.listing)) { r throws(WireError) in
+                    try KeyValue(from: &r)
+                }
+                for entry in entries { listed.append(try ImageChild(decoding: entry.value)) }
+                after = try reader.readBool() ? entries.last?.key : nil
+            } catch let error as RADOSError {
+                if error.isAnswer, error.errno == Errno.noEntry { return ([], nil) }
+                throw RBDError(error, images.displayName(name))
+            } catch {
+                throw RBDError(
+                    errno: Errno.inputOutput, "image '\(images.displayName(name))': its clones cannot be read: \(error)"
+                )
+            }
+        }
+        let exists = try await concurrently(listed) { child throws(RBDError) in try await childExists(child, of: id) }
+        let gone = zip(listed, exists).filter { !$0.1 }.map { ImageNaming.childKey($0.0) }
+        if !gone.isEmpty {
+            _ = try await images.performGuarded(
+                [.assertExists, .removeOmap(keys: gone)], on: ImageNaming.header(id), name)
+        }
+        return (zip(listed, exists).filter(\.1).map(\.0), mark)
+    }
+
+    /// False for a child that an interrupted command has left.
+    private func childExists(_ child: ImageChild, of id: String) async throws(RBDError) -> Bool {
+        let there: Images
+        do { there = try await images.images(in: child.pool, child.namespace) } catch {
+            if error.errno == Errno.noEntry { return false }
+            throw RBDError(error, child.id)
+        }
+        let parents = try await there.header(of: child.id, Name(child.id))?.parents ?? []
+        return parents.contains {
+            $0.pool == images.pool.id && $0.namespace == images.pool.namespace && $0.id == id && $0.snap == child.snap
+        }
+    }
+
+    /// The pool and the name of a clone, for display. The name is nil if the clone has none.
+    func spec(ofChild child: ImageChild) async throws(RBDError) -> (pool: Name, name: Name?) {
+        let there: Images
+        do { there = try await images.images(in: child.pool, child.namespace) } catch {
+            throw RBDError(error, child.id)
+        }
+        return (there.pool.name, try await there.name(of: child.id))
+    }
+
+    /// The names of some clones, for a message.
+    func describeClones(_ children: [ImageChild]) async -> String {
+        var names: [String] = []
+        for child in children.prefix(4) {
+            let spec = try? await spec(ofChild: child)
+            let pool = spec?.pool ?? "?"
+            // A clone without a name is in the trash.
+            names.append(
+                spec?.name.map { "\(pool)/\(ImageSpec.shown($0))" }
+                    ?? "\(pool)/\(child.id) in the trash ('rbd trash restore \(pool)/\(child.id)' brings it back)")
+        }
+        return names.joined(separator: ", ") + (children.count > 4 ? " and \(children.count - 4) more" : "")
+    }
+
+    // MARK: Leaving parents
+
+    /// Removes an image from the child lists of those parents in `before` that it no longer depends on.
+    func detachFromParent(_ before: [ImageParent], _ id: String, _ name: Name) async throws(RBDError) {
+        guard !before.isEmpty else { return }
+        let now = try await images.header(of: id, name)?.parents ?? []
+        for parent in before where !now.contains(where: { $0.isSame(as: parent) }) {
+            try await detachFromParent(parent, id, name)
+        }
+    }
+
+    /// True if an image has detached from the parent with this header, but one of its snapshots that has clones still
+    /// depends on that parent.
+    func clonesNeedParent(
+        of id: String, header object: Bytes, in pool: PoolID, at snap: SnapID
+    ) async throws(RBDError) -> Bool {
+        func shows(_ parent: ImageParent?) -> Bool {
+            parent.map { $0.pool == pool && $0.snap == snap && ImageNaming.header($0.id).bytes == object.array } == true
+        }
+        guard let header = try await images.header(of: id, Name(id)), !shows(header.parent) else { return false }
+        for snapshot in header.snapshots where shows(snapshot.parent) {
+            if try await !clones(of: id, Name(id), at: snapshot.id).children.isEmpty { return true }
+        }
+        return false
+    }
+
+    /// Removes an image from the children of a parent. A snapshot that was kept only for this image is removed.
+    func detachFromParent(_ parent: ImageParent, _ id: String, _ name: Name) async throws(RBDError) {
+        let there: Images
+        do { there = try await images.images(in: parent.pool, parent.namespace) } catch {
+            // The parent was removed with its pool.
+            if error.errno == Errno.noEntry { return }
+            throw RBDError(error, images.displayName(name))
+        }
+        let child = ImageChild(pool: images.pool.id, namespace: images.pool.namespace, id: id, snap: parent.snap)
+        _ = try await there.performGuarded(
+            [.assertExists, .removeOmap(keys: [ImageNaming.childKey(child)])], on: ImageNaming.header(parent.id), name)
+        do throws(RBDError) { try await ImageSnapshots(there).removeUnusedHiddenSnapshots(parent.id, name) } catch {
+            // Another clone that is detaching at the same moment removes the snapshot.
+            guard error.errno == Errno.busy else { throw error }
+        }
+    }
+}
