@@ -21,7 +21,7 @@ package final class FileTree {
     /// The subvolumes whose quota or usage the server must announce to clients.
     package var changedQuotas: Set<UInt32> = []
     /// For each subvolume in a group with a quota: the size to which it may grow. See `updateGroupLimits`.
-    var groupLimits: [UInt32: UInt64] = [:]
+    var groupLimits: [UInt32: GroupLimit] = [:]
     /// Receives a description of each row that cannot be read.
     package var reportDamage: (String) -> Void = { _ in }
 

@@ -101,8 +101,59 @@ import Wire
         let clone = ["sub_name": "a", "snap_name": "s", "target_sub_name": "c", "target_group_name": "g"]
         #expect(try run("subvolume snapshot clone", clone) == EDQUOT)
         #expect(try run("subvolumegroup resize", ["new_size": "200"]) == 0 && quotas() == [150, 90])
+        for (size, limit) in [(55 as UInt32, 150 as UInt64), (60, 140), (50, 150)] {
+            try client.call(.setattr, "volumes/g/b/file", arguments: [28: size, 44: 0x20])
+            #expect(quotas() == [limit, 90], "only a large change of the usage moves the limit")
+        }
+        #expect(try run("subvolumegroup resize", ["new_size": "201"]) == 0 && quotas() == [151, 90])
         #expect(try run("subvolumegroup resize", ["new_size": "inf"]) == 0 && quotas() == [0, 90])
         #expect(try run("subvolumegroup resize", ["new_size": "79", "no_shrink": "true"]) == EINVAL)
+    }
+
+    @Test func quotaOfAGroupIsLiftedWhileARankIsDown() throws {
+        let world = World(Seeded(seed: 1), ranks: 2)
+        func run(_ command: String, _ more: [String: String] = [:]) throws -> MetadataBeacon.CommandResult {
+            try world.command("fs \(command)", more.merging(["group_name": "g"]) { $1 })
+        }
+        #expect(try run("subvolumegroup create", ["size": "100"]).errno == 0)
+        #expect(try run("subvolume create", ["sub_name": "v"]).errno == 0)
+        world.record.ranks[1].server = nil
+        world.publish()
+        #expect(try run("subvolumegroup resize", ["new_size": "200"]).errno == EAGAIN)
+        for size in ["inf", "0"] { #expect(try run("subvolumegroup resize", ["new_size": size]).errno == 0) }
+        #expect(try run("subvolumegroup info").report?.json.contains(#""bytes_quota":"infinite""#) == true)
+    }
+
+    @Test(arguments: 1...2) func grantsOfARetainedSubvolumeCanBeListed(ranks: Int) throws {
+        let world = World(Seeded(seed: 1), ranks: ranks)
+        let arguments = ["sub_name": "v", "snap_name": "s", "retain_snapshots": "true"]
+        for command in ["create", "snapshot create", "rm", "authorized_list"] {
+            #expect(try world.command("fs subvolume \(command)", arguments).errno == 0, "\(command)")
+        }
+    }
+
+    @Test(arguments: 1...2) func restoreIgnoresTheSettingsOfAnUnrelatedSubvolumeWithItsName(ranks: Int) throws {
+        let world = World(Seeded(seed: 1), ranks: ranks)
+        func run(_ command: String, _ more: [String: String] = [:]) throws -> MetadataBeacon.CommandResult {
+            try world.command("fs subvolume \(command)", more.merging(["sub_name": "v", "key_name": "k"]) { $1 })
+        }
+        for (name, size) in [("old", "100"), ("new", "200")] {
+            let arguments = ["path": "/\(name)", "size": size, "value": name, "snap_name": name]
+            for command in ["create", "metadata set", "snapshot create"] {
+                #expect(try run(command, arguments).errno == 0)
+            }
+            #expect(try run("rm", ["retain_snapshots": "true"]).errno == 0)
+        }
+        // The second restore of "old" has the quota that was set after the first.
+        for (name, size) in [("old", 100), ("new", 200), ("old", 300)] {
+            #expect(try run("snapshot clone", ["snap_name": name, "target_sub_name": "v"]).errno == 0)
+            world.run(seconds: 5)
+            #expect(try run("getpath").report?.text == "/\(name)")
+            #expect(try run("metadata get").report?.text == name)
+            #expect(try run("info").report?.json.contains("\"bytes_quota\":\(size)") == true)
+            #expect(try run("resize", ["new_size": "300"]).errno == 0)
+            #expect(try run("rm", ["retain_snapshots": "true"]).errno == 0)
+        }
     }
 
     @Test(arguments: 1...2) func recursiveTotalsCoverSubdirectoriesAndSubvolumes(ranks: Int) throws {
@@ -124,6 +175,11 @@ import Wire
             try client.call(.getattr, path, arguments: [0: 0x4040])
             #expect(client.lastTotals == totals, "\(path)")
         }
+        // More scans than may run at once.
+        var errnos: [Int32] = []
+        for _ in 0..<30 { client.request(.getattr, "a", arguments: [0: 0x4040]) { errnos.append($0.errno) } }
+        world.run { errnos.count == 30 }
+        #expect(Set(errnos) == [0] && client.lastTotals == [4300, 2, 4])
     }
 
     @Test func driversCanRepeatCommandsAndRecognizeErrors() throws {

@@ -85,7 +85,7 @@ extension MetadataCore {
                 .execute(prefix)
         } then: { [self] error in
             guard error == nil else { return respond(nil, error) }
-            tree.updateGroupLimits()
+            if SubvolumeCommand.commandsThatChangeGroupLimits.contains(prefix) { tree.updateGroupLimits() }
             switch outcome {
             case .done(let report): respond(report, nil)
             case .migrating(let id, let destination): balancer.reportMigration(of: id, to: destination, then: respond)

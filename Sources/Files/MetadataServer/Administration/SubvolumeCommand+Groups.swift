@@ -64,14 +64,22 @@ extension SubvolumeCommand {
     }
 
     /// Sets the quota of a group, or removes it if `bytes` is 0. Returns the group's usage.
+    ///
+    /// A removal must work while a rank is down, so it returns the last reported usage, if there is one.
     @discardableResult
-    func setQuota(ofGroup name: Name, to bytes: UInt64) throws -> UInt64 {
-        guard bytes == 0 || core.environment.level.supports(.restoredSubvolumes) else {
+    func setQuota(ofGroup name: Name, to bytes: UInt64) throws -> UInt64? {
+        guard bytes > 0 else {
+            let used = try usedBytes(ofGroup: name)
+            try tree.setQuota(ofGroup: name, to: nil)
+            core.balancer.pollAllRanksSoon()
+            return used
+        }
+        guard core.environment.level.supports(.restoredSubvolumes) else {
             throw FileError(ENOTSUP, "a quota for a group needs a newer format level: finish the upgrade")
         }
         var quota = GroupQuota(group: name, bytes: bytes)
         quota.usage = try remoteUsage(ofGroup: name)
-        try tree.setQuota(ofGroup: name, to: bytes == 0 ? nil : quota)
+        try tree.setQuota(ofGroup: name, to: quota)
         guard GroupQuota.fitInOneCall(try tree.groupQuotas()) else {
             throw FileError(ENOSPC, "too many subvolume groups have a quota: remove one")
         }
@@ -97,7 +105,7 @@ extension SubvolumeCommand {
         let (name, size) = (try name("group_name"), try size("new_size") ?? 0)
         _ = try group(name)
         let used = try setQuota(ofGroup: name, to: size)
-        guard arguments["no_shrink"] == nil || size == 0 || size >= used else {
+        if arguments["no_shrink"] != nil, size > 0, let used, size < used {
             throw FileError(EINVAL, "subvolume group '\(name)' uses \(used) bytes: give at least that size")
         }
         return Self.resizeReport(used, quota: size)

@@ -25,6 +25,10 @@ struct SubvolumeCommand {
     static let cloneCommand = "fs subvolume snapshot clone"
     /// The commands that can change a `RankAssignment.Summary`.
     static let commandsThatChangeSummaries = ["create", "resize", "rm", "snapshot rm"].map { "fs subvolume " + $0 }
+    /// The commands that can change the quota or the members of a group.
+    static let commandsThatChangeGroupLimits = [
+        "fs subvolumegroup create", "fs subvolumegroup resize", "fs subvolume create", "fs subvolume rm", cloneCommand,
+    ]
 
     var tree: FileTree { core.tree }
 
@@ -62,7 +66,7 @@ struct SubvolumeCommand {
             return CephReport([
                 Name(try core.describe(try completeSubvolume().root)), try completeSubvolume().namespace,
             ])
-        case "subvolume authorized_list": _ = try completeSubvolume()
+        case "subvolume authorized_list": _ = try subvolume()
         case "subvolumegroup info": return try groupInfo()
         case "subvolumegroup pin": try pinGroup()
         case "subvolumegroup resize": return try resizeGroup()
@@ -332,7 +336,7 @@ struct SubvolumeCommand {
     }
 
     /// As in Ceph, the quota is a number here even if there is none.
-    static func resizeReport(_ used: UInt64, quota: UInt64) -> CephReport {
+    static func resizeReport(_ used: UInt64?, quota: UInt64) -> CephReport {
         CephReport(usageFields(used, quota: quota).map { JSONFields([$0.0 == "bytes_quota" ? ($0.0, quota) : $0]) })
     }
 
@@ -387,7 +391,7 @@ struct SubvolumeCommand {
         (subvolume.state, subvolume.path) = (subvolume.snapshots.isEmpty ? .removing : .retained, nil)
         try tree.put(subvolume)
         // A restore from an older snapshot needs the present settings too.
-        for previous in tree.subvolumes(named: subvolume.name, in: subvolume.group) {
+        for previous in lineage(of: subvolume) {
             try tree.update(subvolume: previous.id) {
                 ($0.formerPath, $0.values) = (subvolume.formerPath, subvolume.values)
                 ($0.quotaBytes, $0.quotaFiles) = (subvolume.quotaBytes, subvolume.quotaFiles)
@@ -395,5 +399,17 @@ struct SubvolumeCommand {
         }
         core.capabilities.announceRemoval(of: subvolume.id)
         core.subvolumeWorker.scheduleJob(subvolume.id)
+    }
+
+    /// The subvolumes of the same name that are related to this one by restores. `create` starts a new lineage.
+    private func lineage(of subvolume: Subvolume) -> [Subvolume] {
+        let newestFirst = tree.subvolumes(named: subvolume.name, in: subvolume.group)
+        func origin(of start: Subvolume) -> UInt32 {
+            var id = start.source?.subvolume ?? start.id
+            for older in newestFirst where older.id == id { id = older.source?.subvolume ?? id }
+            return id
+        }
+        let own = origin(of: subvolume)
+        return newestFirst.filter { origin(of: $0) == own }
     }
 }

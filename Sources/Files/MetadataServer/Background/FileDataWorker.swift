@@ -99,6 +99,7 @@ final class FileDataWorker: ServerComponent {
     /// Calls back with the indexes in `range` whose objects may exist. For a short range, that is all of them, at once.
     ///
     /// A long range may be sparse, so it lists the pool. The listing stops before it costs more than it can save.
+    /// It also returns the objects beyond the end of the range, so that a removal leaves none behind.
     func findObjects(
         _ range: Range<UInt64>, of number: InodeNumber, in subvolume: Subvolume, at snap: SnapID = .head,
         then done: @escaping (AnyCollection<UInt64>) -> Void
@@ -111,7 +112,7 @@ final class FileDataWorker: ServerComponent {
                 found += names.compactMap { UInt64(String(decoding: $0.bytes.suffix(8), as: UTF8.self), radix: 16) }
                 pages -= 1
                 guard errno == 0, pages > 0 else { return done(AnyCollection(range)) }
-                if let next { list(from: next) } else { done(AnyCollection(found.filter(range.contains))) }
+                if let next { list(from: next) } else { done(AnyCollection(found.filter { $0 >= range.lowerBound })) }
             }
         }
         list(from: ListingPosition(0))

@@ -220,7 +220,7 @@ final class SubvolumeWorker: ServerComponent {
         runConcurrently(files.filter { $0.range.count >= FileDataWorker.listingThreshold }, limit: 4) {
             [self] file, listed in
             fileData.findObjects(file.range, of: file.source, in: source, at: snap) {
-                file.objects = $0
+                file.objects = AnyCollection($0.lazy.filter(file.range.contains))
                 listed(0)
             }
         } then: { _ in

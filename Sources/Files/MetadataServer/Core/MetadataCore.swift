@@ -42,6 +42,7 @@ package final class MetadataCore: ServerComponent {
         try capabilities.require(.entries(of: directory), for: operation)
         try clearEntry(name, in: directory, isDirectory: true, at: environment.wallNanoseconds, by: operation)
     }
+    let directoryScans = DirectoryScan.Queue()
     var locks = LockTable()
     var commands = CommandState()
 
@@ -125,6 +126,7 @@ package final class MetadataCore: ServerComponent {
         capabilities.shutdown()
         snapshots.shutdown()
         balancer.shutdown()
+        directoryScans.shutdown()
         scheduler.shutdown()
         store.close()
     }

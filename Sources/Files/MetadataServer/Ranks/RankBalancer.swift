@@ -247,18 +247,23 @@ final class RankBalancer: ServerComponent {
 
     /// The receiver needs only the total usage of all other ranks. That total is sent as rank 0's usage.
     private func quotaArguments(for rank: Int) throws -> [String: String] {
-        var quotas = try tree.groupQuotas()
+        var quotas = try tree.withCurrentUsage(tree.groupQuotas())
         for index in quotas.indices {
-            let others = try tree.currentUsage(of: quotas[index]).filter { $0.key != rank }
+            let others = quotas[index].usage.filter { $0.key != rank }
             quotas[index].usage = [0: others.values.reduce(0, &+)]
         }
         return GroupQuota.arguments(for: quotas)
     }
 
     private func recordGroupUsage(_ report: SubvolumeSummaries, of rank: Int) throws {
-        for var quota in try tree.groupQuotas() {
-            let members = tree.assignments.values.filter { $0.group == quota.group }
-            quota.usage[rank] = members.reduce(0) { $0 &+ (report.sizes?[Int($1.id)]?.bytes ?? 0) }
+        let quotas = try tree.groupQuotas()
+        guard !quotas.isEmpty else { return }
+        var usage: [Name: UInt64] = [:]
+        for member in tree.assignments.values {
+            usage[member.group, default: 0] &+= report.sizes?[Int(member.id)]?.bytes ?? 0
+        }
+        for var quota in quotas {
+            quota.usage[rank] = usage[quota.group] ?? 0
             try tree.setQuota(ofGroup: quota.group, to: quota)
         }
     }

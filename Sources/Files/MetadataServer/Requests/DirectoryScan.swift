@@ -1,3 +1,4 @@
+import DequeModule
 import FileFormat
 import FileStore
 import FileWire
@@ -38,7 +39,7 @@ final class DirectoryScan {
             let remote = tree.assignments.values.filter { $0.state == .named }.map(\.root)
             for number in (local + remote).sorted() { try addDirectory(number) }
         }
-        scanNextDirectory()
+        if pendingDirectories.isEmpty { addRemoteSubvolumes() } else { core.directoryScans.add(self) }
     }
 
     private func addDirectory(_ number: InodeNumber) throws {
@@ -71,7 +72,7 @@ final class DirectoryScan {
     }
 
     private func scanNextDirectory() {
-        guard let directory = pendingDirectories.popLast() else { return addRemoteSubvolumes() }
+        guard let directory = pendingDirectories.popLast() else { return endScan(nil) }
         core.scheduler.scan([RowKey.entries(of: directory)], at: generation) { [self] rows, next in
             // The operation restarts after each cache miss, and must not count a row twice.
             var rest = rows[...]
@@ -84,8 +85,15 @@ final class DirectoryScan {
                     }
                 }, then: next)
         } then: { [self] error in
-            if let error { finish(.failure(error)) } else { scanNextDirectory() }
+            if let error { endScan(error) } else { scanNextDirectory() }
         }
+    }
+
+    /// Leaves the queue first, so that a slow rank does not delay other scans.
+    private func endScan(_ error: FileError?) {
+        visited = []
+        core.directoryScans.scanDidEnd()
+        if let error { finish(.failure(error)) } else { addRemoteSubvolumes() }
     }
 
     private func addRemoteSubvolumes() {
@@ -98,5 +106,28 @@ final class DirectoryScan {
     private func finish(_ result: Result<RecursiveTotals, FileError>) {
         request.totals = result
         core.scheduler.enqueue(request)
+    }
+}
+
+extension DirectoryScan {
+    /// Limits the number of scans that run at once. The others start in the order of their arrival.
+    final class Queue {
+        private static let limit = 8
+
+        private var running = 0
+        private var waiting: Deque<DirectoryScan> = []
+
+        func shutdown() { waiting = [] }
+
+        fileprivate func add(_ scan: DirectoryScan) {
+            guard running < Self.limit else { return waiting.append(scan) }
+            running += 1
+            scan.scanNextDirectory()
+        }
+
+        fileprivate func scanDidEnd() {
+            running -= 1
+            if let next = waiting.popFirst() { add(next) }
+        }
     }
 }
