@@ -73,6 +73,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case staleSessions = "a stale session"
     /// A subvolume may have the name of a removed one that is kept for its snapshots.
     case restoredSubvolumes = "restoring a subvolume in place"
+    case subvolumeGroupQuotas = "a quota for a subvolume group"
     case subvolumeKeys = "a key for a subvolume"
     case crashReports = "a crash report"
     case networkProbes = "a probe of the network"
@@ -99,7 +100,7 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
         case .deltaTransfers, .writeRefusals, .primaryHandover, .lostBlocks, .shardsPerDomain, .autoscaleFlag,
             .attachments, .numberedConnections, .reopenedSessions, .groupsInTrash, .crashReports, .networkProbes,
             .s3GatewayRecords, .poolBackups, .expiringCopies, .s3Registry, .morePolicyConditions, .staleSessions,
-            .restoredSubvolumes, .subvolumeKeys:
+            .restoredSubvolumes, .subvolumeGroupQuotas, .subvolumeKeys:
             11
         }
     }

@@ -178,7 +178,7 @@ extension Backups {
                 do {
                     try await fill(spec.image, in: pool, from: restoration.backup, incomplete, progress)
                     try await recordOrigins(of: restoration, id: incomplete.id, in: images)
-                    try await complete(spec.image, in: images, properties)
+                    try await complete(spec.image, in: incomplete.images, properties)
                 } catch {
                     failed = BackupError(error)
                     throw RBDError(errno: EIO, "\(error)")
@@ -203,11 +203,11 @@ extension Backups {
     }
 
     private func fill(
-        _ name: Name, in pool: RADOSPool, from backup: StoredBackup, _ incomplete: Images.Filling,
+        _ name: Name, in pool: RADOSPool, from backup: StoredBackup, _ incomplete: ImportProgress,
         _ progress: (UInt64, UInt64) -> Void
     ) async throws {
         var (incomplete, count) = (incomplete, 0)
-        try await AsyncImage.writing(to: name, in: pool) { writer in
+        try await AsyncImage.writing(to: name, in: pool, as: incomplete.images.actor) { writer in
             try await incomplete.advance(to: incomplete.offset)
             try await target.read(backup, from: incomplete.offset, progress: progress) { offset, content in
                 // An interrupted command can have written only the same bytes, so zeros need no discard.

@@ -19,7 +19,7 @@ struct ClusterImage: ImageRecordStore {
 
     private var recordKey: String { "backup_\(targetName)" }
 
-    func record() async throws -> Bytes? { try await images.note(recordKey, ofID: info.id, info.name) }
+    func record() async throws -> Bytes? { try await images.annotation(recordKey, ofID: info.id, info.name) }
 
     func replaceRecord(_ old: Bytes?, with new: Bytes) async throws -> Bool {
         if try await images.replaceNote(recordKey, old, with: new, ofID: info.id, info.name) { return true }
@@ -40,7 +40,7 @@ struct ClusterImage: ImageRecordStore {
 
     /// See `BackupSubject.origins`.
     func origins() async throws -> [String]? {
-        let restored = try await images.note(Images.originsNote, ofID: info.id, info.name).map { String($0) } ?? ""
+        let restored = try await images.annotation(Images.originsNote, ofID: info.id, info.name).map { String($0) } ?? ""
         let all =
             restored.split(separator: " ").map(String.init) + [idBeforeMigration].compactMap(\.self)
             + (info.header.mirror.map { ["\($0.globalID)"] } ?? [])
@@ -53,7 +53,7 @@ struct ClusterImage: ImageRecordStore {
         var properties = ImageProperties(name: name, size: snapshot.size.rawValue)
         (properties.order, properties.stripeUnit) = (layout.order, layout.stripeUnit)
         properties.stripeCount = layout.stripeCount
-        properties.features = ImageFeature.all(in: ImageFeature.shown(for: info.header.features)).map(\.name)
+        properties.features = ImageFeature.all(in: ImageFeature.reported(for: info.header.features)).map(\.name)
         if let id = info.header.dataPool { properties.dataPool = try await cluster.pools().first { $0.id == id }?.name }
         properties.metadata = try await images.metadata(of: info.name).map { .init(key: $0.key, value: $0.value) }
         return properties

@@ -80,18 +80,18 @@ public struct ImageSpec: Hashable, Sendable, CustomStringConvertible {
         for scalar in name.text.unicodeScalars {
             switch scalar {
             case "/", "@":
-                throw .invalid("\(kind) name '\(shown(name))' contains '\(scalar)': choose a name without '/' and '@'")
+                throw .invalid("\(kind) name '\(displayName(name))' contains '\(scalar)': choose a name without '/' and '@'")
             case _ where scalar.value < 0x20 || (0x7f...0x9f).contains(scalar.value):
-                throw .invalid("\(kind) name '\(shown(name))' contains a control character: choose another name")
+                throw .invalid("\(kind) name '\(displayName(name))' contains a control character: choose another name")
             default: break
             }
         }
     }
 
-    package static func shown(_ name: Name) -> String { shown(name.text) }
+    package static func displayName(_ name: Name) -> String { displayName(name.text) }
 
     /// A name for a message: on one line, and cut if it is long.
-    package static func shown(_ name: String) -> String { TypedText.shown(name) }
+    package static func displayName(_ name: String) -> String { TypedText.shown(name) }
 
     /// The full form, `pool/image` or `pool/namespace/image@snap`.
     public var description: String { "\(place)/\(image)" + (snapshot.map { "@\($0)" } ?? "") }

@@ -22,7 +22,7 @@ public struct PoolSpec: Hashable, Sendable, CustomStringConvertible {
     public init(parsing text: String) throws(RBDError) {
         let parts = text.split(atByte: "/", omittingEmptySubsequences: false).map { Name($0) }
         guard parts.count <= 2 else {
-            throw .invalid("'\(ImageSpec.shown(text))' has too many '/': give pool[/namespace]")
+            throw .invalid("'\(ImageSpec.displayName(text))' has too many '/': give pool[/namespace]")
         }
         self.init(pool: parts[0], namespace: parts.count == 2 ? parts[1] : "")
         try check()

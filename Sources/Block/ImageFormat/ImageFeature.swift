@@ -70,7 +70,7 @@ public enum ImageFeature: UInt64, CaseIterable, Sendable {
     }
 
     /// The features that users see for the bits of a header. Every image can be cloned.
-    package static func shown(for stored: UInt64) -> UInt64 {
+    package static func reported(for stored: UInt64) -> UInt64 {
         let implied = layering.rawValue | (stored & withoutLock == 0 ? exclusiveLock.rawValue : 0)
         return stored & ~(withoutLock | importing | mirrored) | implied
             | (stored & importing == 0 ? 0 : migrating.rawValue)

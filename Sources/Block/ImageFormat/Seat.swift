@@ -33,7 +33,7 @@ package enum Seat {
     }
 
     /// The seat without its boot id, for display.
-    package static func shown(_ seat: String) -> String {
+    package static func displayName(_ seat: String) -> String {
         var fields = fields(seat)
         let boot = isRemote(seat) ? 3 : 1
         if fields.count > boot + 1 { fields.remove(at: boot) }

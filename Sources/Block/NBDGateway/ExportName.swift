@@ -43,7 +43,7 @@ package struct ExportName: Hashable, Sendable {
             guard set(parts[0], parts.dropFirst().first) else {
                 throw OpenFailure(
                     .invalid,
-                    "'\(ImageSpec.shown(String(word)))' is not an option of an export: give attachment=NUMBER, "
+                    "'\(ImageSpec.displayName(String(word)))' is not an option of an export: give attachment=NUMBER, "
                         + "client=NAME without blanks, or wait-for-space")
             }
         }

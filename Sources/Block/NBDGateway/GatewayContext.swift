@@ -25,13 +25,13 @@ final class GatewayContext: Sendable {
         // The device has reconnected.
         if case .lost(let owner?) = event, owner.seat == user.seat, user.connection != nil { return }
         log(event.line(about: spec, for: user))
-        let client = ImageSpec.shown(user.peer)
+        let client = ImageSpec.displayName(user.peer)
         switch event {
         case .taken(let former): use.recordTakeover(spec, from: former)
         case .lost(nil): use.recordEvent(spec, "\(client) may no longer write")
         case .lost(let owner?) where (owner.seat.isEmpty || owner.seat == user.seat) && !owner.isShared,
             .refused(let owner):
-            use.recordEvent(spec, "\(client) was displaced by \(ImageSpec.shown(owner.name))")
+            use.recordEvent(spec, "\(client) was displaced by \(ImageSpec.displayName(owner.name))")
         case .shutOut: use.recordEvent(spec, "the session of \(client) was blocklisted")
         case .lost, .barred: break
         }

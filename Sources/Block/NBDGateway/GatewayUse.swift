@@ -32,7 +32,7 @@ public final class GatewayUse: Sendable {
     func recordTakeover(_ spec: ImageSpec, from former: ImageOwner) {
         state.withLock { state in
             if state.takeovers.count == MonitorLimits.gatewayTakeovers { state.takeovers.removeFirst() }
-            state.takeovers.append(.init(image: spec.description, previousOwner: ImageSpec.shown(former.name)))
+            state.takeovers.append(.init(image: spec.description, previousOwner: ImageSpec.displayName(former.name)))
         }
         changed()
     }

@@ -4,12 +4,12 @@ extension OwnershipEvent {
     /// One line for the gateway's log: what has happened to an export, and what to do.
     func line(about spec: ImageSpec, for user: ImageUser) -> String {
         switch self {
-        case .taken(let owner): "\(spec) was taken over from \(ImageSpec.shown(owner.name))"
+        case .taken(let owner): "\(spec) was taken over from \(ImageSpec.displayName(owner.name))"
         case .lost(let owner):
-            "\(spec) was \(owner.map { "taken over by \(ImageSpec.shown($0.name))" } ?? "taken away by a command or another writer"): "
-                + "writes of \(ImageSpec.shown(user.peer)) fail until \(Self.remedy(for: user))"
+            "\(spec) was \(owner.map { "taken over by \(ImageSpec.displayName($0.name))" } ?? "taken away by a command or another writer"): "
+                + "writes of \(ImageSpec.displayName(user.peer)) fail until \(Self.remedy(for: user))"
         case .refused(let owner):
-            "\(spec) belongs to \(ImageSpec.shown(owner.name)), who took it from a client here: writes from "
+            "\(spec) belongs to \(ImageSpec.displayName(owner.name)), who took it from a client here: writes from "
                 + "here fail until it is closed there, or its lock is broken with 'nacre rbd lock rm'"
         case .shutOut:
             "\(spec) was blocklisted by an administrator, or was rolled back or moved while this gateway was "

@@ -82,7 +82,7 @@ struct StoredHeader {
             stored = stored & ~ImageFeature.migrating.rawValue | ImageFeature.ownBlocks
         }
         let operations = try operationFeatures(context) == 0 ? 0 : ImageFeature.operations.rawValue
-        return ImageFeature.shown(for: stored) | operations
+        return ImageFeature.reported(for: stored) | operations
     }
 
     /// The features that a client must support to read the image. No Ceph client can read the destination of a migration,

@@ -18,7 +18,7 @@ import Testing
         let own = ["127.0.0.1:1", "[::1]:2", "[::ffff:127.0.0.1]:3", "process 812 (a:b)", "unix socket"]
         #expect(Set(try own.map { try writer(from: $0).seat }) == ["host boot socket"])
         #expect(try writer(from: "10.0.0.7:1") == writer(from: "[::ffff:10.0.0.7]:2"))
-        #expect(Seat.shown(try writer(from: "[fd00::7]:1").seat) == "fd00::7 at host socket")
+        #expect(Seat.displayName(try writer(from: "[fd00::7]:1").seat) == "fd00::7 at host socket")
         #expect(try writer(from: "10.0.0.7:1") != writer(from: "10.0.0.8:1"))
     }
 

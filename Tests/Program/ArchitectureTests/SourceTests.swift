@@ -51,11 +51,11 @@ import Testing
         "Sources/Program/Commands/Cluster/PGReports.swift": "the number of a snapshot",
         "Sources/Cluster/Reports/ServiceReport.swift": "the spec of an image",
         "Sources/Block/BackupScheduling/BackupJob.swift": "the spec of an image",
-        "Sources/Block/BackupScheduling/BackupSurvey.swift": "the spec of an image",
+        "Sources/Block/BackupScheduling/BackupStatusScan.swift": "the spec of an image",
         "Sources/Block/ImageCommands/Naming.swift": "the spec of an image",
         "Sources/Block/ImageCommands/Mirror/MirrorScheduleCommands.swift": "the spec of an image",
         "Sources/Block/ImageCommands/Images/RBDCommands.swift": "the spec of an image",
-        "Sources/Block/ImageCommands/Images/SnapshotScheduleCommands.swift": "the spec of an image",
+        "Sources/Block/ImageCommands/Schedules/ScheduleTarget.swift": "the spec of an image",
         "Sources/Monitor/MonitorCommands/Reports/GatewayReports.swift": "the spec of an image",
         "Sources/Cluster/Protocol/Monitoring/GatewayReport.swift": "the spec of an image",
     ]

@@ -78,7 +78,7 @@ struct AttachmentCommand: AsyncParsableCommand {
             }
             guard let number = held ?? UInt64(argument) else {
                 throw CommandError(
-                    errno: ENOENT, "'\(ImageSpec.shown(argument))' has no attachment of '\(spec)': see `rbd attachment ls`")
+                    errno: ENOENT, "'\(ImageSpec.displayName(argument))' has no attachment of '\(spec)': see `rbd attachment ls`")
             }
             return number
         }

@@ -37,11 +37,11 @@ struct CopyOptions: ParsableArguments, NamesTargets {
                     history.namesEnd = withSnapshots && isNamed
                     let options = try request.options(like: history.info.header.layout)
                     let metadata = try await Images(pool: source).metadata(of: spec.image)
-                    try await ImageImport.create(target.image, pool, history.info.header.size, options) {
+                    try await ImageImport.create(target.image, pool, history.info.header.size, options) { creator in
                         try await ImageImport.withImporter(
-                            DiffImporter(target.image, in: pool, isNew: true, grain: grain)
+                            DiffImporter(target.image, in: pool, as: creator.actor, isNew: true, grain: grain)
                         ) { [history] importer in try await history.read(report) { try await importer.take($0) } }
-                        try await Images(pool: pool).setMetadata(metadata, of: target.image)
+                        try await creator.setMetadata(metadata, of: target.image)
                     }
                 }
             }

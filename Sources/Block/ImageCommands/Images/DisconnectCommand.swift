@@ -18,7 +18,7 @@ struct DisconnectCommand: AsyncParsableCommand {
         try await clientOptions.images(in: spec.place) { images in
             let dropped = try await images.dropClient(arguments[0], of: spec.image)
             clientOptions.output.show(dropped, as: XMLNames("clients", "client")) {
-                $0.map { "dropped \(ImageSpec.shown($0))\n" }.joined()
+                $0.map { "dropped \(ImageSpec.displayName($0))\n" }.joined()
             }
         }
     }
@@ -31,7 +31,7 @@ extension Images {
         where isMeant: (ServedClients.Client) -> Bool = { _ in true }
     ) async -> String? {
         let sessions = ((try? await servedClients(of: info)) ?? []).filter { $0.snapshot == snapshot?.id }
-        let names = sessions.flatMap(\.clients).filter(isMeant).map { ImageSpec.shown($0.name) }.sorted()
+        let names = sessions.flatMap(\.clients).filter(isMeant).map { ImageSpec.displayName($0.name) }.sorted()
         return names.isEmpty ? nil : names.prefix(8).joined(separator: ", ") + (names.count > 8 ? " and others" : "")
     }
 }

@@ -66,7 +66,7 @@ extension RBDCommand {
             // because RBD would not protect snapshots without it. The migration feature is removed, because RBD would
             // search forever for the rest of the image.
             let features = ImageFeature.bits(
-                of: ImageFeature.all(in: ImageFeature.shown(for: header.features)).filter {
+                of: ImageFeature.all(in: ImageFeature.reported(for: header.features)).filter {
                     $0 != .migrating && $0 != .operations
                 })
             let records: [ExportRecord] = [

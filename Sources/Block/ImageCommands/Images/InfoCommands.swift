@@ -249,7 +249,7 @@ private struct ImageReport: Report {
         snapshotCount = info.header.snapshots.count { !$0.isHidden && !$0.isTemporary }
         blockNamePrefix = info.header.objectPrefix
         format = 2
-        features = ImageFeature.all(in: ImageFeature.shown(for: info.header.features)).map(\.name)
+        features = ImageFeature.all(in: ImageFeature.reported(for: info.header.features)).map(\.name)
         mirroring = info.header.mirror.map(MirroringReport.init)
         if mirroring?.primary == false { features.append(ImageFeature.nonPrimary.name) }
         opFeatures = []

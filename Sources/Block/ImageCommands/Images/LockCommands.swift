@@ -83,7 +83,7 @@ struct LockCommand: AsyncParsableCommand {
             guard let client = UInt64(digits, radix: 16) else {
                 throw CommandError(
                     errno: EINVAL,
-                    "'\(ImageSpec.shown(arguments[1]))' is not a locker: give one as 'rbd lock ls' names it")
+                    "'\(ImageSpec.displayName(arguments[1]))' is not a locker: give one as 'rbd lock ls' names it")
             }
             try await clientOptions.images(in: spec.place) {
                 try await $0.removeLock(Name(arguments[0]), of: client, on: spec.image)

@@ -39,7 +39,7 @@ package enum NoSlowRequestReason {
     package static func reason(_ spec: ImageSpec, _ users: [(user: Watcher, hasReported: Bool)], gap: Gap?) -> String {
         guard !users.isEmpty else { return "'\(spec)' is open nowhere: who has an image open knows its requests" }
         func names(_ users: [(user: Watcher, hasReported: Bool)]) -> String {
-            users.map { ImageSpec.shown($0.user.name) }.joined(separator: ", ")
+            users.map { ImageSpec.displayName($0.user.name) }.joined(separator: ", ")
         }
         let old = users.filter { !$0.user.isOfCeph && !$0.hasReported }
         let ceph = users.filter(\.user.isOfCeph)

@@ -96,16 +96,16 @@ extension RBDCommand {
             try await clientOptions.rbd { cluster in
                 try await progress.runInterruptible("Thick provisioning") { report in
                     let pool = try await cluster.existingPool(spec.place)
-                    try await ImageImport.create(spec.image, pool, image.size, image.options) {
-                        try await Self.fill(spec.image, pool, image.size.rawValue, report)
+                    try await ImageImport.create(spec.image, pool, image.size, image.options) { creator in
+                        try await Self.fill(spec.image, pool, as: creator.actor, image.size.rawValue, report)
                     }
                 }
             }
         }
 
         /// Fills the whole space of a new image with zeros.
-        private static func fill(_ name: Name, _ pool: RADOSPool, _ size: UInt64, _ report: Progress?) async throws {
-            try await AsyncImage.writing(to: name, in: pool) { writer in
+        private static func fill(_ name: Name, _ pool: RADOSPool, as actor: ImageActor, _ size: UInt64, _ report: Progress?) async throws {
+            try await AsyncImage.writing(to: name, in: pool, as: actor) { writer in
                 let zeros = Bytes(repeating: 0, count: 4 << 20)
                 for offset in stride(from: 0, to: size, by: zeros.count) {
                     let count = Int(min(UInt64(zeros.count), size - offset))

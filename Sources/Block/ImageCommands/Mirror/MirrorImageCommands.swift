@@ -27,7 +27,7 @@ struct MirrorImageCommand: AsyncParsableCommand {
             guard modes.isEmpty || modes == ["snapshot"] else {
                 throw CommandError(
                     errno: modes == ["journal"] ? EOPNOTSUPP : EINVAL,
-                    "there is no mode '\(ImageSpec.shown(modes.joined(separator: " ")))': give 'snapshot', or leave it out"
+                    "there is no mode '\(ImageSpec.displayName(modes.joined(separator: " ")))': give 'snapshot', or leave it out"
                 )
             }
             try await clientOptions.mirror(in: spec.place) { try await $0.enable(spec.image) }

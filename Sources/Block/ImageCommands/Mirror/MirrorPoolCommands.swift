@@ -30,7 +30,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
             let (location, positionals) = try arguments.split(["mode, 'image' or 'pool',"])
             guard let mode = MirrorMode(rawValue: positionals[0]) else {
                 throw CommandError(
-                    errno: EINVAL, "there is no mode '\(ImageSpec.shown(positionals[0]))': give 'image' or 'pool'")
+                    errno: EINVAL, "there is no mode '\(ImageSpec.displayName(positionals[0]))': give 'image' or 'pool'")
             }
             try await clientOptions.rbd { cluster in
                 if !location.namespace.isEmpty {

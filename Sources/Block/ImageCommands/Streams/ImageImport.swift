@@ -42,9 +42,9 @@ enum ImageImport {
         guard case .diffs? = header else { throw truncated(file) }
         let options = try request.options(like: found.model(order: request.order))
         // The first diff contains the size.
-        try await create(name, pool, ImageLimits.size.lowerBound, options) { [metadata] in
-            try await Images(pool: pool).setMetadata(metadata, of: name)
-            try await withImporter(DiffImporter(name, in: pool, isNew: true, grain: grain)) { importer in
+        try await create(name, pool, ImageLimits.size.lowerBound, options) { [metadata] creator in
+            try await creator.setMetadata(metadata, of: name)
+            try await withImporter(DiffImporter(name, in: pool, as: creator.actor, isNew: true, grain: grain)) { importer in
                 while true {
                     let record = try next(&input, file) { (input: inout StreamInput) throws(WireError) in
                         try decoder.next(from: &input)
@@ -125,12 +125,12 @@ enum ImageImport {
         }
     }
 
-    /// Creates an image that appears only after `body` has filled it.
+    /// Creates an image that appears only after `body` has written it, with the actor that it receives.
     static func create(
-        _ name: Name, _ pool: RADOSPool, _ size: ByteCount, _ layout: ImageOptions, _ body: () async throws -> Void
+        _ name: Name, _ pool: RADOSPool, _ size: ByteCount, _ layout: ImageOptions, _ body: (Images) async throws -> Void
     ) async throws {
-        try await Images(pool: pool).create(name, size: size, options: layout) { () async throws(RBDError) in
-            do { try await body() } catch {
+        try await Images(pool: pool).importImage(name, size: size, options: layout) { creator async throws(RBDError) in
+            do { try await body(creator) } catch {
                 let failure = CommandError(error)
                 throw RBDError(errno: failure.errno, failure.description)
             }

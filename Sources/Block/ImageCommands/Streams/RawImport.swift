@@ -17,14 +17,14 @@ enum RawImport {
         }
         // If the size is only known at the end, nothing limits how much is written.
         let size = source.size.map { ByteCount($0) } ?? ImageLimits.size.upperBound
-        try await ImageImport.create(name, pool, size, layout) {
-            let end = try await AsyncImage.writing(to: name, in: pool) { writer in
+        try await ImageImport.create(name, pool, size, layout) { creator in
+            let end = try await AsyncImage.writing(to: name, in: pool, as: creator.actor) { writer in
                 if let pipe = source as? InputFile, pipe.size == nil {
                     return try await copyPipe(pipe, to: writer, grain)
                 }
                 return try await copy(source, to: writer, grain, report)
             }
-            if source.size == nil { try await Images(pool: pool).setSizeOfFilled(ByteCount(end), name) }
+            if source.size == nil { try await creator.setSizeOfFilled(ByteCount(end), name) }
         }
     }
 

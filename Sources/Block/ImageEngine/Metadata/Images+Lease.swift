@@ -239,7 +239,7 @@ extension Images {
     private func busyError(_ name: Name, _ holder: String) -> RBDError {
         RBDError(
             errno: Errno.busy,
-            "another command is changing image '\(displayName(name))', \(ImageSpec.shown(holder)): wait until it "
+            "another command is changing image '\(displayName(name))', \(ImageSpec.displayName(holder)): wait until it "
                 + "finishes, or \(ImageLimits.watchTimeoutMilliseconds / 1000) seconds if it has crashed")
     }
 

@@ -14,7 +14,7 @@ extension Images {
         let there = info.header.snapshots.first { $0.name == snapshot && !$0.isBeingRemoved }
         if let there { return (info, there) }
         throw RBDError(
-            errno: Errno.noEntry, "snapshot '\(displayName(name))@\(ImageSpec.shown(snapshot))' does not exist")
+            errno: Errno.noEntry, "snapshot '\(displayName(name))@\(ImageSpec.displayName(snapshot))' does not exist")
     }
 
     /// Registers a watch on the image's header under `cookie`, and returns the state of the image after that.

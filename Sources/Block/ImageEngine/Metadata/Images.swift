@@ -286,7 +286,7 @@ public struct Images: Sendable {
     // MARK: Requests
 
     /// The name of the image with its pool, for messages.
-    package func displayName(_ name: Name) -> String { "\(pool.name)/\(ImageSpec.shown(name))" }
+    package func displayName(_ name: Name) -> String { "\(pool.name)/\(ImageSpec.displayName(name))" }
 
     package func perform(
         _ steps: [ObjectOperation], on object: ObjectName, _ name: Name, in scope: SnapshotScope = .head,

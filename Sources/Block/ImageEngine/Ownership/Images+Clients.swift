@@ -22,13 +22,13 @@ extension Images {
     @discardableResult
     public func dropClient(_ client: String, of name: Name) async throws(RBDError) -> [String] {
         guard (1...OwnershipLimits.maxPeerOrSeatBytes).contains(client.utf8.count) else {
-            throw .invalid("'\(ImageSpec.shown(client))' is not a client: give one as 'rbd status' names it")
+            throw .invalid("'\(ImageSpec.displayName(client))' is not a client: give one as 'rbd status' names it")
         }
         let dropped = try await drop(.drop(client), of: try await info(name))
         guard !dropped.isEmpty else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "no gateway has reported the client '\(ImageSpec.shown(client))' of image '\(displayName(name))': see "
+                "no gateway has reported the client '\(ImageSpec.displayName(client))' of image '\(displayName(name))': see "
                     + "'rbd status'. Gateways before release 0.11 drop no clients")
         }
         return dropped

@@ -26,7 +26,7 @@ extension Images {
         guard now < owner.leftAt + OwnershipLimits.returnSeconds else { return }
         throw RBDError(
             errno: Errno.busy,
-            "image '\(displayName(info.name))' belongs to \(ImageSpec.shown(owner.name)), which lost its connection "
+            "image '\(displayName(info.name))' belongs to \(ImageSpec.displayName(owner.name)), which lost its connection "
                 + "\(now - min(now, owner.leftAt)) seconds ago and may come back: wait until "
                 + "\(OwnershipLimits.returnSeconds / 60) minutes have passed, or break its lock with 'rbd lock rm'")
     }

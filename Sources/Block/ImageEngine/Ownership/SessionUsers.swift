@@ -107,7 +107,7 @@ extension Images {
 extension Watcher {
     /// `nbd@host:812/10.0.0.7:40112`, with commas between several clients.
     public func label(_ peers: [String]) -> String {
-        let users = peers.map { ImageSpec.shown($0) }.joined(separator: ",")
-        return ImageSpec.shown(name) + (users.isEmpty ? "" : "\(ImageOwner.separator)\(users)")
+        let users = peers.map { ImageSpec.displayName($0) }.joined(separator: ",")
+        return ImageSpec.displayName(name) + (users.isEmpty ? "" : "\(ImageOwner.separator)\(users)")
     }
 }

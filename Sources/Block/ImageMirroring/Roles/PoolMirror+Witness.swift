@@ -144,7 +144,7 @@ extension PoolMirror {
         guard [peer.name, peer.address.cluster.description].contains(name) else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "the peer of '\(images.pool.name)' is \(peer.name), not '\(ImageSpec.shown(name))'")
+                "the peer of '\(images.pool.name)' is \(peer.name), not '\(ImageSpec.displayName(name))'")
         }
         if let siteIsOff { try Self.check(siteIsOff, peer) }
         guard link.witness.token == nil || siteIsOff != nil else {
@@ -160,7 +160,7 @@ extension PoolMirror {
     /// Throws EINVAL unless the value of `--site-is-off` is the peer's name.
     static func check(_ name: String, _ peer: SiteToken) throws(RBDError) {
         guard name == peer.name else {
-            throw .invalid("the other site is \(peer.name), not '\(ImageSpec.shown(name))': correct --site-is-off")
+            throw .invalid("the other site is \(peer.name), not '\(ImageSpec.displayName(name))': correct --site-is-off")
         }
     }
 }

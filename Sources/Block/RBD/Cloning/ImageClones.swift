@@ -78,7 +78,7 @@ struct ImageClones: Sendable {
         else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "snapshot '\(images.displayName(parent.name))@\(ImageSpec.shown(snapshot.name))' was removed meanwhile")
+                "snapshot '\(images.displayName(parent.name))@\(ImageSpec.displayName(snapshot.name))' was removed meanwhile")
         }
         return now
     }
@@ -178,7 +178,7 @@ struct ImageClones: Sendable {
             let pool = spec?.pool ?? "?"
             // A clone without a name is in the trash.
             names.append(
-                spec?.name.map { "\(pool)/\(ImageSpec.shown($0))" }
+                spec?.name.map { "\(pool)/\(ImageSpec.displayName($0))" }
                     ?? "\(pool)/\(child.id) in the trash ('rbd trash restore \(pool)/\(child.id)' brings it back)")
         }
         return names.joined(separator: ", ") + (children.count > 4 ? " and \(children.count - 4) more" : "")

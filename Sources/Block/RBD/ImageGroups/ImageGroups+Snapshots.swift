@@ -87,7 +87,7 @@ extension ImageGroups {
         guard let found = try await snapshots(ofID: id).first(where: { $0.name == snapshot }) else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "group snapshot '\(displayName(name))@\(ImageSpec.shown(snapshot))' does not exist")
+                "group snapshot '\(displayName(name))@\(ImageSpec.displayName(snapshot))' does not exist")
         }
         return found
     }
@@ -95,7 +95,7 @@ extension ImageGroups {
     private func alreadyExists(_ snapshot: Name, _ name: Name) -> RBDError {
         RBDError(
             errno: Errno.exists,
-            "group snapshot '\(displayName(name))@\(ImageSpec.shown(snapshot))' already exists: choose another name")
+            "group snapshot '\(displayName(name))@\(ImageSpec.displayName(snapshot))' already exists: choose another name")
     }
 
     // MARK: Making
@@ -195,7 +195,7 @@ extension ImageGroups {
             guard try await images.performGuarded(steps, on: Self.header(id), snapshot.name) else {
                 throw RBDError(
                     errno: Errno.busy,
-                    "group snapshot '\(ImageSpec.shown(snapshot.name))' is being changed by someone else: try again")
+                    "group snapshot '\(ImageSpec.displayName(snapshot.name))' is being changed by someone else: try again")
             }
         }
         try await deleteSnapshot(snapshot, ofID: id)
@@ -251,13 +251,13 @@ extension ImageGroups {
         guard snapshot.isComplete else {
             throw RBDError(
                 errno: Errno.invalid,
-                "group snapshot '\(displayName(name))@\(ImageSpec.shown(snapshotName))' is not complete: remove it")
+                "group snapshot '\(displayName(name))@\(ImageSpec.displayName(snapshotName))' is not complete: remove it")
         }
         let members = try await self.members(ofID: id).filter(\.isAttached).map(\.id)
         guard Set(members) == Set(snapshot.images) else {
             throw RBDError(
                 errno: Errno.invalid,
-                "group '\(displayName(name))' has other images than its snapshot '\(ImageSpec.shown(snapshotName))': "
+                "group '\(displayName(name))' has other images than its snapshot '\(ImageSpec.displayName(snapshotName))': "
                     + "add or remove the images that differ, or roll images back one by one")
         }
         let infos = try await infos(snapshot.images)

@@ -30,7 +30,7 @@ extension Images {
         let info = try await info(name)
         guard try await metadata(of: name, beginningWith: key).contains(where: { $0.key == key }) else {
             throw RBDError(
-                errno: Errno.noEntry, "image '\(displayName(name))' has no metadata '\(ImageSpec.shown(key))'")
+                errno: Errno.noEntry, "image '\(displayName(name))' has no metadata '\(ImageSpec.displayName(key))'")
         }
         try await changeHeader(of: info, [.removeOmap(keys: [ImageNaming.metadataKey(key)])])
     }
@@ -52,7 +52,7 @@ extension Images {
     /// Removes a key of the pool with its value. Throws ENOENT when it does not have it.
     public func removePoolMetadata(_ key: String) async throws(RBDError) {
         guard try await poolMetadata(beginningWith: key).contains(where: { $0.key == key }) else {
-            throw RBDError(errno: Errno.noEntry, "pool '\(pool.name)' has no '\(ImageSpec.shown(key))'")
+            throw RBDError(errno: Errno.noEntry, "pool '\(pool.name)' has no '\(ImageSpec.displayName(key))'")
         }
         try await perform([.removeOmap(keys: [ImageNaming.metadataKey(key)])], on: ImageNaming.poolSettings, "")
     }

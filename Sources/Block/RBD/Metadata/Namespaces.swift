@@ -25,7 +25,7 @@ public struct Namespaces: Sendable {
         guard try await list().contains(name) else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "namespace '\(pool.name)/\(ImageSpec.shown(name))' does not exist: make it with 'rbd namespace create'")
+                "namespace '\(pool.name)/\(ImageSpec.displayName(name))' does not exist: make it with 'rbd namespace create'")
         }
     }
 
@@ -40,7 +40,7 @@ public struct Namespaces: Sendable {
             .setOmap(entries: [KeyValue(key, .empty)]),
         ]
         guard try await images.performGuarded(steps, on: ImageNaming.namespaces, name) else {
-            throw RBDError(errno: Errno.exists, "namespace '\(pool.name)/\(ImageSpec.shown(name))' already exists")
+            throw RBDError(errno: Errno.exists, "namespace '\(pool.name)/\(ImageSpec.displayName(name))' already exists")
         }
     }
 
@@ -62,7 +62,7 @@ public struct Namespaces: Sendable {
             let left = images > 0 ? "\(images) images" : "\(trash) images in the trash"
             throw RBDError(
                 errno: Errno.busy,
-                "namespace '\(pool.name)/\(ImageSpec.shown(name))' has \(left): remove them first")
+                "namespace '\(pool.name)/\(ImageSpec.displayName(name))' has \(left): remove them first")
         }
         for object in [ImageNaming.trash, ImageNaming.schedules, ImageNaming.poolSettings, ImageGroups.directory] {
             try await inner.removeObject(object, "")

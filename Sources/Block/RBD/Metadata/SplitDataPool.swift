@@ -73,7 +73,7 @@ extension Images {
         guard !snapshots.isEmpty, let images = try await usingDataPoolIfItExists(header, name) else { return }
         for snapshot in snapshots {
             do { try await images.pool.removeSnapshot(snapshot.id) } catch {
-                throw RBDError(error, "\(displayName(name))@\(ImageSpec.shown(snapshot.name))")
+                throw RBDError(error, "\(displayName(name))@\(ImageSpec.displayName(snapshot.name))")
             }
         }
     }

@@ -108,7 +108,7 @@ struct AttachmentRegistry: Sendable {
         guard known.isReadOnly == isReadOnly else {
             throw RBDError(
                 errno: Errno.exists,
-                "'\(ImageSpec.shown(known.holder))' has \(label), which is \(known.isReadOnly ? "read-only" : "writable"): "
+                "'\(ImageSpec.displayName(known.holder))' has \(label), which is \(known.isReadOnly ? "read-only" : "writable"): "
                     + "remove it first")
         }
     }
@@ -119,7 +119,7 @@ struct AttachmentRegistry: Sendable {
         try requireReusable(writers[0], isReadOnly: false, of: name)
         throw RBDError(
             errno: Errno.busy,
-            "'\(ImageSpec.shown(writers[0].holder))' may write to image '\(images.displayName(name))', and exclusive-lock allows one "
+            "'\(ImageSpec.displayName(writers[0].holder))' may write to image '\(images.displayName(name))', and exclusive-lock allows one "
                 + "writer: remove attachment \(writers[0].number) first")
     }
 

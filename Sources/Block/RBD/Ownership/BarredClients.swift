@@ -29,7 +29,7 @@ extension Images {
             let end = mark.leftAt + OwnershipLimits.returnSeconds
             guard mark.seat != owner.seat, mark.leftAt == 0 || now < end else { return nil }
             return BarredClients(
-                gateway: Seat.shown(mark.seat),
+                gateway: Seat.displayName(mark.seat),
                 until: mark.leftAt == 0 ? nil : Timestamp(seconds: UInt32(clamping: end), nanoseconds: 0))
         }
     }

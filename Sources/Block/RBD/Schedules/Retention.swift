@@ -53,7 +53,7 @@ public struct Retention: Hashable, Sendable, CustomStringConvertible {
                 !rules.contains(where: { $0.period == period })
             else {
                 throw .invalid(
-                    "'\(ImageSpec.shown(text))' is not a valid retention: give numbers of hours, days, weeks, "
+                    "'\(ImageSpec.displayName(text))' is not a valid retention: give numbers of hours, days, weeks, "
                         + "months and years, as in 24h,7d,4w,12m,2y, or a number of snapshots")
             }
             rules.append(Rule(count: UInt32(clamping: count), period: period))
@@ -61,7 +61,7 @@ public struct Retention: Hashable, Sendable, CustomStringConvertible {
         let most = rules.reduce(0) { $0 + Int($1.count) }
         guard most <= ImageLimits.scheduledSnapshots else {
             throw .invalid(
-                "'\(ImageSpec.shown(text))' would keep \(most) snapshots of an image: the limit is \(ImageLimits.scheduledSnapshots)"
+                "'\(ImageSpec.displayName(text))' would keep \(most) snapshots of an image: the limit is \(ImageLimits.scheduledSnapshots)"
             )
         }
         self.rules = rules

@@ -19,7 +19,7 @@ public struct Schedule: Hashable, Sendable {
         else {
             throw .invalid(
                 """
-                '\(ImageSpec.shown(text))' is not an interval: give minutes, hours, days or weeks, as in 30m, 12h, 1d \
+                '\(ImageSpec.displayName(text))' is not an interval: give minutes, hours, days or weeks, as in 30m, 12h, 1d \
                 or 1w, a year at most
                 """
             )
@@ -28,7 +28,7 @@ public struct Schedule: Hashable, Sendable {
         start = try time.map { time throws(RBDError) in
             guard let seconds = Self.time(time) else {
                 throw .invalid(
-                    "'\(ImageSpec.shown(time))' is not a time of day: give one such as 14:00 or 14:00:00-05:00")
+                    "'\(ImageSpec.displayName(time))' is not a time of day: give one such as 14:00 or 14:00:00-05:00")
             }
             return seconds
         }

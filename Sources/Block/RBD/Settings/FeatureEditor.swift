@@ -75,7 +75,7 @@ struct FeatureEditor: Sendable {
     private func changes(
         _ features: Set<ImageFeature>, _ isOn: Bool, of info: ImageInfo
     ) async throws(RBDError) -> [ImageFeature] {
-        let bits = ImageFeature.shown(for: info.header.features)
+        let bits = ImageFeature.reported(for: info.header.features)
         let changed = ImageFeature.allCases.filter { features.contains($0) && (bits & $0.rawValue != 0) != isOn }
         let level = await images.pool.level
         for feature in changed {
@@ -111,7 +111,7 @@ struct FeatureEditor: Sendable {
         guard try await !images.openHandles(of: info).contains(where: { $0.client == owner.client }) else {
             throw RBDError(
                 errno: Errno.busy,
-                "image '\(images.displayName(info.name))' is written to by \(ImageSpec.shown(owner.name)): close it there first"
+                "image '\(images.displayName(info.name))' is written to by \(ImageSpec.displayName(owner.name)): close it there first"
             )
         }
         return [

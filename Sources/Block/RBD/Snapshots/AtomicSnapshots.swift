@@ -99,7 +99,7 @@ struct AtomicSnapshots: Sendable {
         else {
             throw RBDError(
                 errno: Errno.exists,
-                "snapshot '\(images.displayName(info.name))@\(ImageSpec.shown(name))' already exists")
+                "snapshot '\(images.displayName(info.name))@\(ImageSpec.displayName(name))' already exists")
         }
         var snapshot = taken.snapshot
         snapshot.name = name

@@ -46,7 +46,7 @@ struct ImageSnapshots: Sendable {
             do throws(RBDError) {
                 let silent = try await images.notifyWriters(
                     of: seen, for: lease, progress,
-                    undone: "snapshot '\(images.displayName(name))@\(ImageSpec.shown(snapshotName))' was not made")
+                    undone: "snapshot '\(images.displayName(name))@\(ImageSpec.displayName(snapshotName))' was not made")
                 // Unresponsive clients' requests in transit could land in the snapshot after it was copied, and no
                 // later diff would show them.
                 if images.actor == .migration { try await images.blocklist(silent, of: seen, for: lease) }
@@ -67,7 +67,7 @@ struct ImageSnapshots: Sendable {
         guard !info.header.snapshots.contains(where: { $0.name == snapshotName }) else {
             throw RBDError(
                 errno: Errno.exists,
-                "snapshot '\(images.displayName(info.name))@\(ImageSpec.shown(snapshotName))' already exists: choose another name or "
+                "snapshot '\(images.displayName(info.name))@\(ImageSpec.displayName(snapshotName))' already exists: choose another name or "
                     + "remove it first")
         }
         let own = info.header.snapshots.count { !$0.isTemporary }
@@ -151,7 +151,7 @@ struct ImageSnapshots: Sendable {
         guard let snapshot = info.header.snapshots.first(where: { $0.name == snapshotName }) else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "snapshot '\(images.displayName(info.name))@\(ImageSpec.shown(snapshotName))' does not exist")
+                "snapshot '\(images.displayName(info.name))@\(ImageSpec.displayName(snapshotName))' does not exist")
         }
         return snapshot
     }
@@ -160,7 +160,7 @@ struct ImageSnapshots: Sendable {
     func deleteSnapshot(
         _ snapshot: ImageSnapshot, _ info: ImageInfo, evenIfCloned: Bool = true
     ) async throws(RBDError) {
-        let spec = "\(images.displayName(info.name))@\(ImageSpec.shown(snapshot.name))"
+        let spec = "\(images.displayName(info.name))@\(ImageSpec.displayName(snapshot.name))"
         try images.require(.removeSnapshot, on: info)
         guard !snapshot.isProtected else {
             throw RBDError(errno: Errno.busy, "snapshot '\(spec)' is protected: unprotect it first")
@@ -230,7 +230,7 @@ struct ImageSnapshots: Sendable {
     func protectSnapshot(
         _ snapshot: ImageSnapshot, of info: ImageInfo, _ isProtected: Bool
     ) async throws(RBDError) {
-        let spec = "\(images.displayName(info.name))@\(ImageSpec.shown(snapshot.name))"
+        let spec = "\(images.displayName(info.name))@\(ImageSpec.displayName(snapshot.name))"
         guard snapshot.service == nil || !isProtected else {
             throw .invalid("snapshot '\(spec)' belongs to a backup or a mirror: take a snapshot of your own")
         }
@@ -299,7 +299,7 @@ struct ImageSnapshots: Sendable {
         guard !info.header.snapshots.contains(where: { $0.name == other }) else {
             throw RBDError(
                 errno: Errno.exists,
-                "snapshot '\(images.displayName(info.name))@\(ImageSpec.shown(other))' already exists: choose another name"
+                "snapshot '\(images.displayName(info.name))@\(ImageSpec.displayName(other))' already exists: choose another name"
             )
         }
     }

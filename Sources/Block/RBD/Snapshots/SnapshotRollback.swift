@@ -57,7 +57,7 @@ struct SnapshotRollback: Sendable {
         guard !snapshot.isBeingRemoved else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "snapshot '\(images.displayName(info.name))@\(ImageSpec.shown(snapshot.name))' is being removed: repeat the removal"
+                "snapshot '\(images.displayName(info.name))@\(ImageSpec.displayName(snapshot.name))' is being removed: repeat the removal"
             )
         }
         let before = info.header.rollingBack.map { ImageNaming.number($0.rawValue) }

@@ -55,7 +55,7 @@ public final class DiffImporter {
             guard try await images.info(name).header.snapshots.allSatisfy({ $0.name != snapshot }) else {
                 throw RBDError(
                     errno: Errno.exists,
-                    "snapshot '\(displayName)@\(ImageSpec.shown(snapshot))', to which the diff leads, already exists: it was imported before"
+                    "snapshot '\(displayName)@\(ImageSpec.displayName(snapshot))', to which the diff leads, already exists: it was imported before"
                 )
             }
             to = snapshot
@@ -91,7 +91,7 @@ public final class DiffImporter {
             throw RBDError(
                 errno: Errno.invalid,
                 """
-                snapshot '\(displayName)@\(ImageSpec.shown(snapshot))', at which the diff begins, does not exist: import the \
+                snapshot '\(displayName)@\(ImageSpec.displayName(snapshot))', at which the diff begins, does not exist: import the \
                 earlier diffs first
                 """
             )
@@ -110,7 +110,7 @@ public final class DiffImporter {
         await scan.end()
         guard !isSame else { return }
         let before =
-            snapshot.map { "has changed since its snapshot '\(ImageSpec.shown($0.name))', at which the diff begins" }
+            snapshot.map { "has changed since its snapshot '\(ImageSpec.displayName($0.name))', at which the diff begins" }
             ?? "has data already, and the diff begins with an empty image"
         report("image '\(displayName)' \(before): it will differ from the source wherever only the copy was written")
     }

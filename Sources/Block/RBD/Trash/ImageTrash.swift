@@ -82,7 +82,7 @@ struct ImageTrash: Sendable {
         guard let found = try await trash().first(where: { $0.id == id }) else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "the trash of pool '\(images.pool.name)' has no image with the id '\(ImageSpec.shown(id))': see 'trash ls'"
+                "the trash of pool '\(images.pool.name)' has no image with the id '\(ImageSpec.displayName(id))': see 'trash ls'"
             )
         }
         return found.entry
@@ -127,7 +127,7 @@ struct ImageTrash: Sendable {
         guard isForced || entry.keptUntil <= images.now() else {
             throw RBDError(
                 errno: Errno.notPermitted,
-                "image '\(ImageSpec.shown(entry.name))' with the id \(id) has not expired yet: see 'trash ls "
+                "image '\(ImageSpec.displayName(entry.name))' with the id \(id) has not expired yet: see 'trash ls "
                     + "-l', or give --force")
         }
         if let header = try await images.header(of: id, entry.name), !header.isBeingRemoved,

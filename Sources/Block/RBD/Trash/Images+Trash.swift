@@ -65,7 +65,7 @@ extension Images {
         // Ids are hexadecimal, so a text as long as the longest name is not an id.
         guard id.utf8.count <= 64, let header = try await header(of: id, Name(id)), !header.isBeingRemoved else {
             throw RBDError(
-                errno: Errno.noEntry, "pool '\(pool.name)' has no image with the id '\(ImageSpec.shown(id))'")
+                errno: Errno.noEntry, "pool '\(pool.name)' has no image with the id '\(ImageSpec.displayName(id))'")
         }
         if let name = try await name(of: id) { return ImageInfo(name: name, id: id, header: header) }
         return ImageInfo(name: try await trashEntry(id).name, id: id, header: header)

@@ -74,7 +74,7 @@ extension SubvolumeCommand {
             core.balancer.pollAllRanksSoon()
             return used
         }
-        guard core.environment.level.supports(.restoredSubvolumes) else {
+        guard core.environment.level.supports(.subvolumeGroupQuotas) else {
             throw FileError(ENOTSUP, "a quota for a group needs a newer format level: finish the upgrade")
         }
         var quota = GroupQuota(group: name, bytes: bytes)
