@@ -32,7 +32,7 @@ package struct PoolMirror: Sendable {
     /// The mirrored images, by name.
     package func mirroredImages() async throws(RBDError) -> [MirroredImage] {
         let (ids, images) = (try await directory.entries().keys.sorted { $0.description < $1.description }, images)
-        let found = try await concurrently(ids) { id async throws(RBDError) in
+        let found = try await ids.concurrentMap { id async throws(RBDError) in
             try await ListedImage(id, in: images).image
         }
         return found.compactMap(\.self).sorted { $0.info.name < $1.info.name }

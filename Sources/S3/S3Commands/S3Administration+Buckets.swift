@@ -1,5 +1,6 @@
 import CommandSupport
 import Glibc
+import JSONTree
 import RADOS
 import Reports
 import S3

@@ -3,6 +3,7 @@ import Glibc
 import Protocol
 import RADOS
 import S3
+import Tasks
 import Wire
 
 /// The pools that store buckets and objects.
@@ -74,13 +75,8 @@ package struct S3Pools: Sendable {
         }
         try await protect(name, in: cluster)
         // The map with the new pool may arrive shortly after the reply.
-        let end = ContinuousClock.now + .seconds(10)
-        while true {
-            do throws(RADOSError) { return try await cluster.pool(named: name) } catch {
-                guard error.errno == ENOENT, ContinuousClock.now < end else { throw error }
-            }
-            try await Task.sleep(for: .milliseconds(20))
-        }
+        let poller = Poller(every: .milliseconds(20), timeout: .seconds(10))
+        return try await poller.retry(on: ENOENT) { try await cluster.pool(named: name) }
     }
 
     /// Protects a pool against deletion.

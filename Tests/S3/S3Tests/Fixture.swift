@@ -1,4 +1,5 @@
 import ClientTestSupport
+import ClusterMap
 import Protocol
 import RADOS
 import S3

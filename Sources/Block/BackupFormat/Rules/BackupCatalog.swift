@@ -1,4 +1,5 @@
 import Glibc
+import Tasks
 import Wire
 
 /// A backup at a target.
@@ -197,7 +198,7 @@ extension BackupTarget {
     func catalog(of chains: [ChainName]) async throws -> BackupCatalog {
         var catalog = BackupCatalog(label: label)
         let width = max(1, environment.width / max(1, chains.count))
-        try await pipeline(chains, width: environment.width) {
+        try await chains.pipeline(width: environment.width) {
             try await self[$0].catalog(width: width)
         } take: { _, part in
             catalog.backups += part.backups
@@ -214,7 +215,7 @@ extension Chain {
         var highest = try await highest()
         while true {
             var catalog = BackupCatalog(label: target.label)
-            try await pipeline(try await numbers(upTo: highest).map(\.number), width: width) {
+            try await numbers(upTo: highest).map(\.number).pipeline(width: width) {
                 [highest] number -> Result<StoredBackup?, BackupError> in
                 do {
                     let commit = try await commit(number)

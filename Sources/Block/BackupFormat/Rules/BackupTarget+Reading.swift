@@ -1,4 +1,5 @@
 import Glibc
+import Tasks
 import Wire
 
 /// Reading the data of backups. Every block is compared with its digest before it is returned.
@@ -16,7 +17,7 @@ extension BackupTarget {
             let blocks = try await blocks(of: backup)
             let remaining = blocks.drop { head.range(ofBlock: $0.index).upperBound <= offset }
             var done = UInt64(blocks.count - remaining.count)
-            try await pipeline(remaining, width: environment.width) {
+            try await remaining.pipeline(width: environment.width) {
                 try await chain.readOrDamage($0, count: head.range(ofBlock: $0.index).count)
             } take: { block, result in
                 let range = head.range(ofBlock: block.index)
@@ -53,7 +54,7 @@ extension BackupTarget {
             do {
                 let blocks = try await blocks(of: backup)
                 var results: [BlockEntry: BackupError?] = [:]
-                try await pipeline(blocks, width: environment.width) { [known] block -> BackupError? in
+                try await blocks.pipeline(width: environment.width) { [known] block -> BackupError? in
                     if let result = known[block] { return result }
                     let result = try await chain.readOrDamage(block, count: head.range(ofBlock: block.index).count)
                     guard case .failure(let error) = result else { return nil }

@@ -1,4 +1,5 @@
 import Glibc
+import Tasks
 
 /// Backup removal and garbage collection. Both are safe without a lock, however long a worker is paused.
 ///
@@ -73,7 +74,7 @@ extension Chain {
     /// list a folder as empty.
     private func hasManifest(_ attempts: [Attempt]) async throws -> Bool {
         var isFound = false
-        try await pipeline(attempts, width: target.environment.width) {
+        try await attempts.pipeline(width: target.environment.width) {
             try await store.read(path($0.manifest), first: 1) != nil
         } take: { _, exists in
             if exists { isFound = true }

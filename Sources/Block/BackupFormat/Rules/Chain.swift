@@ -1,3 +1,4 @@
+import Tasks
 import Wire
 
 /// A sequence of incremental backups of one image. Its commits, manifests and blocks are in one folder.
@@ -103,7 +104,7 @@ struct Chain: Sendable {
     /// Deletes the blocks of an attempt, except those with these indices. Locked ones stay.
     func deleteBlocks(of attempt: Attempt, except kept: Set<UInt64> = []) async throws {
         let stored = try await store.list(path(attempt.blocks)).compactMap { UInt64($0) }
-        try await pipeline(stored.filter { !kept.contains($0) }.sorted(), width: target.environment.width) {
+        try await stored.filter { !kept.contains($0) }.sorted().pipeline(width: target.environment.width) {
             _ = try await store.remove(path(attempt.block($0)))
         }
         if kept.isEmpty { try await store.removeFolder(path(attempt.blocks)) }

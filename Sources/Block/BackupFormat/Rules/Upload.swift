@@ -1,4 +1,5 @@
 import Glibc
+import Tasks
 import Wire
 
 /// One attempt: writes the blocks that differ from the base, then the manifest, then the commit.
@@ -116,7 +117,7 @@ struct Upload: Sendable {
         var unchanged = (base?.blocks ?? []).prefix { $0.index < plan.unchangedBelow }
         var done: UInt64 = 0
         manifest.blocks.reserveCapacity(min(BackupLimits.blocks, unchanged.count + Int(min(total, 1 << 16))))
-        try await pipeline(plan.indices.joined(), width: target.environment.width) { index in
+        try await plan.indices.joined().pipeline(width: target.environment.width) { index in
             try await writeBlock(index, head.range(ofBlock: index))
         } take: { index, written in
             while let block = unchanged.first, block.index <= index {
@@ -170,7 +171,7 @@ struct Upload: Sendable {
         }
         if !Task.isCancelled { try? await delete() }
         // Use a new task, which does not inherit the cancellation.
-        if Task.isCancelled { _ = try? await Task { try await within(BackupLimits.discardTime, delete) }.value }
+        if Task.isCancelled { _ = try? await Task { try await withTimeout(BackupLimits.discardTime, delete) }.value }
     }
 }
 

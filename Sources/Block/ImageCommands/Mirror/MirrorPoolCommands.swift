@@ -175,7 +175,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
             try await change("Demoted", in: try location.spec, clientOptions, where: { $0 == .primary }) {
                 try await $0.enableNewImages()
             } then: { images, mirror in
-                await concurrently(images) { image async -> RBDError? in
+                await images.concurrentMap { image async -> RBDError? in
                     do throws(RBDError) { try await mirror.demote(image.info.name) } catch { return error }
                     return nil
                 }.compactMap(\.self)

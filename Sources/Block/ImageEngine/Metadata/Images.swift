@@ -176,7 +176,7 @@ public struct Images: Sendable {
 
     /// Information about many images, in the order of `names`, with an error for each lookup that fails.
     public func infos(_ names: [Name]) async -> [Result<ImageInfo, RBDError>] {
-        await concurrently(names) { name async -> Result<ImageInfo, RBDError> in
+        await names.concurrentMap { name async -> Result<ImageInfo, RBDError> in
             do throws(RBDError) { return .success(try await info(name)) } catch { return .failure(error) }
         }
     }

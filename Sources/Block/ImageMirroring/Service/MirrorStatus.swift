@@ -81,7 +81,7 @@ extension PoolMirror {
         let isPeerUp = try await directory.contact().map {
             $0.hasService && directory.age(of: $0.time) < MirrorLimits.silenceSeconds
         }
-        return try await concurrently(all) { image async throws(RBDError) in
+        return try await all.concurrentMap { image async throws(RBDError) in
             var own = try await mailbox(image).report(by: .own) ?? MirrorReport()
             // The service may not have seen a change of the role yet.
             if own.role != image.mirror.role { (own.problem, own.percent) = ("", nil) }

@@ -2,6 +2,7 @@ import Protocol
 import RADOS
 import Storage
 import Synchronization
+import Tasks
 import Wire
 
 /// Copies a parent's data into a clone, for a flatten or a shrink. The clone may be in use, and reads the same after
@@ -100,7 +101,7 @@ struct CloneFlattener: Sendable {
         let truncated = copy.numbers.filter {
             layout.bytes(of: $0, before: size.rawValue) < layout.bytes(of: $0, before: overlap)
         }
-        _ = try await concurrently(truncated) { number throws(RBDError) in
+        _ = try await truncated.concurrentMap { number throws(RBDError) in
             try await images.renewIfDue(lease, info.name)
             try await CloneFlattener(dataImages).copyUp(number, upTo: overlap, from: copy.reader, info, lease)
         }
@@ -190,8 +191,7 @@ struct CloneFlattener: Sendable {
             guard let parent = info.header.parent else { return }
             let (dataImages, seen, before) = (try await images.usingDataPool(info.header, info.name), info, done)
             let numbers = Array(copy.numbers[done..<min(done + batchSize, copy.numbers.count)])
-            _ = try await concurrently(
-                numbers, finished: { progress?(UInt64(before + $0), UInt64(copy.numbers.count) + 1) }
+            _ = try await numbers.concurrentMap(progress: { progress?(UInt64(before + $0), UInt64(copy.numbers.count) + 1) }
             ) { number throws(RBDError) in
                 try await CloneFlattener(dataImages).copyUp(
                     number, upTo: parent.overlap.rawValue, from: copy.reader, seen, lease)

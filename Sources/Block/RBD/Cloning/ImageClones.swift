@@ -139,7 +139,7 @@ struct ImageClones: Sendable {
                 )
             }
         }
-        let exists = try await concurrently(listed) { child throws(RBDError) in try await childExists(child, of: id) }
+        let exists = try await listed.concurrentMap { child throws(RBDError) in try await childExists(child, of: id) }
         let gone = zip(listed, exists).filter { !$0.1 }.map { ImageNaming.childKey($0.0) }
         if !gone.isEmpty {
             _ = try await images.performGuarded(

@@ -41,7 +41,7 @@ extension Cluster {
         let images = Array(Set(reports.flatMap { $0.uses.map(\.image) }))
         guard !images.isEmpty else { return [] }
         let map = try await map()
-        let found = await concurrently(images) { image async -> ImageSpec? in
+        let found = await images.concurrentMap { image async -> ImageSpec? in
             guard let pool = map.pools[image.pool] else { return nil }
             let place = PoolSpec(pool: pool.name, namespace: image.namespace)
             guard let images = try? await Images(pool: self.pool(place)),

@@ -1,5 +1,6 @@
 import Protocol
 import RADOS
+import Tasks
 import Wire
 
 extension Images {
@@ -27,8 +28,7 @@ extension Images {
     ) async throws(RBDError) {
         let parts: [ClosedRange<UInt32>]
         do { parts = try await pool.parts() } catch { throw RBDError(error, displayName(name)) }
-        _ = try await concurrently(
-            parts, finished: { progress?(UInt64($0), UInt64(parts.count) + 1) }, body)
+        _ = try await parts.concurrentMap(progress: { progress?(UInt64($0), UInt64(parts.count) + 1) }, body)
     }
 
     /// Processes the data objects in a part of the pool that exist at `snap`, and keeps the lease if there is one.

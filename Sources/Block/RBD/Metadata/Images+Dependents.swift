@@ -9,7 +9,7 @@ extension Images {
     private func all() async throws(RBDError) -> [ImageInfo] {
         let named = try await identities().map { (name: $0.name, id: $0.id) }
         let trashed = try await trash().map { (name: $0.entry.name, id: $0.id) }
-        return try await concurrently(named + trashed) { image async throws(RBDError) -> ImageInfo? in
+        return try await (named + trashed).concurrentMap { image async throws(RBDError) -> ImageInfo? in
             try await header(of: image.id, image.name).map { ImageInfo(name: image.name, id: image.id, header: $0) }
         }.compactMap(\.self)
     }
@@ -17,7 +17,7 @@ extension Images {
     /// Lines that name the users of the images in this pool and namespace, and their clones and migrations in other
     /// pools.
     public func usesElsewhere() async throws(RBDError) -> [String] {
-        try await concurrently(try await all()) { image async throws(RBDError) -> [String] in
+        try await all().concurrentMap { image async throws(RBDError) -> [String] in
             var lines: [String] = []
             let watchers = try await liveWatchers(try await watchers(of: image), ofHeader: image.id, image.name)
             if let move = image.header.move, move.other.pool != pool.id {

@@ -97,7 +97,7 @@ extension Images {
         let parts: [ClosedRange<UInt32>]
         do { parts = try await pool.parts() } catch { throw RBDError(error, displayName(info.name)) }
         let (prefix, name) = (info.header.objectPrefix, info.name)
-        return try await concurrently(parts) { part async throws(RBDError) -> [UInt64] in
+        return try await parts.concurrentMap { part async throws(RBDError) -> [UInt64] in
             let bytes = Array(prefix.utf8)
             var numbers: [UInt64] = []
             try await forEachListing(prefix: prefix + ".", in: part, name, at: snap) { names in

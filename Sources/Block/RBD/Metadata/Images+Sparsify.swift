@@ -1,6 +1,7 @@
 import Protocol
 import RADOS
 import Storage
+import Tasks
 import Wire
 
 extension Images {
@@ -14,7 +15,7 @@ extension Images {
         let objects = try await objects(of: info, ownOnly: true).flatMap { Array($0) }
         let prefix = Array(info.header.objectPrefix.utf8)
         let images = try await usingDataPool(info.header, name)
-        return try await concurrently(objects, finished: { progress?(UInt64($0), UInt64(objects.count)) }) {
+        return try await objects.concurrentMap(progress: { progress?(UInt64($0), UInt64(objects.count)) }) {
             number async throws(RBDError) -> UInt64 in
             try await images.sparsify(ImageNaming.dataObject(prefix: prefix, number: number), info, grain)
         }.reduce(0, +)

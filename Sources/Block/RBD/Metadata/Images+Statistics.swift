@@ -48,7 +48,7 @@ extension Images {
 
     /// The operations on each image of the pool that is open somewhere.
     public func statistics() async throws(RBDError) -> [(name: Name, openings: [Opening: ImageStatistics])] {
-        try await concurrently(try await identities()) { image async throws(RBDError) in
+        try await identities().concurrentMap { image async throws(RBDError) in
             (image.name, try await statistics(ofID: image.id, image.name))
         }.filter { !$0.openings.isEmpty }
     }

@@ -1,6 +1,7 @@
 import Protocol
 import RADOS
 import Storage
+import Tasks
 import Wire
 
 /// The space that an image takes at one moment, as its objects report it. There is no separate counter.
@@ -35,7 +36,7 @@ extension Images {
             }
         }
         let images = try await usingDataPool(info.header, info.name)
-        let counted = try await concurrently(pieces, finished: { progress?(UInt64($0), UInt64(pieces.count)) }) {
+        let counted = try await pieces.concurrentMap(progress: { progress?(UInt64($0), UInt64(pieces.count)) }) {
             objects async throws(RBDError) -> [UInt64] in
             var sums = [UInt64](repeating: 0, count: snaps.count)
             for object in objects {

@@ -55,7 +55,7 @@ extension Images {
     private func census(_ name: Name, at snap: SnapID) async throws(RBDError) -> [ObjectCensus] {
         let parts: [ClosedRange<UInt32>]
         do { parts = try await pool.parts() } catch { throw RBDError(error, displayName(name)) }
-        return try await concurrently(parts) { part async throws(RBDError) -> ObjectCensus in
+        return try await parts.concurrentMap { part async throws(RBDError) -> ObjectCensus in
             var census = ObjectCensus()
             try await forEachListing(prefix: ImageNaming.dataMark, in: part, name, at: snap) { census.record($0) }
             return census

@@ -244,7 +244,7 @@ public struct SnapshotSchedules: Sendable {
         case .place:
             for place in try await coveredNamespaces() {
                 let (names, maker) = (try await place.covered(), self.scheduleTag(.allImages))
-                needs += try await concurrently(names) { name async throws(RBDError) in
+                needs += try await names.concurrentMap { name async throws(RBDError) in
                     try await ScheduledSnapshots(place.images).reasonsToKeepExpired(of: name, schedule.keep, by: maker)
                 }.flatMap(\.self)
             }
@@ -289,7 +289,7 @@ public struct SnapshotSchedules: Sendable {
                 var failures: [RBDError] = []
                 for place in try await coveredNamespaces() {
                     let names = try await place.covered()
-                    failures += await concurrently(names) { name async -> [RBDError] in
+                    failures += await names.concurrentMap { name async -> [RBDError] in
                         do throws(RBDError) {
                             try await ScheduledSnapshots(place.images).snapshotOnSchedule(name, run)
                         } catch {

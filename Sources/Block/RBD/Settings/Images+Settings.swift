@@ -71,7 +71,7 @@ extension Images {
 
     /// Notifies the clients of all images that their settings may have changed.
     public func notifyAllSettingsChanged() async throws(RBDError) {
-        _ = try await concurrently(try await list()) { name async throws(RBDError) in
+        _ = try await list().concurrentMap { name async throws(RBDError) in
             try await notifySettingsChanged(name)
         }
     }

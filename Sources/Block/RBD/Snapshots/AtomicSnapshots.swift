@@ -40,7 +40,7 @@ struct AtomicSnapshots: Sendable {
                     makeName(lease), info, lease, with: holding ? [hold] : [])
                 made.append(TakenSnapshot(info: info, lease: lease, snapshot: snapshot))
             }
-            made = try await concurrently(made) { taken async throws(RBDError) in
+            made = try await made.concurrentMap { taken async throws(RBDError) in
                 var taken = taken
                 taken.silent = try await images.notifyWriters(
                     of: taken.info, for: taken.lease, nil,
@@ -67,7 +67,7 @@ struct AtomicSnapshots: Sendable {
         for (info, lease) in leases {
             do throws(RBDError) { try await images.release(lease, info.name) } catch { failure = failure ?? error }
         }
-        _ = await concurrently(leases.map { $0.info }) { info async -> Void in
+        _ = await leases.map { $0.info }.concurrentMap { info async -> Void in
             _ = try? await images.notifyHeaderChanged(of: info)
         }
         guard let failure else { return }

@@ -13,6 +13,7 @@ import Protocol
 import SecureTransport
 import Sockets
 import Synchronization
+import Tasks
 import Wire
 
 /// The configuration with which an OSD starts.
@@ -262,14 +263,13 @@ public final class OSDDaemon: Sendable {
     private static func register(_ arguments: [String: String], through connection: MonitorConnection) async throws
         -> CommandReply
     {
-        let end = ContinuousClock.now + .seconds(60)
+        let poller = Poller(every: .seconds(1), timeout: .seconds(60))
         while true {
             do {
                 return try await connection.command(words: ["osd", "new"], arguments: arguments)
             } catch is MonitorClientError
-                where ContinuousClock.now < end
-            {
-                try await Task.sleep(for: .seconds(1))
+                where !poller.isExpired {
+guard await poller.next() || !Task.isCancelled else { throw CancellationError() }
             }
         }
     }

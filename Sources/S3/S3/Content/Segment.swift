@@ -1,3 +1,4 @@
+import JSONTree
 import S3Format
 import SecureTransport
 import Wire

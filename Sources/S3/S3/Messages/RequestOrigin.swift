@@ -1,3 +1,5 @@
+import ClusterMap
+
 /// The client of a request. `X-Forwarded` headers count only if they come from a trusted proxy.
 struct RequestOrigin: Sendable {
     /// The client's IP address.

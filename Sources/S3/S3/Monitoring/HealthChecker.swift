@@ -3,6 +3,7 @@ import RADOS
 import S3Format
 import Storage
 import Synchronization
+import Tasks
 import Wire
 
 /// Checks the gateway's clock, its master keys and the rules of buckets. It holds the latest findings for the health
@@ -51,20 +52,13 @@ package final class HealthChecker: Sendable {
 
     /// Whether the cluster answers in time. Concurrent callers share one request.
     func isReachable() async -> Bool {
-        let (results, result) = AsyncStream.makeStream(of: Bool.self)
-        let timeout = Task {
-            try await Task.sleep(for: S3Limits.healthTimeout)
-            result.yield(false)
-        }
-        defer { timeout.cancel() }
-        Task {
-            let reply: Void? = try? await probesInFlight.run(instance) { [self] () async throws(S3Error) in
+        let reply: Void? = try? await withTimeout(S3Limits.healthTimeout, then: .abandon) { [self] in
+try await probesInFlight.run(instance) { [self] () async throws(S3Error) in
                 _ = try await index.perform(
                     [.stat], on: InstanceRecord.object(instance), unless: [Errno.noEntry], "checking health")
             }
-            result.yield(reply != nil)
-        }
-        return await results.first { _ in true } ?? false
+            }
+return reply != nil
     }
 
     /// Repeats all checks until the task is cancelled.

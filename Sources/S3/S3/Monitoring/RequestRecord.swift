@@ -1,3 +1,4 @@
+import JSONTree
 import Wire
 
 /// The facts about a request for metrics and the access log. They are filled in as it is parsed.

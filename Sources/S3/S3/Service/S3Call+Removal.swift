@@ -1,4 +1,5 @@
 import S3Format
+import Tasks
 import Wire
 
 /// Removes objects and versions.
@@ -108,7 +109,7 @@ extension S3Call {
             ) { $1 }
             return objects.map { failures[$0.key].map { .failure($0) } ?? .success(nil) }
         }
-        return await objects.map(width: S3Limits.deletesInFlight) { object throws(S3Error) in
+        return await objects.concurrentResults(width: S3Limits.deletesInFlight) { object throws(S3Error) in
             try object.key.checkKey()
             var access = Access(.deleteObject, object.key, try RequestOptions.version(object.version))
             access.ifMatch = object.tag

@@ -1,3 +1,4 @@
+import ClusterMap
 import S3Format
 import Synchronization
 import Wire

@@ -1,6 +1,7 @@
 import Protocol
 import S3Format
 import Storage
+import Tasks
 import Wire
 
 /// Applies lifecycle rules and Swift's expiry times. A removal succeeds only if the entry is still the one that was
@@ -82,7 +83,7 @@ extension S3Store {
     private func expire(_ expirations: [LifecycleEvaluator.Expiration], at time: UInt64, in bucket: S3Bucket)
         async throws(S3Error)
     {
-        let results = await expirations.map(width: S3Limits.expiriesInFlight) { [self] expiration throws(S3Error) in
+        let results = await expirations.concurrentResults(width: S3Limits.expiriesInFlight) { [self] expiration throws(S3Error) in
             let (key, entry) = (Name(String(expiration.name)), expiration.entry)
             if expiration.needsDetails {
                 guard let object = try await bucketReader.version(entry.version, of: key, in: bucket),

@@ -1,4 +1,6 @@
+import JSONTree
 import S3Format
+import Tasks
 import Wire
 
 /// Accounts and containers.
@@ -9,7 +11,7 @@ extension SwiftCall {
         let (parameters, scope) = (try SwiftListing(request, query), call.caller.scope)
         let names = try await store.catalog.buckets(of: account).map(\.name).filter { scope?.includes($0) ?? true }
         var containers: [(bucket: S3Bucket, sums: IndexShardUsage)] = []
-        for result in await names.map(width: S3Limits.removalsInFlight, totals) {
+        for result in await names.concurrentResults(width: S3Limits.removalsInFlight, totals) {
             if let container = try result.get() { containers.append(container) }
         }
         let fields: ResponseFields = [

@@ -1,5 +1,7 @@
+import JSONTree
 import S3Format
 import SecureTransport
+import Tasks
 import Wire
 
 /// Static large objects, and removing many objects at once.
@@ -31,7 +33,7 @@ extension SwiftCall {
             throw S3Error(.entityTooLarge, "A manifest has at most \(S3Limits.maxSegments) segments")
         }
         var (segments, described) = ([Segment](), [JSONValue]())
-        for result in await list.map(width: S3Limits.removalsInFlight, check) {
+        for result in await list.concurrentResults(width: S3Limits.removalsInFlight, check) {
             let (segment, value) = try result.get()
             guard segment.bucket != bucket.name || segment.key != key else {
                 throw S3Error(.invalidArgument, "A manifest cannot list itself")
@@ -166,7 +168,7 @@ extension SwiftCall {
     private func remove(inStages groups: [[Resource]], stopsAtFailure: Bool) async -> S3Response {
         var (deleted, missing, errors) = (0, 0, [(name: String, status: Int, reason: String)]())
         for group in groups where errors.isEmpty || !stopsAtFailure {
-            let results = await group.map(width: S3Limits.deletesInFlight) { resource throws(S3Error) in
+            let results = await group.concurrentResults(width: S3Limits.deletesInFlight) { resource throws(S3Error) in
                 try await remove(resource)
             }
             for (resource, result) in zip(group, results) {

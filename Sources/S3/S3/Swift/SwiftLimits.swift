@@ -1,3 +1,4 @@
+import JSONTree
 import S3Format
 
 /// The limits that only Swift has.

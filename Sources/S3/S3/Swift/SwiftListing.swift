@@ -1,3 +1,4 @@
+import JSONTree
 import Wire
 
 /// The parameters of a listing of containers or objects, and its three formats.

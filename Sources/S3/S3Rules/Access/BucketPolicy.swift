@@ -1,3 +1,4 @@
+import JSONTree
 import Wire
 
 /// A parsed bucket policy. Unknown elements are refused, because ignoring one could grant unintended access.

@@ -1,3 +1,4 @@
+import JSONTree
 import S3Wire
 import Wire
 

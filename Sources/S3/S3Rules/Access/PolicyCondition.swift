@@ -1,3 +1,5 @@
+import ClusterMap
+import JSONTree
 import S3Wire
 import Wire
 
