@@ -150,13 +150,13 @@ struct StoreWorkload {
                 var operations: [Transaction.Operation] = [
                     .write(object, offset: offset, data: data(StoreBench.blockSize)),
                     .setAttribute(object, name: "_", value: data(120)),
-                    .setGroupKeys(
+                    .setPGKeys(
                         group, entries: [KeyValue(entryKey(next), data(180)), KeyValue(Bytes("info"), data(120))]),
                 ]
                 // The log is trimmed a hundred entries at a time.
                 if next % 100 == 0, next > Self.keptEntries {
                     let last = next - Self.keptEntries
-                    operations.append(.removeGroupKeys(group, from: entryKey(last - 100), to: entryKey(last)))
+                    operations.append(.removePGKeys(group, from: entryKey(last - 100), to: entryKey(last)))
                 }
                 store.submit(Transaction(operations), token: token)
             }

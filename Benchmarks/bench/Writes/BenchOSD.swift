@@ -68,7 +68,7 @@ final class BenchOSD: OSDEnvironment {
     func requestTurn() {}
     func sendToMonitor(_ message: MonitorMessage) {}
     func stop(because reason: String) { Bench.fail("\(id) stopped: \(reason)") }
-    func note(_ text: String) {}
+    func logNotice(_ text: String) {}
     func warn(_ text: String) {}
     func endPause(_ number: UInt32, for group: PGSlot, afterMilliseconds: UInt64) {}
     func occurred(_ branch: RareBranch) {}

@@ -28,9 +28,9 @@ struct BackupRow: Report {
         let head = backup.head
         (image, name, id) = (head.image.name, head.name, head.id)
         (cluster, chain, number) = (backup.chain.clusterID, backup.chain.description, backup.attempt.number)
-        (time, size, addedBytes) = (Layout.time(head.time), head.image.size, head.addedBytes)
+        (time, size, addedBytes) = (TextFormat.time(head.time), head.image.size, head.addedBytes)
         (snapshot, group, schedule) = (head.snapshot, head.group?.name, head.run?.schedule)
-        lockedUntil = head.lockedUntil.map(Layout.time)
+        lockedUntil = head.lockedUntil.map(TextFormat.time)
     }
 
     init(_ backup: DamagedBackup, in catalog: BackupCatalog) {
@@ -50,12 +50,12 @@ struct BackupRow: Report {
     static func table(_ rows: [BackupRow]) -> String {
         let all: [(String, Alignment, (BackupRow) -> String?)] = [
             ("IMAGE", .left, { $0.image.text }), ("NAME", .left, { $0.name.text }), ("TIME", .left, { $0.time }),
-            ("SIZE", .right, { $0.size.map(Layout.bytes) }), ("ADDED", .right, { $0.addedBytes.map(Layout.bytes) }),
+            ("SIZE", .right, { $0.size.map(TextFormat.bytes) }), ("ADDED", .right, { $0.addedBytes.map(TextFormat.bytes) }),
             ("ID", .left, { $0.id }), ("SNAPSHOT", .left, { $0.snapshot?.text }), ("GROUP", .left, { $0.group?.text }),
             ("LOCKED UNTIL", .left, { $0.lockedUntil }), ("ERROR", .left, { $0.error }),
         ]
         let columns = all.filter { column in rows.contains { column.2($0) != nil } }
-        return Layout.table(
+        return TextFormat.table(
             columns.map { ($0.0, $0.1) }, rows.map { row in columns.map { Text.clean($0.2(row) ?? "-") } })
     }
 }

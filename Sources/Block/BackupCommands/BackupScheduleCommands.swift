@@ -73,7 +73,7 @@ struct BackupScheduleCommand: ScheduleCommand {
                 "backup schedule add",
                 ["for": scope.label, "to": to, "interval": record.interval, "keep": record.keep],
                 input: record.json())
-            let next = Layout.time(times.next(after: UInt64(Images.systemTime().seconds)))
+            let next = TextFormat.time(times.next(after: UInt64(Images.systemTime().seconds)))
             clientOptions.output.printMessage(
                 "\(scope): to \(to) every \(times.intervalText) from \(next) on; each image keeps up to "
                     + "\(keep.most) backups")
@@ -88,7 +88,7 @@ struct BackupScheduleCommand: ScheduleCommand {
         func run(_ scope: ScheduleTarget?, in cluster: Cluster) async throws {
             let rows = try await cluster.backupSchedules(of: scope, to: to).map { ScheduleRow($0.scope, $0.schedule) }
             showTable(rows, titles: ["FOR", "TO", "EVERY", "KEEP", "KEEP REMOVED", "VERIFY"]) { row in
-                row.cells + [row.keepRemovedSeconds, row.verifySeconds].map { $0.map(Layout.duration) ?? "-" }
+                row.cells + [row.keepRemovedSeconds, row.verifySeconds].map { $0.map(TextFormat.duration) ?? "-" }
             }
         }
     }
@@ -202,15 +202,15 @@ private struct StatusRow: Report {
     init(_ scope: ScheduleTarget, _ schedule: BackupSchedule) async throws {
         self.schedule = ScheduleRow(scope, schedule)
         let (times, now) = (schedule.times, UInt64(Images.systemTime().seconds))
-        next = Layout.time(times.next(after: now))
+        next = TextFormat.time(times.next(after: now))
         let jobs: [BackupJob]
         do { jobs = try await schedule.jobs() } catch let error as RBDError where error.errno == ENOENT {
             (failed, problems) = (1, ["\(scope.label) to \(schedule.record.target): \(error)"])
             return
         }
-        last = jobs.compactMap(schedule.lastRun).min().map(Layout.time)
+        last = jobs.compactMap(schedule.lastRun).min().map(TextFormat.time)
         for job in jobs {
-            if job.progress.done < times.last(until: now) { next = Layout.time(times.last(until: now)) }
+            if job.progress.done < times.last(until: now) { next = TextFormat.time(times.last(until: now)) }
             if job.progress.worker != 0, !schedule.isDue(job) {
                 running += 1
             } else if !job.progress.problem.isEmpty {

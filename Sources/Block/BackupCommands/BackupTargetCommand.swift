@@ -184,7 +184,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
             try await clientOptions.administrate { monitors in
                 let targets: [BackupTargetReport] = try await monitors.report("backup target ls")
                 monitors.output.show(targets, as: XMLNames("targets", "target")) { targets in
-                    Layout.table(
+                    TextFormat.table(
                         ["NAME", "LOCATION", "ENDPOINT", "RATE LIMIT", "FLAGS"].map { ($0, .left) }, targets.map(cells))
                 }
             }
@@ -197,7 +197,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
             ]
             return [
                 target.name, target.location, target.endpoint ?? "-",
-                target.rateLimit.map { Layout.bytes($0) + "/s" } ?? "-",
+                target.rateLimit.map { TextFormat.bytes($0) + "/s" } ?? "-",
                 flags.compactMap(\.self).joined(separator: ", "),
             ].map(Text.clean)
         }

@@ -56,7 +56,7 @@ struct CreateCommand: BackupSubcommand {
                 guard !results.isEmpty else { return "there are no images to back up" }
                 return made.map { result, backup in
                     "\(backup): "
-                        + (result.alreadyExisted ? "done before\n" : "\(Layout.bytes(result.bytesSent)) sent\n")
+                        + (result.alreadyExisted ? "done before\n" : "\(TextFormat.bytes(result.bytesSent)) sent\n")
                 }.joined()
             }
             for finding in results.flatMap(\.findings) { Notice.printMessage(finding.message) }

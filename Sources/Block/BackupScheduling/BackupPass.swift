@@ -131,7 +131,7 @@ struct BackupPass: Sendable {
         for result in results {
             onEvent(.sent(bytes: result.bytesSent))
             guard result.failure == nil, !result.alreadyExisted else { continue }
-            log("backed up \(result.image) to \(target) as \(name): sent \(Layout.bytes(result.bytesSent))")
+            log("backed up \(result.image) to \(target) as \(name): sent \(TextFormat.bytes(result.bytesSent))")
         }
         // Keep the pool's last complete run until a newer run is complete.
         let complete = all.filter { $0.key != job.key }.map(\.progress.done).min()

@@ -197,8 +197,8 @@ extension Backups {
     private func recordOrigins(of restoration: Restoration, id: String, in images: Images) async throws {
         guard try await cluster.map().level.supports(.poolBackups) else { return }
         let origins = ((restoration.backup.head.origins ?? []) + [restoration.backup.head.id]).suffix(Self.originLimit)
-        _ = try await images.replaceNote(
-            Images.originsNote, nil, with: Bytes(origins.joined(separator: " ")), ofID: id,
+        _ = try await images.replaceAnnotation(
+            Images.originsAnnotation, nil, with: Bytes(origins.joined(separator: " ")), ofID: id,
             restoration.destination.image)
     }
 

@@ -107,7 +107,7 @@ package struct Backups: Sendable {
                 let spec = try ImageSpec(in: poolSpec, image: name)
                 if case .failure(let error) = info {
                     guard case .pool = scope else { throw error }
-                    if error.errno == ENOENT, try await images.isBeingFilled(name) {
+                    if error.errno == ENOENT, try await images.hasUnfinishedImport(name) {
                         found.append(
                             (
                                 spec,

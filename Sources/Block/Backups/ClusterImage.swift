@@ -22,7 +22,7 @@ struct ClusterImage: ImageRecordStore {
     func record() async throws -> Bytes? { try await images.annotation(recordKey, ofID: info.id, info.name) }
 
     func replaceRecord(_ old: Bytes?, with new: Bytes) async throws -> Bool {
-        if try await images.replaceNote(recordKey, old, with: new, ofID: info.id, info.name) { return true }
+        if try await images.replaceAnnotation(recordKey, old, with: new, ofID: info.id, info.name) { return true }
         // Throws if the image was removed.
         _ = try await current()
         return false
@@ -40,7 +40,7 @@ struct ClusterImage: ImageRecordStore {
 
     /// See `BackupSubject.origins`.
     func origins() async throws -> [String]? {
-        let restored = try await images.annotation(Images.originsNote, ofID: info.id, info.name).map { String($0) } ?? ""
+        let restored = try await images.annotation(Images.originsAnnotation, ofID: info.id, info.name).map { String($0) } ?? ""
         let all =
             restored.split(separator: " ").map(String.init) + [idBeforeMigration].compactMap(\.self)
             + (info.header.mirror.map { ["\($0.globalID)"] } ?? [])

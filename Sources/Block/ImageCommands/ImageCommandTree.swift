@@ -8,7 +8,7 @@ package enum ImageCommandTree {
     package static let slow: any ParsableCommand.Type = SlowCommand.self
 
     /// Whether a command also accepts arbitrary positional arguments.
-    package static func takesWords(_ command: any ParsableCommand.Type) -> Bool {
+    package static func takesPositionals(_ command: any ParsableCommand.Type) -> Bool {
         command == MirrorCommand.self || command == MirrorPoolCommand.self
     }
 }

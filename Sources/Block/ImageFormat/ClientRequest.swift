@@ -35,9 +35,9 @@ package struct ServedClients: Hashable, Sendable {
     package struct Client: Hashable, Sendable {
         package var name: String
         /// False if the client sees a new image size only after it reconnects.
-        package var followsSize: Bool
+        package var tracksSize: Bool
 
-        package init(name: String, followsSize: Bool) { (self.name, self.followsSize) = (name, followsSize) }
+        package init(name: String, tracksSize: Bool) { (self.name, self.tracksSize) = (name, tracksSize) }
     }
 
     package let clients: [Client]
@@ -56,7 +56,7 @@ package struct ServedClients: Hashable, Sendable {
         var reader = ByteReader(bytes)
         self = try reader.versioned("clients of an image", supported: 1) { r, _ throws(WireError) in
             let clients = try r.readArray(atMost: OwnershipLimits.maxPeers) { r throws(WireError) in
-                Client(name: try r.readString(atMost: OwnershipLimits.maxTextBytes), followsSize: try r.readBool())
+                Client(name: try r.readString(atMost: OwnershipLimits.maxTextBytes), tracksSize: try r.readBool())
             }
             let snap = SnapID(try r.readU64())
             return ServedClients(clients, snapshot: snap == .head ? nil : snap, isEnding: try r.readBool())
@@ -68,7 +68,7 @@ package struct ServedClients: Hashable, Sendable {
             writer.versioned(1) { w in
                 w.writeArray(clients) { w, client in
                     w.writeString(client.name)
-                    w.writeBool(client.followsSize)
+                    w.writeBool(client.tracksSize)
                 }
                 w.writeU64((snapshot ?? .head).rawValue)
                 w.writeBool(isEnding)

@@ -29,7 +29,7 @@ package struct ImageMirror: Hashable, Sendable {
     package var role: Role
     /// See `SiteTerm`. A copy has the term of its source.
     package var term: UInt64
-    /// The generation of the `WitnessChoice` that all writers of the primary have applied; 0 for none.
+    /// The generation of the `WitnessSetting` that all writers of the primary have applied; 0 for none.
     package var witness: UInt64 = 0
     /// The snapshot that a promotion uses: a copy's newest complete one, or a demoted image's last one.
     package var base: Name?

@@ -80,11 +80,11 @@ package enum ImageNaming {
     /// Header: who may write (`ImageAttachments`).
     package static let attachments = Bytes("nacre_attachments")
     package static let openHandlePrefix = Bytes("nacre_opener_")
-    /// The end of the key range of `openerKey`.
+    /// The end of the key range of `openHandleKey`.
     package static let openHandleEnd = Bytes("nacre_opener`")
-    /// Header: the client that has opened the image under this watch (`OpenerRecord`). Exists until the client closes
+    /// Header: the client that has opened the image under this watch (`OpenHandleRecord`). Exists until the client closes
     /// the image.
-    package static func openerKey(_ cookie: UInt64) -> Bytes { Bytes("nacre_opener_" + hexadecimal(cookie)) }
+    package static func openHandleKey(_ cookie: UInt64) -> Bytes { Bytes("nacre_opener_" + hexadecimal(cookie)) }
 
     package static func hexadecimal(_ value: UInt64) -> String {
         let digits = String(value, radix: 16)

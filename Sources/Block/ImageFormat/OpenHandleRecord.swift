@@ -1,7 +1,7 @@
 import Wire
 
 /// The header's record of a client that has opened the image and not closed it.
-package struct OpenerRecord: Hashable, Sendable {
+package struct OpenHandleRecord: Hashable, Sendable {
     /// The client instance.
     package var client: UInt64
     /// True if the client may have sent writes. For a client that takes over before writing, this is false until it has

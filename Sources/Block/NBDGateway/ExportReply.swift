@@ -30,7 +30,7 @@ package enum ExportReply: ImageReply {
             case .extents(let extents):
                 reply.complete(with: extents.map { StatusExtent(length: $0.length, flags: context.flags($0)) })
             case .failed(let errno): reply.fail(Self.failure(errno))
-            case .done, .data, .parts, .zeroes: preconditionFailure("a question ended with \(outcome)")
+            case .done, .data, .parts, .zeroes: preconditionFailure("a query ended with \(outcome)")
             }
         }
     }

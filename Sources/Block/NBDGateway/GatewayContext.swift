@@ -4,10 +4,10 @@ import Synchronization
 /// What the exports of a gateway have in common: whether it is stopping, and where they report.
 final class GatewayContext: Sendable {
     private let stopping = Atomic(false)
-    private let use: GatewayUse
+    private let use: GatewayActivity
     private let log: @Sendable (String) -> Void
 
-    init(_ use: GatewayUse, log: @escaping @Sendable (String) -> Void) { (self.use, self.log) = (use, log) }
+    init(_ use: GatewayActivity, log: @escaping @Sendable (String) -> Void) { (self.use, self.log) = (use, log) }
 
     /// True once the server disconnects clients that did not ask for it.
     var isStopping: Bool { stopping.load(ordering: .relaxed) }

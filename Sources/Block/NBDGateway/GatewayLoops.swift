@@ -5,7 +5,7 @@ import RADOS
 struct GatewayLoop: Sendable {
     let number: Int
     let cluster: Cluster
-    let use: LoopUse
+    let use: LoopActivity
 
     /// A pool of the first loop's connection, as this loop's connection sees it.
     func own(_ pool: RADOSPool) async throws -> RADOSPool { number == 0 ? pool : try await pool.through(cluster) }
@@ -15,13 +15,13 @@ struct GatewayLoop: Sendable {
 /// connections of an image use the same loop.
 public actor GatewayLoops {
     /// The clients of all loops.
-    public nonisolated let use = GatewayUse()
+    public nonisolated let use = GatewayActivity()
 
     /// The connections of the loops other than the first.
     package private(set) var furtherConnections: [Cluster] = []
 
     private let first: GatewayLoop
-    private var selector: LoopChoice
+    private var selector: LoopSelector
     private var others: [Int: Task<GatewayLoop, any Error>] = [:]
     private let connect: @Sendable () async throws -> Cluster
 
@@ -29,7 +29,7 @@ public actor GatewayLoops {
     public init(_ first: Cluster, atMost most: Int = 1, connect: @escaping @Sendable () async throws -> Cluster) {
         self.first = GatewayLoop(number: 0, cluster: first, use: use.begin(0, on: first.loop))
         self.connect = connect
-        selector = LoopChoice(atMost: most)
+        selector = LoopSelector(atMost: most)
     }
 
     /// Uses only the event loop of this connection.

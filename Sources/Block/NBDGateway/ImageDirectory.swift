@@ -20,12 +20,12 @@ public final class ImageDirectory: ExportDirectory {
     private let defaultPool: Name
     private let policy: ExportPolicy
     private let disks = SharedDisks<ImageExport.Key, ImageExport>()
-    private let sharedImages = SharedDisks<ImageIdentity, ImageHome>()
+    private let sharedImages = SharedDisks<ImageIdentity, SharedImage>()
     private let user: ImageUser
     private let waitsForSpace: Bool
     private let gateway: GatewayContext
     /// The clients that this directory serves.
-    public var use: GatewayUse { loops.use }
+    public var use: GatewayActivity { loops.use }
 
     /// The images of `cluster`; names without a pool refer to `defaultPool`. `user` determines how clients change
     /// images. Images are opened on `loops`, or all on the event loop of `cluster`. `report` receives log lines when
@@ -59,7 +59,7 @@ public final class ImageDirectory: ExportDirectory {
             if isAlone { try await Images(pool: found.pool).dropDeadClients(of: found.info) }
             let taken: @Sendable (ImageExport) async -> any Error = { export in await export.busyFailure }
             let disk = try await disks.use(key, refusal: isAlone ? taken : nil) { [self] in
-                let shared = try await sharedImages.use(key.identity) { [loops] in await ImageHome(in: found.pool, on: loops) }
+                let shared = try await sharedImages.use(key.identity) { [loops] in await SharedImage(in: found.pool, on: loops) }
                 do { return try await open(found, key, for: peer, isAlone: isAlone, at: shared) } catch {
                     await sharedImages.release(shared, key.identity)
                     throw error
@@ -86,7 +86,7 @@ public final class ImageDirectory: ExportDirectory {
     }
 
     private func open(
-        _ found: FoundImage, _ key: ImageExport.Key, for peer: String, isAlone: Bool, at shared: ImageHome
+        _ found: FoundImage, _ key: ImageExport.Key, for peer: String, isAlone: Bool, at shared: SharedImage
     ) async throws -> ImageExport {
         var reader = user
         (reader.peer, reader.reopens) = (peer, true)

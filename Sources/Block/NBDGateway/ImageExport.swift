@@ -39,7 +39,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     /// Drops dead clients once another writer has the image.
     private var sweep: RepeatedTask?
     private let gateway: GatewayContext
-    private let use: LoopUse
+    private let use: LoopActivity
     private let closed: @Sendable () async -> Void
     private let processes = ClientProcesses()
 
@@ -49,7 +49,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     /// Call this on the image's event loop. `closed` is called when the image is closed.
     init(
-        _ found: FoundImage, key: Key, image: ImageSession<ExportReply>, isSingleConnection: Bool, at shared: ImageHome,
+        _ found: FoundImage, key: Key, image: ImageSession<ExportReply>, isSingleConnection: Bool, at shared: SharedImage,
         of gateway: GatewayContext, closed: @escaping @Sendable () async -> Void
     ) {
         (spec, isDetached, limits, use) = (found.spec, found.isDetached, shared.limits, shared.loop.use)
@@ -203,7 +203,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     private func respond(_ request: ClientRequest) -> ServedClients {
         let selected = connections.select(for: request)
         let served = ServedClients(
-            selected.map { .init(name: $0.name, followsSize: $0.followsSize || devices.contains($0.name)) },
+            selected.map { .init(name: $0.name, tracksSize: $0.tracksSize || devices.contains($0.name)) },
             isEnding: request != .list && selected.count == connections.all.count)
         guard request != .list else { return served }
         for client in served.clients {

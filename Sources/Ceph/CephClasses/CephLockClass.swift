@@ -184,5 +184,5 @@ extension ObjectLock.Holder {
     var entity: CephEntity {
         CephEntity(.client, Int64(bitPattern: CephInstance.client(named: name)?.number ?? client))
     }
-    var address: CephAddress { CephInstance.client(named: name)?.address ?? CephInstance.address(ofOurs: client) }
+    var address: CephAddress { CephInstance.client(named: name)?.address ?? CephInstance.address(ofNativeClient: client) }
 }

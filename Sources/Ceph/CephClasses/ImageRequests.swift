@@ -30,7 +30,7 @@ package enum ImageRequests {
             case .watch(let cookie, _) where !steps.contains(where: \.isCall):
                 guard mayWrite() else { return CephSteps.call("may_open") }
                 return CephSteps.call("open", changes: true) { $0.writeU64(cookie) }
-            case .unwatch(let cookie): return mayWrite() ? .removeOmap(keys: [ImageNaming.openerKey(cookie)]) : nil
+            case .unwatch(let cookie): return mayWrite() ? .removeOmap(keys: [ImageNaming.openHandleKey(cookie)]) : nil
             default: return nil
             }
         }
@@ -117,8 +117,8 @@ package enum ImageRequests {
                 let silent = try context.openings().filter(\.isSilentCephClient)
                 if !silent.isEmpty { try context.remove(silent.map(\.key)) }
             }
-            let record = OpenerRecord(client: context.client, mayHaveWritten: true, peers: [context.clientName])
-            try context.set(ImageNaming.openerKey(cookie), record.encoded)
+            let record = OpenHandleRecord(client: context.client, mayHaveWritten: true, peers: [context.clientName])
+            try context.set(ImageNaming.openHandleKey(cookie), record.encoded)
             return .empty
         }
     }

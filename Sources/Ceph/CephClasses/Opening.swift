@@ -6,11 +6,11 @@ import Wire
 /// A client that has opened an image and not closed it, according to the header.
 struct Opening {
     let cookie: UInt64
-    var record: OpenerRecord
+    var record: OpenHandleRecord
     /// The client's watch; nil if it has expired.
     let watcher: Watcher?
 
-    var key: Bytes { ImageNaming.openerKey(cookie) }
+    var key: Bytes { ImageNaming.openHandleKey(cookie) }
     /// True for a Ceph client whose watch has expired.
     var isSilentCephClient: Bool { record.isOfCeph && watcher == nil }
 }
@@ -22,7 +22,7 @@ extension ObjectContext {
         var openings: [Opening] = []
         for entry in try entries(prefix: ImageNaming.openHandlePrefix) {
             guard let cookie = UInt64(String(entry.key), radix: 16) else { continue }
-            guard let record = try? OpenerRecord(decoding: entry.value) else { throw .errno(Errno.inputOutput) }
+            guard let record = try? OpenHandleRecord(decoding: entry.value) else { throw .errno(Errno.inputOutput) }
             let watcher = watchers.first { $0.client == record.client }
             openings.append(Opening(cookie: cookie, record: record, watcher: watcher))
         }

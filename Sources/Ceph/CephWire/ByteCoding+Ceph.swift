@@ -29,7 +29,7 @@ extension ByteWriter {
 
 extension ByteReader {
     /// A placement group.
-    mutating func readCephGroup() throws(WireError) -> PGID {
+    mutating func readCephPG() throws(WireError) -> PGID {
         guard try readU8() == 1 else { throw WireError("a placement group of an unknown form") }
         let pg = PGID(pool: PoolID(try readI64()), seed: try readU32())
         _ = try readI32()

@@ -29,18 +29,18 @@ public enum CephInstance {
         let host = UInt32(run >> 32)
         let isPrivate = host >> 24 == 10 || host >> 24 == 127 || host >> 20 == 0xac1 || host >> 16 == 0xc0a8
         let own = CephAddress(.any, .v4(host), port: 0, nonce: UInt32(truncatingIfNeeded: run))
-        return isPrivate && names(own) ? own : address(ofOurs: run, .any)
+        return isPrivate && names(own) ? own : address(ofNativeClient: run, .any)
     }
 
     /// The addresses by which a Ceph client may know an instance: as a Ceph client, and as a Nacre client.
     static func addresses(of run: UInt64) -> [CephAddress] {
         let host = UInt32(run >> 32)
         let own = CephAddress(.any, .v4(host), port: 0, nonce: UInt32(truncatingIfNeeded: run))
-        return (host == 0 ? [] : [own]) + [address(ofOurs: run, .any)]
+        return (host == 0 ? [] : [own]) + [address(ofNativeClient: run, .any)]
     }
 
     /// The synthetic address of a Nacre client instance. Ceph's clients pass it back unchanged to blocklist it.
-    public static func address(ofOurs run: UInt64, _ kind: CephAddress.Kind = .first) -> CephAddress {
+    public static func address(ofNativeClient run: UInt64, _ kind: CephAddress.Kind = .first) -> CephAddress {
         CephAddress(kind, .v6(syntheticPrefix, run), port: 0, nonce: 0)
     }
 

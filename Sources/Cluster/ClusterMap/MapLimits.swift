@@ -5,7 +5,7 @@ public enum MapLimits {
     /// The maximum number of copies of an object.
     public static let poolSize: UInt8 = 10
     /// The maximum number of placement groups of a pool.
-    public static let groupsPerPool: UInt32 = 65536
+    public static let pgsPerPool: UInt32 = 65536
     /// The maximum number of pools of a cluster.
     public static let pools = 4096
     /// The maximum number of OSDs of a cluster.

@@ -87,7 +87,7 @@ extension Pool {
         merge = try reader.readOptional { r throws(WireError) in
             let epoch = Epoch(try r.readU32())
             if version == 4 { _ = try r.readU32() }
-            let entries = try r.readArray(atMost: Int(MapLimits.groupsPerPool)) { r throws(WireError) in
+            let entries = try r.readArray(atMost: Int(MapLimits.pgsPerPool)) { r throws(WireError) in
                 (try r.readU32(), try Version(from: &r))
             }
             return Merge(epoch: epoch, versions: Dictionary(entries, uniquingKeysWith: { $1 }))

@@ -149,7 +149,7 @@ public struct Pool: Hashable, Sendable {
                     pool.snapshots = try r.readOptional { r throws(WireError) in try PoolSnapshots(from: &r) }
                 }
             }
-            guard (1...MapLimits.groupsPerPool).contains(pool.groupCount),
+            guard (1...MapLimits.pgsPerPool).contains(pool.groupCount),
                 (1...pool.groupCount).contains(pool.placementGroupCount),
                 (1...(version >= 8 ? ErasureScheme.maxPositions : Int(MapLimits.poolSize))).contains(Int(pool.size)),
                 (1...pool.size).contains(pool.minSize)

@@ -4,7 +4,7 @@ import Reports
 import Wire
 
 /// Answers an administrator's commands.
-package protocol CommandAnswering: Sendable {
+package protocol CommandTransport: Sendable {
     /// Returns the monitor's reply, even if it reports a failure. Throws when no reply arrives.
     func send(_ command: [String], _ arguments: [String: String], _ input: Bytes) async throws(CommandError)
         -> CommandReply
@@ -13,19 +13,19 @@ package protocol CommandAnswering: Sendable {
 /// Sends administrators' commands to the monitors, and shows the replies.
 package struct Administration: Sendable {
     /// Receives the commands.
-    package let monitor: any CommandAnswering
+    package let monitor: any CommandTransport
     package let output: Output
 
     /// Sends commands to `monitor`, and prints the results to `output`.
-    package init(monitor: any CommandAnswering, output: Output) {
+    package init(monitor: any CommandTransport, output: Output) {
         self.monitor = monitor
         self.output = output
     }
 
     /// Sends a read-only command, and returns the monitor's report.
-    package func report<Answer: Report>(
+    package func report<Reply: Report>(
         _ command: String, _ arguments: [String: String] = [:]
-    ) async throws(CommandError) -> Answer {
+    ) async throws(CommandError) -> Reply {
         try Self.read(try await reply(command, arguments))
     }
 
@@ -40,8 +40,8 @@ package struct Administration: Sendable {
     }
 
     /// Decodes the report in a reply.
-    package static func read<Answer: Report>(_ reply: CommandReply) throws(CommandError) -> Answer {
-        do throws(WireError) { return try Answer(json: reply.output) } catch {
+    package static func read<Reply: Report>(_ reply: CommandReply) throws(CommandError) -> Reply {
+        do throws(WireError) { return try Reply(json: reply.output) } catch {
             throw CommandError(errno: EPROTO, "\(error): are this program and the monitor of the same version?")
         }
     }

@@ -24,8 +24,8 @@ package struct CephSettings: Sendable {
     }
 
     /// Adds the key that the cluster's file names, unless one is given.
-    func addingDefaultKey(_ keyArguments: KeyChoice.Arguments) -> KeyChoice.Arguments {
-        var named = KeyChoice.Arguments()
+    func addingDefaultKey(_ keyArguments: KeySource.Arguments) -> KeySource.Arguments {
+        var named = KeySource.Arguments()
         (named.key, named.keyfile) = (value("key"), value("keyfile"))
         named.keyring = value("keyring")?.split { ",; \t".contains($0) }.joined(separator: ",")
         return keyArguments.or(named)
@@ -36,7 +36,7 @@ package struct CephSettings: Sendable {
 
     /// Removes the settings from the arguments that follow the program's name. Throws if a setting lacks its value.
     package init(from arguments: inout [String]) throws(CommandError) {
-        let choices = Calling.current.choices(typed: arguments)
+        let choices = Invocation.current.choices(typed: arguments)
         (cluster, entity) = (choices.cluster, choices.identity.entity)
         guard !Self.isDaemonCommand(arguments) else { return }
         var rest: [String] = []

@@ -7,7 +7,7 @@ import RADOS
 import Wire
 
 /// A connection to a cluster, for commands.
-package struct ClusterConnection: CommandAnswering {
+package struct ClusterConnection: CommandTransport {
     /// The connected cluster.
     package let cluster: Cluster
 
@@ -19,7 +19,7 @@ package struct ClusterConnection: CommandAnswering {
     /// Connects through one of the monitors. Throws ETIMEDOUT when none answers within the timeout, and immediately
     /// when all refuse.
     package static func open(
-        monitors: [Endpoint], key: KeyChoice = .none, timeoutSeconds: Double
+        monitors: [Endpoint], key: KeySource = .none, timeoutSeconds: Double
     ) async throws(CommandError) -> ClusterConnection {
         var logger = Logger(label: "nacre")
         logger.logLevel = .critical
@@ -35,7 +35,7 @@ package struct ClusterConnection: CommandAnswering {
 
     /// Connects, runs `body`, and ends the connection.
     package static func with<Value>(
-        monitors: [Endpoint], key: KeyChoice, _ body: (ClusterConnection) async throws(CommandError) -> Value
+        monitors: [Endpoint], key: KeySource, _ body: (ClusterConnection) async throws(CommandError) -> Value
     ) async throws(CommandError) -> Value {
         let connection = try await open(monitors: monitors, key: key, timeoutSeconds: 10)
         let result: Result<Value, CommandError>
@@ -68,7 +68,7 @@ package struct ClusterConnection: CommandAnswering {
     package func close() async { await cluster.shutdown() }
 }
 
-extension KeyChoice {
+extension KeySource {
     /// The error for a failed connection. If access was denied, it also explains why no key was found.
     package func failure(_ error: RADOSError) -> CommandError {
         guard error.errno == EACCES, let problem else { return CommandError(error) }

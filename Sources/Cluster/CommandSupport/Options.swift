@@ -26,7 +26,7 @@ package struct ClusterOptions: ParsableArguments {
 
     /// The options from the command line, or else those from the environment.
     private var arguments: ClusterArguments {
-        ClusterArguments(monitors: mon, file: conf, cluster: cluster).or(Calling.current.cluster)
+        ClusterArguments(monitors: mon, file: conf, cluster: cluster).or(Invocation.current.cluster)
     }
 
     /// Whether any option chooses a cluster.
@@ -65,15 +65,15 @@ package struct IdentityOptions: ParsableArguments {
     var key: String?
 
     /// The chosen key. Prints a warning on standard error when others can read it.
-    package func key(of cluster: String?) -> KeyChoice {
-        var arguments = KeyChoice.Arguments()
+    package func key(of cluster: String?) -> KeySource {
+        var arguments = KeySource.Arguments()
         (arguments.name, arguments.id, arguments.keyring, arguments.keyfile, arguments.key) = (name, id, keyring, keyfile, key)
         arguments.cluster = cluster
-        arguments = arguments.or(Calling.current.identity)
-        var source = KeyChoice(CephSettings.current.addingDefaultKey(arguments))
+        arguments = arguments.or(Invocation.current.identity)
+        var source = KeySource(CephSettings.current.addingDefaultKey(arguments))
         // A `ceph.conf` may name a keyring that does not exist here, so fall back to the default files.
-        if source.entry == nil, case let usual = KeyChoice(arguments), usual.entry != nil { source = usual }
-        if let warning = source.warning { Terminal.printError("\(Calling.current.program): \(warning)\n") }
+        if source.entry == nil, case let usual = KeySource(arguments), usual.entry != nil { source = usual }
+        if let warning = source.warning { Terminal.printError("\(Invocation.current.program): \(warning)\n") }
         return source
     }
 }
@@ -90,7 +90,7 @@ package struct ClientOptions: ParsableArguments {
     var connectTimeout = 10.0
 
     @Option(name: .shortAndLong, help: "The form of the result.")
-    package var format = OutputForm.plain
+    package var format = OutputFormat.plain
 
     @Flag(help: "Print JSON or XML on several lines.")
     var prettyFormat = false
@@ -98,7 +98,7 @@ package struct ClientOptions: ParsableArguments {
     package var output: Output { format.output(isPretty: prettyFormat) }
 
     /// The options with which another command reaches the same cluster, as the same user.
-    package var connectionWords: [String] {
+    package var connectionArguments: [String] {
         let options = [
             ("mon", cluster.mon), ("conf", cluster.conf), ("cluster", cluster.cluster), ("name", identity.name),
             ("id", identity.id), ("keyring", identity.keyring), ("keyfile", identity.keyfile), ("key", identity.key),
@@ -131,7 +131,7 @@ package struct ClientOptions: ParsableArguments {
 }
 
 /// The formats of a result, with the names that `rbd` and `ceph` use.
-package enum OutputForm: String, CaseIterable, ExpressibleByArgument {
+package enum OutputFormat: String, CaseIterable, ExpressibleByArgument {
     case plain
     case json
     case jsonPretty = "json-pretty"
@@ -159,6 +159,6 @@ package enum OutputForm: String, CaseIterable, ExpressibleByArgument {
         // Scripts read the results of Ceph's programs, so messages must not be mixed with them.
         return Output(
             format: format, isPretty: isPretty || self == .jsonPretty || self == .xmlPretty, write: Terminal.show,
-            onMessage: Calling.current.program.isOfCeph ? Terminal.printError : nil)
+            onMessage: Invocation.current.program.isOfCeph ? Terminal.printError : nil)
     }
 }

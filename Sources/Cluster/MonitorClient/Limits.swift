@@ -7,7 +7,7 @@ public enum MonitorClientLimits {
     /// How long to wait before the next monitor is tried in parallel, because the host may be gone without a sign.
     public static let parallelMilliseconds = 200
     /// Like `parallelMilliseconds`, for a monitor on this host, whose host cannot have vanished. Concurrent replies
-    /// from several local monitors are hard to distinguish: see `TicketGatekeeper.tryWithoutKey`.
+    /// from several local monitors are hard to distinguish: see `TicketAuthenticator.tryWithoutKey`.
     static let localMilliseconds = 1_000
     /// How long to look for other monitors once one has reported that it has no quorum.
     static let quorumMilliseconds = 500

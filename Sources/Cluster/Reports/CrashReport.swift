@@ -53,7 +53,7 @@ package struct CrashReport: Report, Hashable, Sendable {
 
     /// A time as Ceph writes it in these reports.
     package static func timestamp(_ seconds: UInt64) -> String {
-        Layout.time(seconds).prefix("2026-01-01T00:00:00".count).replacing(" ", with: "T") + ".000000Z"
+        TextFormat.time(seconds).prefix("2026-01-01T00:00:00".count).replacing(" ", with: "T") + ".000000Z"
     }
 
     private static func checksum(_ text: String) -> String {

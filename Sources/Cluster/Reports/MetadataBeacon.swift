@@ -5,7 +5,7 @@ import Wire
 package struct MetadataBeacon: Report, Sendable {
     package static let words = ["mds", "beacon"]
     /// The command with which one rank reaches another. Its arguments `rank` and `words` say what runs where.
-    package static let callWords = ["mds", "call"]
+    package static let callArguments = ["mds", "call"]
 
     package enum State: String, Codable, Sendable { case standby, replay, reconnect, active, stopping }
 

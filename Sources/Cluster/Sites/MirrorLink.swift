@@ -5,7 +5,7 @@ package struct MirrorLink: Hashable, Sendable {
     /// The name of this site.
     package var siteName: String
     package var peer: SiteToken?
-    package var witness = WitnessChoice()
+    package var witness = WitnessSetting()
     /// True while this site writes without votes, because a person has said that the other site is off.
     package var isResumed = false
 
@@ -25,7 +25,7 @@ package struct MirrorLink: Hashable, Sendable {
         self = try reader.versioned("link of a mirror", supported: 1) { r, _ throws(WireError) in
             var link = MirrorLink(siteName: try r.readString(atMost: SiteLimits.nameBytes))
             link.peer = try r.readOptional { r throws(WireError) in try SiteToken(from: &r) }
-            link.witness = try WitnessChoice(from: &r)
+            link.witness = try WitnessSetting(from: &r)
             link.isResumed = try r.readBool()
             return link
         }
@@ -47,7 +47,7 @@ package struct MirrorLink: Hashable, Sendable {
 ///
 /// Both sites store a choice before the witness learns of it, and only a later generation replaces it. So a site that
 /// fences at its witness also fences at the one that the other site asks.
-package struct WitnessChoice: Hashable, Sendable {
+package struct WitnessSetting: Hashable, Sendable {
     package var generation: UInt64 = 0
     /// The name under which the witness knows the two sites. Each choice has a new one.
     package var enrolment = UniqueID(high: 0, low: 0)

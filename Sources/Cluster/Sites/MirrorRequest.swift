@@ -11,7 +11,7 @@ package enum MirrorRequest: Hashable, Sendable {
     case removePeer
     case removeLink
     /// Returns all fences of the site.
-    case setWitness(WitnessChoice)
+    case setWitness(WitnessSetting)
     case resume(Bool)
     /// Stores fences, and returns the `MirrorLink` at that moment.
     case fence([SiteTerm])
@@ -103,7 +103,7 @@ package enum MirrorRequest: Hashable, Sendable {
             case .setPeer: .setPeer(try SiteToken(from: &r))
             case .removePeer: .removePeer
             case .removeLink: .removeLink
-            case .setWitness: .setWitness(try WitnessChoice(from: &r))
+            case .setWitness: .setWitness(try WitnessSetting(from: &r))
             case .resume: .resume(try r.readBool())
             case .fence: .fence(try SiteTerm.list(from: &r))
             case .ask: .ask(try r.readArray(atMost: SiteLimits.images, id), by: try r.readOptional(id))

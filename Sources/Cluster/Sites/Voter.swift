@@ -109,7 +109,7 @@ package struct Voter {
         store(link)
     }
 
-    private mutating func setWitness(_ choice: WitnessChoice) throws(Refusal) -> Bytes {
+    private mutating func setWitness(_ choice: WitnessSetting) throws(Refusal) -> Bytes {
         var link = try pairedLink()
         guard choice.generation > link.witness.generation || choice == link.witness else {
             throw Refusal(errno: Errno.busy, message: "another command is changing the witness: try again")

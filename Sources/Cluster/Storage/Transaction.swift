@@ -39,9 +39,9 @@ public struct Transaction: Sendable {
         /// offset within a unit.
         case cloneRange(ObjectID, to: ObjectID, offset: UInt64, length: UInt64, at: UInt64)
         /// Sets keys in the PG's own omap (its log and info). The first key creates the PG.
-        case setGroupKeys(PGID, entries: [KeyValue])
+        case setPGKeys(PGID, entries: [KeyValue])
         /// Removes the PG's keys in `from ..< to`.
-        case removeGroupKeys(PGID, from: Bytes, to: Bytes)
+        case removePGKeys(PGID, from: Bytes, to: Bytes)
         /// Removes every key of the PG, which is then no longer listed. The caller removes its objects first, one by
         /// one.
         case removeGroup(PGID)
@@ -115,7 +115,7 @@ extension Transaction {
                 bytes += Int(length)
                 ranges += 1
             case .touch, .remove, .setAttribute, .removeAttribute, .setOmap, .removeOmap, .removeOmapRange, .clearOmap,
-                .clone, .setGroupKeys, .removeGroupKeys, .removeGroup:
+                .clone, .setPGKeys, .removePGKeys, .removeGroup:
                 break
             }
         }
@@ -124,7 +124,7 @@ extension Transaction {
 
     private enum Tag: UInt8 {
         case touch = 1, write, zero, truncate, remove, setAttribute, removeAttribute, setOmap, removeOmap, clearOmap
-        case setGroupKeys, removeGroupKeys, removeGroup, removeOmapRange, clone, cloneRange
+        case setPGKeys, removePGKeys, removeGroup, removeOmapRange, clone, cloneRange
     }
 
     /// The transaction, with the data of writes inside it.
@@ -179,12 +179,12 @@ extension Transaction {
             tag(.cloneRange, object, &writer)
             target.encode(into: &writer)
             for value in [offset, length, at] { writer.writeU64(value) }
-        case .setGroupKeys(let pg, let entries):
-            writer.writeU8(Tag.setGroupKeys.rawValue)
+        case .setPGKeys(let pg, let entries):
+            writer.writeU8(Tag.setPGKeys.rawValue)
             pg.encode(into: &writer)
             writer.writeArray(entries) { $1.encode(into: &$0) }
-        case .removeGroupKeys(let pg, let from, let to):
-            writer.writeU8(Tag.removeGroupKeys.rawValue)
+        case .removePGKeys(let pg, let from, let to):
+            writer.writeU8(Tag.removePGKeys.rawValue)
             pg.encode(into: &writer)
             writer.writeBytes(from)
             writer.writeBytes(to)
@@ -209,8 +209,8 @@ extension Transaction {
         let raw = try reader.readU8()
         guard let tag = Tag(rawValue: raw) else { throw WireError("unknown store operation \(raw)") }
         switch tag {
-        case .setGroupKeys, .removeGroupKeys, .removeGroup:
-            return try groupOperation(tag, from: &reader)
+        case .setPGKeys, .removePGKeys, .removeGroup:
+            return try pgOperation(tag, from: &reader)
         default:
             break
         }
@@ -260,19 +260,19 @@ extension Transaction {
             try StorageLimits.check(offset: offset, length: length)
             try StorageLimits.check(offset: at, length: length)
             return .cloneRange(object, to: target, offset: offset, length: length, at: at)
-        case .setGroupKeys, .removeGroupKeys, .removeGroup:
+        case .setPGKeys, .removePGKeys, .removeGroup:
             preconditionFailure("\(tag) is decoded before")
         }
     }
 
-    private static func groupOperation(_ tag: Tag, from reader: inout ByteReader) throws(WireError) -> Operation {
+    private static func pgOperation(_ tag: Tag, from reader: inout ByteReader) throws(WireError) -> Operation {
         let pg = try PGID(from: &reader)
         switch tag {
-        case .setGroupKeys:
-            return .setGroupKeys(pg, entries: try entries(from: &reader))
-        case .removeGroupKeys:
+        case .setPGKeys:
+            return .setPGKeys(pg, entries: try entries(from: &reader))
+        case .removePGKeys:
             let from = try reader.readBytes(atMost: StorageLimits.omapKey)
-            return .removeGroupKeys(pg, from: from, to: try reader.readBytes(atMost: StorageLimits.omapKey))
+            return .removePGKeys(pg, from: from, to: try reader.readBytes(atMost: StorageLimits.omapKey))
         default:
             return .removeGroup(pg)
         }
@@ -306,7 +306,7 @@ extension Transaction.Operation {
             .removeOmapRange(let object, _, _),
             .clone(_, let object), .cloneRange(_, let object, _, _, _):
             object
-        case .setGroupKeys, .removeGroupKeys, .removeGroup: nil
+        case .setPGKeys, .removePGKeys, .removeGroup: nil
         }
     }
 }

@@ -23,8 +23,8 @@ package struct PGState {
     package var reason: String?
     package var lastUpdate: Version?
 
-    /// True for an erasure-coded PG unless every keeper that is up is known to have its shards. Until then, any OSD may
-    /// be a former keeper whose shards are needed.
+    /// True for an erasure-coded PG unless every shard holder that is up is known to have its shards. Until then, any OSD may
+    /// be a former shard holder whose shards are needed.
     package var mayLackShards: Bool {
         guard pg.placement.copies != nil else { return false }
         guard let reported, reported.contains(.active) else { return true }
@@ -63,7 +63,7 @@ package struct PGStates {
             state.statistics = reported
             state.name = reported.state.text
             // An active PG with too few shards only serves what is replicated.
-            let lacksShards = pg.placement.keepers.count < pool.erasure?.dataShards ?? 0
+            let lacksShards = pg.placement.shardHolders.count < pool.erasure?.dataShards ?? 0
             state.isServing =
                 reported.state.contains(.active) && !(lacksShards && reported.state.contains(.recoveryUnfound))
             state.isDegraded = !reported.state.isDisjoint(with: [.undersized, .degraded])

@@ -7,14 +7,14 @@ import Wire
 package struct PGTable {
     package struct PG {
         package var placement: OSDMap.Placement
-        /// The OSDs that the PG would have if all OSDs were up: in an erasure-coded pool its keepers, without holes.
+        /// The OSDs that the PG would have if all OSDs were up: in an erasure-coded pool its shard holders, without holes.
         package var wanted: [OSDID]
         /// The number of low hash bits that the PG's objects share.
         package var bits: Int
         /// True while the PG's writes are paused for a merge.
         package var isPausedForMerge: Bool
         /// The epoch since which the acting set, the extent of the PG, and `isPausedForMerge` have not changed, as far
-        /// as this monitor has seen. In an erasure-coded pool, the keepers and the copies count as the acting set.
+        /// as this monitor has seen. In an erasure-coded pool, the shard holders and the copies count as the acting set.
         package var since: Epoch
     }
 

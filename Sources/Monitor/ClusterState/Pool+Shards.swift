@@ -39,13 +39,13 @@ extension OSDMap.Placement {
     /// The OSDs that serve the copies of the PG.
     package var actingCopies: [OSDID] { copies?.acting ?? acting }
 
-    /// The keepers that are up; none in a replicated pool.
-    package var keepers: [OSDID] { copies == nil ? [] : up.filter { $0 != .none } }
+    /// The shard holders that are up; none in a replicated pool.
+    package var shardHolders: [OSDID] { copies == nil ? [] : up.filter { $0 != .none } }
 
     /// The OSDs that serve a copy or a shard of the PG.
     package var members: [OSDID] {
         guard let copies else { return acting }
-        return keepers + copies.acting.filter { !up.contains($0) }
+        return shardHolders + copies.acting.filter { !up.contains($0) }
     }
 
     /// The acting set for messages, with `NONE` for each hole.

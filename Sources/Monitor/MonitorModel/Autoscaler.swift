@@ -27,7 +27,7 @@ package struct Autoscaler {
     package static let modeOption = "pg_autoscale_mode", targetOption = "pg_num_target"
     /// `pg_num` changes only if it is off by this factor, because each change moves data.
     private static let threshold = 3.0
-    private static let minimumGroups = 32.0
+    private static let minimumPGs = 32.0
 
     private let view: ClusterView
 
@@ -90,12 +90,12 @@ package struct Autoscaler {
             pool.erasure == nil ? contents.bytes : min(contents.bytes, UInt64(Double(contents.rawBytes) / pool.rawRate))
         let bytes = max(Double(stored), option("target_size_bytes") ?? 0) * pool.rawRate
         let share = min(1, max(capacity == 0 ? 0 : bytes / Double(capacity), expectedShare(of: pool)))
-        let copies = share * Double(osds.count) * Double(view.setting(.targetGroupsPerOSD))
+        let copies = share * Double(osds.count) * Double(view.setting(.targetPGsPerOSD))
         let wanted = copies / Double(pool.size) * (option("pg_autoscale_bias") ?? 1)
         // The value 0 removes a limit.
-        let lowest = option("pg_num_min").flatMap { $0 >= 1 ? $0 : nil } ?? Self.minimumGroups
+        let lowest = option("pg_num_min").flatMap { $0 >= 1 ? $0 : nil } ?? Self.minimumPGs
         let highest = min(
-            option("pg_num_max").flatMap { $0 >= 1 ? $0 : nil } ?? .infinity, Double(MapLimits.groupsPerPool))
+            option("pg_num_max").flatMap { $0 >= 1 ? $0 : nil } ?? .infinity, Double(MapLimits.pgsPerPool))
         let ideal = min(highest, max(lowest, Self.nearestPowerOfTwo(to: min(highest, wanted))))
         let present = Double(pool.groupCount)
         let isOff = ideal >= present * Self.threshold || ideal * Self.threshold <= present
@@ -134,7 +134,7 @@ package struct Autoscaler {
 
 extension ClusterView {
     /// Reports the pools in mode `warn` whose `pg_num` should change.
-    func checkGroupCounts(_ add: AddCheck) {
+    func checkPGCounts(_ add: AddCheck) {
         var few: [String] = [], many: [String] = []
         for pool in map.poolsInOrder where Autoscaler.mode(of: pool.id, records, map.flags) == .warn {
             guard let target = Autoscaler(self).estimate(pool).target else { continue }

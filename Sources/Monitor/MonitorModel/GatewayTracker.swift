@@ -81,7 +81,7 @@ package struct GatewayTracker {
 
     /// The gateway that exports the image metrics of Ceph's clients to Prometheus: the first by name of those that
     /// serve and ask for them.
-    package var followerOfCephClients: String? {
-        seen.filter { $0.value.report.followsCephClients && timeSinceReport(of: $0.key) == nil }.keys.min()
+    package var cephClientTracker: String? {
+        seen.filter { $0.value.report.tracksCephClients && timeSinceReport(of: $0.key) == nil }.keys.min()
     }
 }

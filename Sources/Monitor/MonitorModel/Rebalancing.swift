@@ -43,7 +43,7 @@ extension ClusterView {
                     for osd in after.copies?.up ?? after.up where !(before.copies?.up ?? before.up).contains(osd) {
                         coming[osd, default: 0] &+= copy / UInt64(seeds.count)
                     }
-                    // A keeper that changes its position has both shards until the PG is clean.
+                    // A shard holder that changes its position has both shards until the PG is clean.
                     for (position, osd) in after.up.enumerated()
                     where shard > 0 && osd != .none && before.up.firstIndex(of: osd) != position {
                         coming[osd, default: 0] &+= shard / UInt64(seeds.count)

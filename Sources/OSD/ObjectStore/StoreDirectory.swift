@@ -199,7 +199,7 @@ public final class StoreDirectory: Sendable {
         var options = options
         options.salt = UInt64.random(in: 1 ... .max)
         options.journalSize = StoreLimits.journal(of: options.journalSize, within: available)
-        options.keptSize = StoreLimits.deferredLength(
+        options.deferredSize = StoreLimits.deferredLength(
             of: options.deferredLength, within: min(available, 4 * (options.capacity?.rawValue ?? available)))
         return options
     }

@@ -21,7 +21,7 @@ public struct StoreOptions: Sendable {
     public var journalSize = StoreLimits.defaultJournal
     /// Bytes of the journal before the start of replay, where overwritten blocks stay until they have to be written to
     /// their final location; nil for seven times the journal's size. Fixed at format.
-    public var keptSize: UInt64?
+    public var deferredSize: UInt64?
     /// How much of the journal's space is prepared when the store is created, in multiples of `journalSize`.
     public var preparedJournalLengths: UInt64 = 3
     /// Bytes of data the store may hold; nil for what the file system has. Fixed at format.
@@ -57,7 +57,7 @@ public struct StoreOptions: Sendable {
     /// The lengths of the journal's two parts, in whole units.
     var journalLength: UInt64 { journalSize / UInt64(StoreLimits.unitSize) * UInt64(StoreLimits.unitSize) }
     var deferredLength: UInt64 {
-        (keptSize ?? 7 * journalSize) / UInt64(StoreLimits.unitSize) * UInt64(StoreLimits.unitSize)
+        (deferredSize ?? 7 * journalSize) / UInt64(StoreLimits.unitSize) * UInt64(StoreLimits.unitSize)
     }
     /// Where the data begins on the device.
     package var dataStart: UInt64 { StoreLimits.journalStart + journalLength + deferredLength }
@@ -71,7 +71,7 @@ public struct StoreOptions: Sendable {
     public mutating func setRingSize(_ size: ByteCount) {
         precondition(StoreLimits.ringSizes.contains(size.rawValue), "a ring of \(size) bytes")
         journalSize = max(StoreLimits.minReducedJournal, size.rawValue / 8)
-        keptSize = size.rawValue - journalSize
+        deferredSize = size.rawValue - journalSize
     }
 }
 

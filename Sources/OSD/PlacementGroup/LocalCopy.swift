@@ -67,7 +67,7 @@ struct LocalCopy {
     }
 
     /// The operation that stores the current info.
-    var infoUpdate: Transaction.Operation { .setGroupKeys(pg, entries: [PGKeys.entry(info)]) }
+    var infoUpdate: Transaction.Operation { .setPGKeys(pg, entries: [PGKeys.entry(info)]) }
 
     /// Everything up to a version is durable.
     mutating func committed(through version: Version) { committedThrough = version }
@@ -83,7 +83,7 @@ struct LocalCopy {
         for entry in entries {
             append(entry)
             if let before = transaction.logEntry {
-                transaction.operations.append(.setGroupKeys(pg, entries: [before.entry]))
+                transaction.operations.append(.setPGKeys(pg, entries: [before.entry]))
             }
             transaction.logEntry = (pg, PGKeys.entry(entry))
         }
@@ -101,17 +101,17 @@ struct LocalCopy {
         let (added, dropped) = log.trim(to: version, requestsKept: requestsKept)
         info.logTail = log.tail
         var steps: [Transaction.Operation] = [
-            .removeGroupKeys(pg, from: PGKeys.logStart, to: PGKeys.logAfter(version))
+            .removePGKeys(pg, from: PGKeys.logStart, to: PGKeys.logAfter(version))
         ]
         steps += dropped.map { PGKeys.removal(of: PGKeys.requests($0), in: pg) }
-        if let added { steps.append(.setGroupKeys(pg, entries: [PGKeys.entry(added)])) }
+        if let added { steps.append(.setPGKeys(pg, entries: [PGKeys.entry(added)])) }
         return steps
     }
 
     /// Adds dups: requests that are older than the log's tail.
     mutating func remember(_ batch: PGLog.Batch) -> Transaction.Operation {
         log.remember(batch)
-        return .setGroupKeys(pg, entries: [PGKeys.entry(batch)])
+        return .setPGKeys(pg, entries: [PGKeys.entry(batch)])
     }
 
     /// Adopts the authoritative history; the caller has to store the info, too.
@@ -121,8 +121,8 @@ struct LocalCopy {
         if activation.info.lastBackfill == .nothing {
             // The copy will be compared object by object, so its old log is meaningless.
             log = PGLog(tail: activation.info.logTail)
-            steps.append(.removeGroupKeys(pg, from: PGKeys.logStart, to: PGKeys.logEnd))
-            steps.append(.removeGroupKeys(pg, from: PGKeys.requestsStart, to: PGKeys.requestsEnd))
+            steps.append(.removePGKeys(pg, from: PGKeys.logStart, to: PGKeys.logEnd))
+            steps.append(.removePGKeys(pg, from: PGKeys.requestsStart, to: PGKeys.requestsEnd))
             if !activation.requests.isEmpty {
                 let batch = PGLog.Batch(upTo: log.tail, requests: activation.requests)
                 log.remember(batch)
@@ -133,10 +133,10 @@ struct LocalCopy {
                 activation.rewindTo >= log.tail, "PG \(pg): rewind to \(activation.rewindTo) behind \(log.tail)")
             log.rewind(to: activation.rewindTo)
             steps.append(
-                .removeGroupKeys(pg, from: PGKeys.logAfter(activation.rewindTo), to: PGKeys.logEnd))
+                .removePGKeys(pg, from: PGKeys.logAfter(activation.rewindTo), to: PGKeys.logEnd))
         }
         for entry in activation.entries where entry.version > log.head { log.append(entry) }
-        steps.append(.removeGroupKeys(pg, from: PGKeys.missingStart, to: PGKeys.missingEnd))
+        steps.append(.removePGKeys(pg, from: PGKeys.missingStart, to: PGKeys.missingEnd))
         info = activation.info
         info.logTail = log.tail
         precondition(log.head == info.lastUpdate, "group \(pg): activated \(info), log ends at \(log.head)")
@@ -144,7 +144,7 @@ struct LocalCopy {
         arriving.removeAll()
         committedThrough = min(committedThrough, info.lastUpdate)
         keys += activation.entries.map { PGKeys.entry($0) } + activation.missing.map { PGKeys.entry($0) }
-        steps.append(.setGroupKeys(pg, entries: keys))
+        steps.append(.setPGKeys(pg, entries: keys))
         return steps
     }
 
@@ -163,7 +163,7 @@ struct LocalCopy {
     /// Adds the object to the missing set, or changes the version that is needed.
     mutating func markMissing(_ missingItem: MissingObject) -> Transaction.Operation {
         record(missingItem)
-        return .setGroupKeys(pg, entries: [PGKeys.entry(missingItem), PGKeys.entry(info)])
+        return .setPGKeys(pg, entries: [PGKeys.entry(missingItem), PGKeys.entry(info)])
     }
 
     /// Marks the object missing, because its log entry came without data. The caller has to store the info, too, if the
@@ -172,7 +172,7 @@ struct LocalCopy {
         let have = missing[entry.object]?.have ?? entry.prior
         let missingItem = MissingObject(object: entry.object, need: entry.version, have: have)
         record(missingItem)
-        return .setGroupKeys(pg, entries: [PGKeys.entry(missingItem)])
+        return .setPGKeys(pg, entries: [PGKeys.entry(missingItem)])
     }
 
     /// Removes the object from the missing set: the copy has the right version, or no longer needs the object.
@@ -214,7 +214,7 @@ struct LocalCopy {
     {
         info.lastBackfill = position
         for object in missingItems { record(object) }
-        return .setGroupKeys(pg, entries: missingItems.map { PGKeys.entry($0) } + [PGKeys.entry(info)])
+        return .setPGKeys(pg, entries: missingItems.map { PGKeys.entry($0) } + [PGKeys.entry(info)])
     }
 
     // MARK: What all members know
@@ -245,8 +245,8 @@ struct LocalCopy {
         next.info.historyLastEpochClean = info.historyLastEpochClean
         self = next
         return [
-            .removeGroupKeys(pg, from: PGKeys.logStart, to: PGKeys.snapsStart),
-            .removeGroupKeys(pg, from: PGKeys.trimmedStart, to: PGKeys.trimmedEnd),
+            .removePGKeys(pg, from: PGKeys.logStart, to: PGKeys.snapsStart),
+            .removePGKeys(pg, from: PGKeys.trimmedStart, to: PGKeys.trimmedEnd),
             infoUpdate,
         ]
     }

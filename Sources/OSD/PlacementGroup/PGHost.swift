@@ -78,7 +78,7 @@ public protocol PGStore: AnyObject {
     /// How many objects of the range there are after `after`, counting `limit` at most.
     func count(in range: ObjectRange, after: ObjectID?, limit: Int) -> ObjectCount
     /// Keys of the PG in `from ..< to`, in order, at most `limit`.
-    func groupKeys(_ pg: PGID, from: Bytes, to: Bytes, limit: Int) -> [KeyValue]
+    func pgKeys(_ pg: PGID, from: Bytes, to: Bytes, limit: Int) -> [KeyValue]
 }
 
 /// The other members, and the monitors.
@@ -185,8 +185,8 @@ extension PGBudget {
 
 extension PGStore {
     /// All keys of the PG in `from ..< to`, in order.
-    func groupKeys(_ pg: PGID, from: Bytes, to: Bytes) -> [KeyValue] {
-        groupKeys(pg, from: from, to: to, limit: .max)
+    func pgKeys(_ pg: PGID, from: Bytes, to: Bytes) -> [KeyValue] {
+        pgKeys(pg, from: from, to: to, limit: .max)
     }
 }
 

@@ -34,7 +34,7 @@ enum PGKeys {
 
     /// Removes one key.
     static func removal(of key: Bytes, in pg: PGID) -> Transaction.Operation {
-        .removeGroupKeys(pg, from: key, to: Bytes(key.array + [0]))
+        .removePGKeys(pg, from: key, to: Bytes(key.array + [0]))
     }
 
     static func log(_ version: Version) -> Bytes { key("l", version) }

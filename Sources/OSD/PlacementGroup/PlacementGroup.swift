@@ -106,14 +106,14 @@ public final class PlacementGroup<Host: PGHost> {
     /// Loads the PG from the store. If it cannot be read, the store is broken and the OSD stops.
     private func load() {
         do {
-            guard let stored = try LocalCopy(stored: { host.groupKeys(id, from: $0, to: $1) }) else { return }
+            guard let stored = try LocalCopy(stored: { host.pgKeys(id, from: $0, to: $1) }) else { return }
             copy = stored
             var trimmed = SnapIntervals()
-            for pair in host.groupKeys(id, from: PGKeys.trimmedStart, to: PGKeys.trimmedEnd) {
+            for pair in host.pgKeys(id, from: PGKeys.trimmedStart, to: PGKeys.trimmedEnd) {
                 trimmed.insert(try PGKeys.trimmedRange(pair))
             }
             trimmer.reset(to: trimmed)
-            scrubber.reset(to: try KnownDamage(of: id, stored: { host.groupKeys(id, from: $0, to: $1) }))
+            scrubber.reset(to: try KnownDamage(of: id, stored: { host.pgKeys(id, from: $0, to: $1) }))
         } catch {
             preconditionFailure("group \(id) cannot be read from the store: \(error)")
         }
@@ -125,7 +125,7 @@ public final class PlacementGroup<Host: PGHost> {
 
     /// The newest epoch that the stored copy of a PG refers to, which may not be in any map; none without a copy.
     public static func newestEpoch(of pg: PGID, in host: Host) -> Epoch {
-        let stored = host.groupKeys(pg, from: PGKeys.info, to: PGKeys.logStart, limit: 1)
+        let stored = host.pgKeys(pg, from: PGKeys.info, to: PGKeys.logStart, limit: 1)
         guard let value = stored.first?.value else { return .none }
         do {
             var reader = ByteReader(value)
@@ -191,9 +191,9 @@ public final class PlacementGroup<Host: PGHost> {
     /// Stores the PG's object range, which a copy from an earlier release does not record.
     private func storeRange() {
         guard !info.isEmpty,
-            host.groupKeys(id, from: ObjectRange.groupKey, to: PGKeys.info, limit: 1).isEmpty
+            host.pgKeys(id, from: ObjectRange.groupKey, to: PGKeys.info, limit: 1).isEmpty
         else { return }
-        commit(Transaction([.setGroupKeys(id, entries: [PGKeys.entry(range)])]), .unawaited)
+        commit(Transaction([.setPGKeys(id, entries: [PGKeys.entry(range)])]), .unawaited)
     }
 
     /// Advances to the next epoch. The caller must give every epoch that moves the PG, in order; before `begin`,
@@ -245,7 +245,7 @@ public final class PlacementGroup<Host: PGHost> {
     public func lose(_ epochs: ClosedRange<Epoch>, among osds: [OSDID]) -> Bool {
         if info.historyLastEpochClean <= epochs.upperBound { intervals.lose(epochs, among: osds) }
         guard !info.isEmpty, epochs.contains(info.cutAt) else { return true }
-        let said = host.groupKeys(id, from: ObjectRange.groupKey, to: PGKeys.info, limit: 1)
+        let said = host.pgKeys(id, from: ObjectRange.groupKey, to: PGKeys.info, limit: 1)
         return said.allSatisfy { $0.value == range.encoded }
     }
 
@@ -365,7 +365,7 @@ public final class PlacementGroup<Host: PGHost> {
             if from == primary, case .replica = phase { activate(activation, primary: from) }
         case .activated(let isFull):
             activationStored(by: from, isFull: isFull)
-        case .pull, .push, .partStored, .pushed, .cannotPush, .noRoom, .baseRefused:
+        case .pull, .push, .partStored, .pushed, .cannotPush, .outOfSpace, .baseRefused:
             receivedTransfer(message.body, from: from)
         case .scrub(let message):
             scrubber.received(message, from: from)

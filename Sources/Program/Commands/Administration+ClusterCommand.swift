@@ -10,7 +10,7 @@ extension Administration {
     package func run<Command: ClusterCommand>(
         _ command: Command, files: CommandFiles = CommandFiles()
     ) async throws(CommandError) {
-        let entry = Command.entry, program = Calling.current.program
+        let entry = Command.entry, program = Invocation.current.program
         var arguments: [String: String]
         do { arguments = try command.arguments } catch { throw CommandError(errno: EINVAL, "\(error)") }
         let format = entry.outputFormat(
@@ -21,7 +21,7 @@ extension Administration {
             entry.wireCommand.split(separator: " ").map(String.init), arguments, try files.read(Command.inputKind))
         // Monitors of earlier releases support only one report format.
         let special =
-            format == nil && Command.Answer.self != CephReport.self ? nil : try? CephReport(json: reply.output)
+            format == nil && Command.Reply.self != CephReport.self ? nil : try? CephReport(json: reply.output)
         let names = XMLNames(program.isOfCeph ? entry.root : "report")
         guard reply.errno == 0 else {
             if let special { try files.write(output.text(special, as: names), output) }
@@ -30,8 +30,8 @@ extension Administration {
         if let special {
             try files.write(output.text(special, as: names), output)
             output.printMessage(special.note ?? "")
-        } else if Command.Answer.self != NoReport.self {
-            let response: Command.Answer = try Self.read(reply)
+        } else if Command.Reply.self != NoReport.self {
+            let response: Command.Reply = try Self.read(reply)
             let text = output.text(response, as: names, endsLine: command.endsLine, command.text)
             try files.write(text, output, isSecret: command.isSecret)
         } else if !reply.output.isEmpty {
@@ -54,7 +54,7 @@ package struct CommandFiles: Sendable {
     func read(_ kind: String?) throws(CommandError) -> Bytes {
         guard let input else { return .empty }
         // `ceph` accepts an input file with every command.
-        if kind == nil, Calling.current.program.isOfCeph { return .empty }
+        if kind == nil, Invocation.current.program.isOfCeph { return .empty }
         guard let kind else {
             throw CommandError(errno: EINVAL, "this command takes no file: leave out -i", isUsage: true)
         }

@@ -10,7 +10,7 @@ package struct CommandName {
     /// The subcommands. They are computed lazily, because the whole tree is large.
     package var below: () -> [CommandName]
     /// True if the command also accepts arbitrary words.
-    package var takesWords = false
+    package var takesPositionals = false
     /// True for `pg`: the PG id may come before the action, as with `ceph`.
     package var takesGroupFirst = false
 
@@ -47,7 +47,7 @@ package struct CommandName {
                 if !Self.switches.contains(argument), !argument.contains("="), let value = rest.popFirst() {
                     options.append(value)
                 }
-            } else if command.takesWords {
+            } else if command.takesPositionals {
                 return words + options + [argument] + rest
             } else if command.takesGroupFirst, group.isEmpty, argument.first?.isNumber == true, !rest.isEmpty {
                 group = [argument]

@@ -8,8 +8,8 @@ package enum CommandTree {
     package static let rados: any ParsableCommand.Type = RadosCommand.self
 
     /// The top-level command groups of `nacre`.
-    package static let families: [any ParsableCommand.Type] = [
-        rbd, rados, MonitorCommandGroup<FileSystemGroups>.self, HostCommand.self, PoolCommand.self, PlacementGroupCommand.self,
+    package static let commandGroups: [any ParsableCommand.Type] = [
+        rbd, rados, MonitorCommandGroup<FileSystemCommandGroups>.self, HostCommand.self, PoolCommand.self, PlacementGroupCommand.self,
         CrushToolCommand.self,
         AuthCommand.self, SettingsCommand.self, LogCommand.self, WatchCommand.self, ImageCommandTree.slow,
         TopCommand.self,
@@ -17,7 +17,7 @@ package enum CommandTree {
 
     /// The commands that are listed last.
     package static let others: [any ParsableCommand.Type] =
-        [UpgradeCommand.self, TurnCommand.self, ReportCommand.self]
+        [UpgradeCommand.self, MaintenanceLockCommand.self, ReportCommand.self]
         + ClusterCommands.subcommands("").filter { $0._commandName != ReportCommand._commandName } + CephCommandGroups.all
 
     /// The commands of `nacre mds`.
@@ -37,7 +37,7 @@ extension CommandName {
     package init(_ command: any ParsableCommand.Type) {
         let configuration = command.configuration
         self.init([command._commandName] + configuration.aliases) { configuration.subcommands.map { Self($0) } }
-        takesWords = command == LogCommand.self || ImageCommandTree.takesWords(command)
+        takesPositionals = command == LogCommand.self || ImageCommandTree.takesPositionals(command)
         takesGroupFirst = command == PlacementGroupCommand.self
     }
 }

@@ -64,7 +64,7 @@ package struct JoiningHost: Sendable {
     private static func connect(_ invitation: Invitation) async throws(CommandError) -> ClusterConnection {
         let entry = Keyring.Entry(name: invitation.invitee, secret: invitation.secret)
         do throws(CommandError) {
-            return try await .open(monitors: invitation.monitors, key: KeyChoice(entry), timeoutSeconds: 10)
+            return try await .open(monitors: invitation.monitors, key: KeySource(entry), timeoutSeconds: 10)
         } catch {
             guard error.errno == EACCES else { throw error }
             throw CommandError(
@@ -75,13 +75,13 @@ package struct JoiningHost: Sendable {
     }
 
     /// Revokes the token, once the host is running.
-    package func end(monitors: [Endpoint], key: KeyChoice) async throws(CommandError) {
+    package func end(monitors: [Endpoint], key: KeySource) async throws(CommandError) {
         let poller = Poller(every: .milliseconds(500), timeout: .seconds(Self.timeLimit))
 try await poller.retry(on: ETIMEDOUT) { try await revoke(monitors, key) }
 try Membership.change(in: directory) { $0.isInvited = false }
     }
 
-    private func revoke(_ monitors: [Endpoint], _ key: KeyChoice) async throws(CommandError) {
+    private func revoke(_ monitors: [Endpoint], _ key: KeySource) async throws(CommandError) {
         let connection = try await ClusterConnection.open(monitors: monitors, key: key, timeoutSeconds: 10)
         let result: Result<Void, CommandError>
         do throws(CommandError) {

@@ -8,7 +8,7 @@ import Wire
 extension ClusterConnection {
     /// Fetches the state that a new monitor with this name needs to join the cluster.
     package static func bootstrapState(
-        forMonitor name: String, of monitors: [Endpoint], key: KeyChoice
+        forMonitor name: String, of monitors: [Endpoint], key: KeySource
     ) async throws(CommandError) -> BootstrapState {
         try await bootstrapState("monitor", ["name": name], monitors, key)
     }
@@ -17,7 +17,7 @@ extension ClusterConnection {
     /// monitors. A monitor at another address may already be called `name`, so the returned key determines the name.
     /// Nil if the cluster has enough monitors, unless `always` is set.
     package static func bootstrapState(
-        forVolunteer name: String, at address: Endpoint, always: Bool, of monitors: [Endpoint], key: KeyChoice
+        forCandidate name: String, at address: Endpoint, always: Bool, of monitors: [Endpoint], key: KeySource
     ) async throws(CommandError) -> BootstrapState? {
         do throws(CommandError) {
             let arguments = ["name": name, "address": "\(address)", "always": "\(always)"]
@@ -29,7 +29,7 @@ extension ClusterConnection {
     }
 
     private static func bootstrapState(
-        _ word: String, _ arguments: [String: String], _ monitors: [Endpoint], _ key: KeyChoice
+        _ word: String, _ arguments: [String: String], _ monitors: [Endpoint], _ key: KeySource
     ) async throws(CommandError) -> BootstrapState {
         let cluster = try await open(monitors: monitors, key: key, timeoutSeconds: 30)
         let reply: Result<CommandReply, CommandError>

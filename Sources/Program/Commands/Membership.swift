@@ -156,12 +156,12 @@ package struct Membership: Hashable, Sendable {
     // MARK: Keys
 
     /// The administrator's key in the directory, or that of another entity; `none` when there is no keyring.
-    package static func key(of name: EntityName = .administrator, in directory: String) -> KeyChoice {
+    package static func key(of name: EntityName = .administrator, in directory: String) -> KeySource {
         let path = "\(directory)/\(keyring)"
         guard access(path, F_OK) == 0 else { return .none }
-        var keyArguments = KeyChoice.Arguments()
+        var keyArguments = KeySource.Arguments()
         (keyArguments.name, keyArguments.keyring) = (name.text, path)
-        return KeyChoice(keyArguments)
+        return KeySource(keyArguments)
     }
 
     /// The key of an entity in the directory.

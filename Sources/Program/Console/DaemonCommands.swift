@@ -184,9 +184,9 @@ struct MonitorCommand: AsyncParsableCommand {
             configuration.name = name
             configuration.lostEpoch = acceptLostEpochs.map { Epoch($0) }
             if let join { configuration.join = try MonitorAddresses.resolve(ClusterArguments(monitors: join)) }
-            var words = KeyChoice.Arguments()
+            var words = KeySource.Arguments()
             words.keyring = keyring
-            let key = join == nil ? .none : KeyChoice(words.or(Calling.current.identity))
+            let key = join == nil ? .none : KeySource(words.or(Invocation.current.identity))
             try await ProcessRunner.run(as: "mon.\(name)", metrics: metrics.listener(), announce: announce) {
                 [configuration] serving in
                 serving(try await RunningDaemon.monitor(configuration, key: key))

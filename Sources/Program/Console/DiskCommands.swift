@@ -22,15 +22,15 @@ struct DiskCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "scan", abstract: "Show the block devices of this host, and which of them are empty.",
             discussion: "Run it as root. It needs no cluster, and changes nothing.")
-        @Option(name: .shortAndLong, help: "The form of the result.") var format = OutputForm.plain
+        @Option(name: .shortAndLong, help: "The form of the result.") var format = OutputFormat.plain
 
         func run() throws {
             guard geteuid() == 0 else { throw CommandError(errno: EPERM, "this command reads disks: run it as root") }
             format.output(isPretty: false).show(HostDevice.all, as: XMLNames("devices", "device")) { devices in
-                Layout.table(
+                TextFormat.table(
                     [("DEVICE", .left), ("SIZE", .right), ("MODEL", .left), ("STATE", .left)],
                     devices.map {
-                        [$0.path, Layout.bytes($0.size), $0.model ?? "-", $0.obstacle ?? "empty"].map(Text.clean)
+                        [$0.path, TextFormat.bytes($0.size), $0.model ?? "-", $0.obstacle ?? "empty"].map(Text.clean)
                     })
             }
         }
@@ -153,7 +153,7 @@ struct HostOptions: ParsableArguments {
     @OptionGroup var identity: IdentityOptions
 
     /// The host's own files apply, unless options name others.
-    func access() throws(CommandError) -> ([Endpoint], KeyChoice) {
+    func access() throws(CommandError) -> ([Endpoint], KeySource) {
         let own = Membership.key(in: HostUnits.directory)
         let key = identity.keyring == nil && own.entry != nil ? own : identity.key(of: cluster.cluster)
         if !cluster.isNamed, let member = try Membership(in: HostUnits.directory) { return (member.monitors, key) }

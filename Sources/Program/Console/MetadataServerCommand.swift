@@ -48,9 +48,9 @@ struct MetadataServerCommand: AsyncParsableCommand {
             var server = MetadataServerConfiguration(name: name ?? HostName.current)
             server.listen = try listen.map { text throws(CommandError) in try Endpoint(reading: text, defaultPort: 0) }
             server.cacheMiB = cacheSize
-            var keyArguments = KeyChoice.Arguments()
+            var keyArguments = KeySource.Arguments()
             (keyArguments.id, keyArguments.keyring, keyArguments.cluster) = (id, keyring, cluster.cluster)
-            let (monitors, key) = (try cluster.monitors, KeyChoice(keyArguments.or(Calling.current.identity)))
+            let (monitors, key) = (try cluster.monitors, KeySource(keyArguments.or(Invocation.current.identity)))
             try await ProcessRunner.run(as: "mds", announce: announce) { [server] serving in
                 serving(try await .metadataServer(server, monitors: monitors, key: key))
             }

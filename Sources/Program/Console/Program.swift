@@ -13,21 +13,21 @@ package enum Program {
     package static func run() async {
         // Without root, Dispatch cannot raise the priority of its threads, and would log that to the system log.
         setenv("LIBDISPATCH_LOG", "NO", 0)
-        var calling = Calling()
+        var calling = Invocation()
         do {
             let typed = try TypedArguments.read()
             let program = ProgramName(path: typed.first)
             // If the next line fails, the error must have the format of this program.
-            calling = Calling(program)
+            calling = Invocation(program)
             var arguments = Array(typed.dropFirst())
-            calling = try Calling(
+            calling = try Invocation(
                 program, environment: { getenv($0).map { String(cString: $0) } }, arguments: &arguments)
-            arguments = OutputForm.separated(in: arguments)
+            arguments = OutputFormat.separated(in: arguments)
             if program == .ceph { arguments = CephArguments.normal(arguments) }
             if program == .rados, arguments.isEmpty {
                 throw CommandError(errno: 1, "-h or --help for usage", isUsage: true)
             }
-            try await Calling.$current.withValue(calling) { [arguments] in
+            try await Invocation.$current.withValue(calling) { [arguments] in
                 if program == .ceph, CephArguments.hasNoCommand(arguments), isatty(STDIN_FILENO) == 0 {
                     try await runLines(with: arguments, of: typed.first)
                 } else {
@@ -61,7 +61,7 @@ package enum Program {
         var last: CommandError?
         while let line = readLine() {
             do {
-                let arguments = CephArguments.normal(OutputForm.separated(in: try CephArguments.split(line)))
+                let arguments = CephArguments.normal(OutputFormat.separated(in: try CephArguments.split(line)))
                 if arguments.isEmpty { continue }
                 if ["quit", "exit", "q"].contains(arguments[0]) { break }
                 try await run(options + arguments, of: path)
@@ -75,7 +75,7 @@ package enum Program {
 
     private static func run(_ typed: [String], of path: String?) async throws {
         var arguments = typed
-        let program = Calling.current.program
+        let program = Invocation.current.program
         if program.isOfCeph, ["--version", "-v"].contains(arguments.first) {
             return Terminal.show(program.version(of: Release.name) + "\n")
         }
@@ -93,8 +93,8 @@ package enum Program {
     /// The full names of the targets of an `rbd` command; nil for a command that has none.
     package static func targets(of typed: [String], environment: [String: String] = [:]) throws -> [String]? {
         var arguments = typed
-        let calling = try Calling(.rbd, environment: { environment[$0] }, arguments: &arguments)
-        return try Calling.$current.withValue(calling) {
+        let calling = try Invocation(.rbd, environment: { environment[$0] }, arguments: &arguments)
+        return try Invocation.$current.withValue(calling) {
             let settings = try CephSettings(from: &arguments)
             return try CephSettings.$current.withValue(settings) {
                 let ordered = try CommandName(CommandTree.rbd).ordered(arguments)
@@ -108,7 +108,7 @@ package enum Program {
         var named: [String]?
         // The targets that a command reports take precedence over those of its option groups.
         func inspect(at value: Any) throws {
-            if let found = value as? any NamesTargets {
+            if let found = value as? any TargetArguments {
                 named = try (named ?? []) + found.targets
             } else {
                 for child in Mirror(reflecting: value).children { try inspect(at: child.value) }
@@ -168,5 +168,5 @@ struct NacreCommand: AsyncParsableCommand {
         subcommands: [
             UpCommand.self, MonitorCommand.self, OSDCommand.self, MetadataServerCommand.self, NBDCommand.self,
             DiskCommand.self, ResetCommand.self,
-        ] + CommandTree.families + [S3Command.self, BackupCommand.self, MirrorCommand.self] + CommandTree.others)
+        ] + CommandTree.commandGroups + [S3Command.self, BackupCommand.self, MirrorCommand.self] + CommandTree.others)
 }

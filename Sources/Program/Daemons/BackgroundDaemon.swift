@@ -13,7 +13,7 @@ extension RunningDaemon {
 
     /// Starts the backup or the mirror service as a process of its own.
     package static func service(
-        _ service: ServiceReport.Service, name: String, monitors: [Endpoint], key: KeyChoice
+        _ service: ServiceReport.Service, name: String, monitors: [Endpoint], key: KeySource
     ) async throws(CommandError) -> RunningDaemon {
         let logger = DaemonLog.logger(service.rawValue)
         let cluster = try await connect(to: monitors, key, logger, as: service.rawValue)

@@ -8,7 +8,7 @@ package enum DaemonLog {
 
     /// Must be called once, before the first daemon.
     package static func begin() {
-        LoggingSystem.bootstrap { label in LogWithoutRepetitions(stream: .standardError(label: label)) }
+        LoggingSystem.bootstrap { label in DeduplicatingLog(stream: .standardError(label: label)) }
     }
 
     static func logger(_ name: String) -> Logger {
@@ -18,7 +18,7 @@ package enum DaemonLog {
     }
 
     /// Omits lines that were written shortly before.
-    private struct LogWithoutRepetitions: LogHandler {
+    private struct DeduplicatingLog: LogHandler {
         var stream: StreamLogHandler
 
         func log(event: LogEvent) {

@@ -77,7 +77,7 @@ extension RunningDaemon {
     /// Starts a monitor, and creates a cluster if the directory is empty. `key` authenticates it to the monitors of a
     /// cluster that it joins.
     package static func monitor(
-        _ configuration: MonitorConfiguration, key: KeyChoice = .none
+        _ configuration: MonitorConfiguration, key: KeySource = .none
     ) async throws(CommandError) -> RunningDaemon {
         var configuration = configuration
         if !configuration.join.isEmpty, !hasMaps(in: configuration.directory) {

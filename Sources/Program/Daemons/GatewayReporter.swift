@@ -13,7 +13,7 @@ package final class GatewayReporter: Sendable {
     private let cluster: Cluster
     private let baseReport: GatewayReport
     /// Nil for an S3 gateway.
-    private let use: GatewayUse?
+    private let use: GatewayActivity?
     private let reporting = Mutex<Task<Void, Never>?>(nil)
     /// True once the monitors may know the gateway.
     private let isKnown = Atomic(false)
@@ -28,14 +28,14 @@ package final class GatewayReporter: Sendable {
     private static let (requestTimeout, finalTimeout): (Duration, Duration) = (.seconds(10), .seconds(2))
 
     /// Starts reporting. `baseReport` holds the gateway's name and addresses.
-    init(_ cluster: Cluster, _ baseReport: GatewayReport, _ use: GatewayUse? = nil) {
+    init(_ cluster: Cluster, _ baseReport: GatewayReport, _ use: GatewayActivity? = nil) {
         (self.cluster, self.baseReport, self.use) = (cluster, baseReport, use)
         reporting.withLock { $0 = Task { await self.run() } }
     }
 
     private func run() async {
         do { try await Task.sleep(for: Self.start) } catch { return }
-        async let _ = followCephClients()
+        async let _ = trackCephClients()
         let (wakeups, wakeup) = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
         let timer = cluster.loop.scheduleRepeatedTask(initialDelay: .zero, delay: TimeAmount(Self.period)) { _ in
             wakeup.yield()
@@ -59,7 +59,7 @@ package final class GatewayReporter: Sendable {
 
     /// Fetches the image activity of Ceph's clients. This reads image names, which can take a minute while a PG is
     /// inactive, so reports do not wait for it.
-    private func followCephClients() async {
+    private func trackCephClients() async {
         guard let use else { return }
         // Without it, only statistics are missing, so health does not show it.
         await PeriodicJobs().run("statistics of Ceph's clients", every: Self.period) {

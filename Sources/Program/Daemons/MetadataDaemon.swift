@@ -19,7 +19,7 @@ package struct MetadataServerConfiguration: Sendable {
 extension RunningDaemon {
     /// Starts a metadata server as a process of its own. A server that was replaced connects again, as a standby.
     package static func metadataServer(
-        _ configuration: MetadataServerConfiguration, monitors: [Endpoint], key: KeyChoice
+        _ configuration: MetadataServerConfiguration, monitors: [Endpoint], key: KeySource
     ) async throws(CommandError) -> RunningDaemon {
         let logger = DaemonLog.logger("mds")
         let first = try await FurtherServices.startMetadataServer(configuration, monitors: monitors, key: key, logger)

@@ -143,7 +143,7 @@ package struct NBDConfiguration: Sendable {
             let (exitsWhenUnreachable, all) = (exitsWhenUnreachable && virtioServers.isEmpty, virtioServers)
             return RunningDaemon(
                 ready: "nbd " + bound.joined(separator: " "),
-                failed: { await exitsWhenUnreachable ? ServerTracker.end(of: server) : nil },
+                failed: { await exitsWhenUnreachable ? OrphanedServerCheck.end(of: server) : nil },
                 reload: { [encryption] in
                     guard let encryption else { return }
                     do {
@@ -175,7 +175,7 @@ extension RunningDaemon {
 
     /// Starts an NBD server for the images of a cluster. `connected` receives the connection, which ends with the server.
     package static func nbd(
-        _ configuration: NBDConfiguration, monitors: [Endpoint], key: KeyChoice = .none, isShared: Bool = false,
+        _ configuration: NBDConfiguration, monitors: [Endpoint], key: KeySource = .none, isShared: Bool = false,
         policy: ExportPolicy = ExportPolicy(), connected: (Cluster) -> Void = { _ in }
     ) async throws(CommandError) -> RunningDaemon {
         let logger = DaemonLog.logger("nbd")
@@ -223,7 +223,7 @@ extension RunningDaemon {
     /// Connects to the cluster. Waits as long for a quorum as for unreachable monitors, because hosts boot at different
     /// speeds after a power cut.
     static func connect(
-        to monitors: [Endpoint], _ key: KeyChoice, _ logger: Logger, as kind: String = "nbd"
+        to monitors: [Endpoint], _ key: KeySource, _ logger: Logger, as kind: String = "nbd"
     ) async throws(CommandError) -> Cluster {
         let name = ClientName.own(kind)
         CrashReporter.use(monitors) { key.again?() ?? key.entry }

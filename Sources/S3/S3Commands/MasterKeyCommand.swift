@@ -28,7 +28,7 @@ struct MasterKeyCommand: AsyncParsableCommand {
                 }
                 let rows = counts.sorted { $0.key < $1.key }.map { Row(number: $0.key, versions: $0.value) }
                 s3.output.show(rows, as: XMLNames("keys", "key")) { rows in
-                    Layout.table(
+                    TextFormat.table(
                         [("KEY", .right), ("VERSIONS", .right)], rows.map { ["\($0.number)", "\($0.versions)"] })
                 }
             }

@@ -17,7 +17,7 @@ package struct S3Administration: Sendable {
     /// What a store needs from this cluster.
     package static func services(of cluster: Cluster, _ index: RADOSPool) -> ClusterServices {
         var services = ClusterServices()
-        services.reportFailure = cluster.noteFailure
+        services.reportFailure = cluster.recordFailure
         services.freeSpace = { await freeSpace(in: cluster) }
         services.settings = { await cluster.clientSettings() ?? DaemonSettings() }
         services.announce = { bucket throws(RADOSError) in

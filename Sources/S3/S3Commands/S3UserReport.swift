@@ -59,7 +59,7 @@ struct S3UserReport: Report, Hashable, Sendable {
         }
         if !sharedBuckets.isEmpty { text += "policy or ACL \(sharedBuckets.map(\.text).joined(separator: " "))\n" }
         if maxObjects > 0 { text += "max objects   \(maxObjects)\n" }
-        if maxSize > 0 { text += "max size      \(Layout.bytes(maxSize))\n" }
+        if maxSize > 0 { text += "max size      \(TextFormat.bytes(maxSize))\n" }
         text += "buckets       \(buckets.map(\.text).joined(separator: " "))\n"
         return text + usage.map(\.line).joined()
     }
@@ -85,10 +85,10 @@ struct S3BucketReport: Report, Hashable, Sendable {
     }
 
     var line: String {
-        var text = "\(bucket): \(objects) objects, \(Layout.bytes(size))"
-        if versions > 0 { text += "; \(versions) older versions and markers, \(Layout.bytes(versionSize))" }
-        if uploads > 0 { text += "; \(uploads) open uploads, \(Layout.bytes(uploadSize))" }
-        if replacedSize > 0 { text += "; \(Layout.bytes(replacedSize)) replaced or removed" }
+        var text = "\(bucket): \(objects) objects, \(TextFormat.bytes(size))"
+        if versions > 0 { text += "; \(versions) older versions and markers, \(TextFormat.bytes(versionSize))" }
+        if uploads > 0 { text += "; \(uploads) open uploads, \(TextFormat.bytes(uploadSize))" }
+        if replacedSize > 0 { text += "; \(TextFormat.bytes(replacedSize)) replaced or removed" }
         return text + "\n"
     }
 }

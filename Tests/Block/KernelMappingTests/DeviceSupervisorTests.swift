@@ -3,66 +3,66 @@ import Testing
 
 @Suite struct DeviceSupervisorTests {
     @Test func newSupervisorOffersConnection() {
-        var keeper = DeviceSupervisor(size: 100)
-        #expect(keeper.next == .connect)
-        keeper.handle(.connected(size: 100))
-        #expect(keeper.next == .wait(milliseconds: 1000))
-        keeper.handle(.waited)
-        #expect(keeper.next == .measure)
+        var supervisor = DeviceSupervisor(size: 100)
+        #expect(supervisor.next == .connect)
+        supervisor.handle(.connected(size: 100))
+        #expect(supervisor.next == .wait(milliseconds: 1000))
+        supervisor.handle(.waited)
+        #expect(supervisor.next == .measure)
     }
 
     @Test func deviceIsResizedAfterConnecting() {
-        var keeper = DeviceSupervisor(size: 100)
-        keeper.handle(.connected(size: 200))
-        #expect(keeper.next == .resize(200))
-        keeper.handle(.resized)
-        keeper.handle(.waited)
-        keeper.handle(.measured(size: 300))
-        #expect(keeper.next == .resize(300))
-        keeper.handle(.connectionEnded)
-        #expect(keeper.next == .connect)
-        keeper.handle(.connected(size: 300))
-        #expect(keeper.next == .resize(300))
+        var supervisor = DeviceSupervisor(size: 100)
+        supervisor.handle(.connected(size: 200))
+        #expect(supervisor.next == .resize(200))
+        supervisor.handle(.resized)
+        supervisor.handle(.waited)
+        supervisor.handle(.measured(size: 300))
+        #expect(supervisor.next == .resize(300))
+        supervisor.handle(.connectionEnded)
+        #expect(supervisor.next == .connect)
+        supervisor.handle(.connected(size: 300))
+        #expect(supervisor.next == .resize(300))
     }
 
     @Test func reconnectsBackOffExponentially() {
-        var keeper = DeviceSupervisor(size: 100)
-        keeper.handle(.connected(size: 100))
-        keeper.handle(.connectionEnded)
+        var supervisor = DeviceSupervisor(size: 100)
+        supervisor.handle(.connected(size: 100))
+        supervisor.handle(.connectionEnded)
         var pauses: [Int] = []
         for _ in 0..<6 {
-            #expect(keeper.next == .connect)
-            keeper.handle(.failed)
-            guard case .wait(let pause) = keeper.next else {
-                Issue.record("\(keeper.next)")
+            #expect(supervisor.next == .connect)
+            supervisor.handle(.failed)
+            guard case .wait(let pause) = supervisor.next else {
+                Issue.record("\(supervisor.next)")
                 return
             }
             pauses.append(pause)
-            keeper.handle(.waited)
+            supervisor.handle(.waited)
         }
         #expect(pauses == [100, 200, 400, 800, 1000, 1000])
     }
 
     /// Kernel events can be lost, so a gateway that does not answer is also a reason to offer a connection.
     @Test func silentGatewayCausesReconnect() {
-        var keeper = DeviceSupervisor(size: 100)
-        keeper.handle(.connected(size: 100))
-        keeper.handle(.waited)
-        keeper.handle(.failed)
-        keeper.handle(.waited)
-        #expect(keeper.next == .connect)
+        var supervisor = DeviceSupervisor(size: 100)
+        supervisor.handle(.connected(size: 100))
+        supervisor.handle(.waited)
+        supervisor.handle(.failed)
+        supervisor.handle(.waited)
+        #expect(supervisor.next == .connect)
     }
 
     /// Hung requests block a resize, so retrying without a pause is useless.
     @Test func failedResizeIsRetriedAfterPause() {
-        var keeper = DeviceSupervisor(size: 100)
-        keeper.handle(.connected(size: 200))
-        keeper.handle(.failed)
-        #expect(keeper.next == .wait(milliseconds: 1000))
-        keeper.handle(.waited)
-        #expect(keeper.next == .connect)
-        keeper.handle(.connected(size: 200))
-        #expect(keeper.next == .resize(200))
+        var supervisor = DeviceSupervisor(size: 100)
+        supervisor.handle(.connected(size: 200))
+        supervisor.handle(.failed)
+        #expect(supervisor.next == .wait(milliseconds: 1000))
+        supervisor.handle(.waited)
+        #expect(supervisor.next == .connect)
+        supervisor.handle(.connected(size: 200))
+        #expect(supervisor.next == .resize(200))
     }
 
     /// After any sequence of events, the device ends up connected and as large as its image.
@@ -77,26 +77,26 @@ import Testing
         var image: UInt64 = 100
         var device: UInt64 = 100
         var isConnected = false
-        var keeper = DeviceSupervisor(size: device)
+        var supervisor = DeviceSupervisor(size: device)
         for step in 0..<200 {
             let isQuiet = step >= 150
             if !isQuiet, draw(8) == 0 { image = 100 * (1 + draw(5)) }
             if !isQuiet, draw(8) == 0 {
                 isConnected = false
-                keeper.handle(.connectionEnded)
+                supervisor.handle(.connectionEnded)
             }
             let works = isQuiet || draw(3) > 0
-            switch keeper.next {
-            case .wait: keeper.handle(.waited)
-            case _ where !works: keeper.handle(.failed)
+            switch supervisor.next {
+            case .wait: supervisor.handle(.waited)
+            case _ where !works: supervisor.handle(.failed)
             case .connect:
                 isConnected = true
-                keeper.handle(.connected(size: image))
-            case .measure: keeper.handle(.measured(size: image))
+                supervisor.handle(.connected(size: image))
+            case .measure: supervisor.handle(.measured(size: image))
             case .resize(let size):
                 #expect(isConnected, "seed \(seed): resized without a connection")
                 device = size
-                keeper.handle(.resized)
+                supervisor.handle(.resized)
             }
         }
         #expect(isConnected && device == image, "seed \(seed)")

@@ -258,7 +258,7 @@ final class ImageRig: ImageObjects {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
         // Opening leaves this record. A rollback must not blocklist a client that has closed the image, because it may
         // have others open.
-        let handleRecord = KeyValue(ImageNaming.openerKey(9), ImageNaming.number(7))
+        let handleRecord = KeyValue(ImageNaming.openHandleKey(9), ImageNaming.number(7))
         rig.perform([.setOmap(entries: [handleRecord])], on: "rbd_header.1")
         rig.image.renew()
         rig.image.renew()
@@ -331,7 +331,7 @@ final class ImageRig: ImageObjects {
     /// instance.
     @Test func watchIsRemovedAfterAbandonedClose() {
         let rig = ImageRig(seed: 1, size: 1 << 20, order: 12)
-        let handleRecord = KeyValue(ImageNaming.openerKey(9), ImageNaming.number(7))
+        let handleRecord = KeyValue(ImageNaming.openHandleKey(9), ImageNaming.number(7))
         rig.perform([.setOmap(entries: [handleRecord])], on: "rbd_header.1")
         let acting = rig.cluster.newest.acting
         rig.cluster.changeMap { $0.acting = $0.acting.mapValues { _ in [] } }

@@ -141,7 +141,7 @@ import RBD
             if !isOpen { failures += 1 }
             let header = try #require(bench.pool.objects.object("rbd_header.\(info.id)"))
             #expect(header.watchers.isEmpty == !isOpen, "before request \(request)")
-            #expect((header.omap[ImageNaming.openerKey(3)] == nil) == !isOpen, "before request \(request)")
+            #expect((header.omap[ImageNaming.openHandleKey(3)] == nil) == !isOpen, "before request \(request)")
         }
         #expect(failures >= 4)
     }

@@ -149,7 +149,7 @@ import RBD
             }
             #expect(content(info, bench) == [0: 1, 1: 1], "before request \(request)")
             let header = bench.pool.objects.object("rbd_header.\(info.id)")
-            #expect(header?.omap[ImageNaming.openerKey(1000)] == nil)
+            #expect(header?.omap[ImageNaming.openHandleKey(1000)] == nil)
         }
     }
 
@@ -165,7 +165,7 @@ import RBD
         let header = try #require(bench.pool.objects.object("rbd_header.\(info.id)"))
         var named = 0
         for run in runs {
-            let isNamed = header.omap[ImageNaming.openerKey(run)] == ImageNaming.number(100 + run)
+            let isNamed = header.omap[ImageNaming.openHandleKey(run)] == ImageNaming.number(100 + run)
             let isBlocklisted = await MemoryPool.$client.withValue(100 + run) {
                 (try? await bench.images.info("x")) == nil
             }

@@ -120,7 +120,7 @@ import Wire
         let secret = try secret(7), gate = gate(secret)
         let client = try ProvingClient(to: .monitor, from: "127.0.0.1", gate)
         #expect(try client.logIn(secret, modes: [1]) != nil)
-        #expect(throws: WireError.self) { _ = try client.open(at: "\(CephInstance.address(ofOurs: 5).host)") }
+        #expect(throws: WireError.self) { _ = try client.open(at: "\(CephInstance.address(ofNativeClient: 5).host)") }
     }
 
     @Test func managerSharesMonitorPort() throws {

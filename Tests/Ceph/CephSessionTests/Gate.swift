@@ -4,7 +4,7 @@ import CephWire
 import Wire
 
 /// A authenticator that admits the clients on its list, and optionally unauthenticated ones.
-final class Gate: CephMonitorGatekeeper {
+final class Gate: CephMonitorAuthenticator {
     var admitsUnauthenticated = true
     /// Keyed by entity name or ticket.
     var known: [Bytes: Admission] = [:]

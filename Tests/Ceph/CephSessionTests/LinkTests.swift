@@ -20,7 +20,7 @@ import Wire
             gate = Gate()
             let address = CephAddress(.second, CephAddress.Host(host) ?? .none, port: 4000, nonce: 0)
             let daemon = CephDaemon(service, number: number, nonce: nonce, seals: true)
-            link = Msgr2Connection(to: daemon, from: address, gatekeeper: gate)
+            link = Msgr2Connection(to: daemon, from: address, authenticator: gate)
         }
 
         /// Feeds bytes to the connection, and returns its events.
@@ -121,7 +121,7 @@ import Wire
         let isOpen = peer.link.isOpen
         #expect(isOpen)
         _ = try peer.feed(.keepAlive) { $0.writeU64(5) }
-        #expect(try peer.receiveFrames().map(\.tag) == [.keepAliveAnswer])
+        #expect(try peer.receiveFrames().map(\.tag) == [.keepAliveReply])
     }
 
     @Test func remoteClientWithoutCephxIsRefused() throws {

@@ -44,7 +44,7 @@ final class ProvingClient {
         let dialed = CephAddress(.second, address.host, port: 6789, nonce: service == .manager ? CephManager.nonce : 0)
         nonce = dialed.nonce
         let daemon = CephDaemon(service == .manager ? .monitor : service, seals: true)
-        link = Msgr2Connection(to: daemon, from: address, gatekeeper: gate)
+        link = Msgr2Connection(to: daemon, from: address, authenticator: gate)
         _ = try feed(Self.banner)
         _ = try feed(
             .hello,
@@ -149,7 +149,7 @@ final class ProvingClient {
         _ = try payload.readU8()
         let challenge = try payload.readRaw(8), own = Bytes("12345678"), seal = gate.seal(secret)
         _ = try feed(
-            .authenticationAnswer,
+            .authenticationReply,
             .encoding { w in
                 w.writeBytes(
                     .encoding { w in
@@ -240,7 +240,7 @@ final class ProvingClient {
         payload = try seal.open(try payload.readBytes(atMost: 4096), .challenge)
         _ = try payload.readU8()
         let challenge = try payload.readU64()
-        _ = try feed(.authenticationAnswer, .encoding { $0.writeBytes(claim(challenge)) })
+        _ = try feed(.authenticationReply, .encoding { $0.writeBytes(claim(challenge)) })
         let done = try #require(try receiveFrames().first)
         guard done.tag == .authenticationDone else { return false }
         var reader = ByteReader(done.first)

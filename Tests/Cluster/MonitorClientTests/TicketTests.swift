@@ -19,9 +19,9 @@ import Wire
         var present: Keyring.Entry?
         let session = SessionID(1)
 
-        init(_ gatekeeper: TicketGatekeeper, host: String = "127.0.0.1") {
+        init(_ authenticator: TicketAuthenticator, host: String = "127.0.0.1") {
             client = MonitorClient(
-                monitors: [Endpoint(host: host, port: 1)], cluster: nil, gatekeeper: gatekeeper,
+                monitors: [Endpoint(host: host, port: 1)], cluster: nil, authenticator: authenticator,
                 environment: self)
             client.start()
         }
@@ -61,14 +61,14 @@ import Wire
         renewal: 1800)
 
     @Test func ticketsAreRenewedAtHalfTheirLifetime() throws {
-        let gatekeeper = TicketGatekeeper(try entry())
-        let owner = Owner(gatekeeper)
-        #expect(gatekeeper.credential(for: .monitor)?.label == Bytes("osd.3"))
+        let authenticator = TicketAuthenticator(try entry())
+        let owner = Owner(authenticator)
+        #expect(authenticator.credential(for: .monitor)?.label == Bytes("osd.3"))
         owner.open()
         #expect(owner.ticketRequests == 1 && owner.renewal?.milliseconds == 30_000)
         let early = try #require(owner.renewal).timer
         owner.client.received(.tickets(grant), from: owner.session)
-        #expect(gatekeeper.credential(for: .osd)?.label == Bytes("ticket"))
+        #expect(authenticator.credential(for: .osd)?.label == Bytes("ticket"))
         #expect(owner.renewal?.milliseconds == 1_800_000)
         // The timeout of the answered request no longer has any effect.
         owner.client.timerFired(early)
@@ -79,35 +79,35 @@ import Wire
 
     /// OSDs of earlier releases would end the connection.
     @Test func ticketIsPresentedOnlyWhenRequired() throws {
-        let gatekeeper = TicketGatekeeper(try entry())
+        let authenticator = TicketAuthenticator(try entry())
         for isRequired in [false, true, false] {
             var issued = grant
             issued.isRequired = isRequired
-            try gatekeeper.adopt(issued)
-            #expect((gatekeeper.credential(for: .osd) != nil) == isRequired)
+            try authenticator.adopt(issued)
+            #expect((authenticator.credential(for: .osd) != nil) == isRequired)
         }
     }
 
     @Test func clientWithoutKeyRequestsNoTickets() {
-        let owner = Owner(TicketGatekeeper())
+        let owner = Owner(TicketAuthenticator())
         owner.open()
         #expect(owner.ticketRequests == 0 && owner.renewal == nil)
     }
 
     @Test func osdStoresKeyFromMonitor() throws {
-        let gatekeeper = TicketGatekeeper()
-        let owner = Owner(gatekeeper)
+        let authenticator = TicketAuthenticator()
+        let owner = Owner(authenticator)
         owner.open()
         owner.client.received(.keyring(Self.text), from: owner.session)
         owner.client.received(.keyring(Self.text), from: owner.session)
         #expect(owner.kept == [Self.text] && owner.ticketRequests == 1)
-        #expect(gatekeeper.credential(for: .monitor) != nil && gatekeeper.admitsUnauthenticated)
+        #expect(authenticator.credential(for: .monitor) != nil && authenticator.admitsUnauthenticated)
     }
 
     /// Otherwise its next connection would be rejected.
     @Test func osdAcceptsReplacementOfItsOwnKey() throws {
-        let gatekeeper = TicketGatekeeper(try entry())
-        let owner = Owner(gatekeeper)
+        let authenticator = TicketAuthenticator(try entry())
+        let owner = Owner(authenticator)
         owner.open()
         let other = Self.text.replacing("rA==", with: "rQ==")
         owner.client.received(.keyring(Self.text), from: owner.session)
@@ -115,20 +115,20 @@ import Wire
         #expect(owner.kept.isEmpty)
         owner.client.received(.keyring(other), from: owner.session)
         #expect(owner.kept == [other])
-        #expect(gatekeeper.credential(for: .monitor)?.secret == (try Keyring(other).entries.first?.secret))
+        #expect(authenticator.credential(for: .monitor)?.secret == (try Keyring(other).entries.first?.secret))
     }
 
     /// The key may have been changed in its file too.
     @Test func rejectedKeyIsReloaded() throws {
-        let gatekeeper = TicketGatekeeper(try entry())
-        let owner = Owner(gatekeeper, host: "192.0.2.1")
+        let authenticator = TicketAuthenticator(try entry())
+        let owner = Owner(authenticator, host: "192.0.2.1")
         owner.present = try entry()
         owner.client.interrupted(owner.session, why: .handshakeRefused("another key"))
         #expect(owner.lines == ["monitor at 192.0.2.1:1: another key"])
         let other = try #require(try Keyring(Self.text.replacing("rA==", with: "rQ==")).entries.first)
         owner.present = other
         owner.client.interrupted(owner.session, why: .handshakeRefused("another key"))
-        #expect(gatekeeper.credential(for: .monitor)?.secret == other.secret)
+        #expect(authenticator.credential(for: .monitor)?.secret == other.secret)
         #expect(owner.lines.last?.hasSuffix("The key of osd.3 has changed since") == true)
     }
 
@@ -136,15 +136,15 @@ import Wire
     /// never tried without a key.
     @Test(arguments: [Interruption.handshakeRefused("nobody without a key"), .forbidden("no key to show")])
     func unknownKeyIsOmittedOnNextLocalAttempt(again: Interruption) throws {
-        let gatekeeper = TicketGatekeeper(try entry())
-        let owner = Owner(gatekeeper)
+        let authenticator = TicketAuthenticator(try entry())
+        let owner = Owner(authenticator)
         owner.client.interrupted(owner.session, why: .handshakeRefused("another key"))
-        #expect(gatekeeper.credential(for: .monitor) == nil && owner.lines.isEmpty)
+        #expect(authenticator.credential(for: .monitor) == nil && owner.lines.isEmpty)
         owner.client.interrupted(owner.session, why: again)
-        #expect(gatekeeper.credential(for: .monitor) != nil)
+        #expect(authenticator.credential(for: .monitor) != nil)
         #expect(owner.lines == ["monitor at 127.0.0.1:1: another key"])
         // The client always presents its key to another host.
-        let shown = TicketGatekeeper(try entry())
+        let shown = TicketAuthenticator(try entry())
         let far = Owner(shown, host: "192.0.2.1")
         far.client.interrupted(far.session, why: .handshakeRefused("another key"))
         #expect(shown.credential(for: .monitor) != nil && far.lines == ["monitor at 192.0.2.1:1: another key"])
@@ -152,37 +152,37 @@ import Wire
 
     /// Otherwise any process that binds the port while the monitor is down could pose as the monitor.
     @Test func requiredKeyIsAlwaysPresented() throws {
-        let gatekeeper = TicketGatekeeper(try entry())
-        let owner = Owner(gatekeeper)
+        let authenticator = TicketAuthenticator(try entry())
+        let owner = Owner(authenticator)
         owner.open()
         owner.client.received(.tickets(grant), from: owner.session)
         owner.client.interrupted(owner.session, why: .closedByPeer)
         owner.client.interrupted(owner.session, why: .handshakeRefused("no keys here"))
-        #expect(gatekeeper.credential(for: .monitor) != nil && !gatekeeper.admitsUnauthenticated)
+        #expect(authenticator.credential(for: .monitor) != nil && !authenticator.admitsUnauthenticated)
     }
 
     /// Monitors of earlier releases close the connection when they get a key, and end a session that requests tickets.
     @Test func monitorWithoutKeySupportGetsNoKey() throws {
         let text = Self.text.replacing("osd.3", with: "client.admin")
-        let gatekeeper = TicketGatekeeper(try Keyring(text).entries.first)
-        let owner = Owner(gatekeeper)
+        let authenticator = TicketAuthenticator(try Keyring(text).entries.first)
+        let owner = Owner(authenticator)
         owner.client.interrupted(owner.session, why: .closedByPeer)
-        #expect(gatekeeper.credential(for: .monitor) == nil)
+        #expect(authenticator.credential(for: .monitor) == nil)
         // A monitor that closed only because it was shutting down does support keys.
         owner.client.interrupted(owner.session, why: .handshakeRefused("nobody without a key"))
-        #expect(gatekeeper.credential(for: .monitor) != nil && owner.lines.isEmpty)
+        #expect(authenticator.credential(for: .monitor) != nil && owner.lines.isEmpty)
         owner.client.interrupted(owner.session, why: .closedByPeer)
         owner.open()
-        #expect(gatekeeper.credential(for: .monitor) == nil && owner.ticketRequests == 0)
+        #expect(authenticator.credential(for: .monitor) == nil && owner.ticketRequests == 0)
     }
 
     @Test func undecodableGrantChangesNothing() throws {
-        let gatekeeper = TicketGatekeeper(try entry())
-        let owner = Owner(gatekeeper)
+        let authenticator = TicketAuthenticator(try entry())
+        let owner = Owner(authenticator)
         owner.open()
         var wrong = grant
         wrong.serviceKeys = Bytes("x")
         owner.client.received(.tickets(wrong), from: owner.session)
-        #expect(gatekeeper.credential(for: .osd) == nil && owner.lines.count == 1)
+        #expect(authenticator.credential(for: .osd) == nil && owner.lines.count == 1)
     }
 }

@@ -35,8 +35,8 @@ import Wire
             .removeOmapRange(object, from: Bytes("a"), to: Bytes("b")),
             .removeOmapRange(object, from: .empty, to: nil), .clone(object, to: clone),
             .cloneRange(object, to: clone, offset: 1, length: 2, at: 3),
-            .setGroupKeys(group, entries: [KeyValue(Bytes("k"), Bytes("v"))]),
-            .removeGroupKeys(group, from: Bytes("a"), to: Bytes("b")), .removeGroup(group),
+            .setPGKeys(group, entries: [KeyValue(Bytes("k"), Bytes("v"))]),
+            .removePGKeys(group, from: Bytes("a"), to: Bytes("b")), .removeGroup(group),
         ])
         let missing = [MissingObject(object: object, need: v(2), have: v(1))]
         let bodies: [PGMessage.Body] =
@@ -59,9 +59,9 @@ import Wire
                 .pull(object, need: v(2), isOnlyCopy: true), .push(part), .pushed(object, v(2)),
                 .pull(object, need: v(2), isOnlyCopy: true, options: options), .push(delta),
                 .baseRefused(object, base: SnapID(4)), .writeRefused(v(2)),
-                .cannotPush(object, need: v(2)), .noRoom(object), .scan(after: object, limit: 10),
-                .scanned([ObjectVersion(object, v(2))], more: true), .backfillProgress(object, lacking: missing),
-                .backfilled(lacking: missing),
+                .cannotPush(object, need: v(2)), .outOfSpace(object), .scan(after: object, limit: 10),
+                .scanned([ObjectVersion(object, v(2))], more: true), .backfillProgress(object, missing: missing),
+                .backfilled(missing: missing),
                 .backfillStored, .reserve, .reserved(true), .started(Epoch(4)), .clean(Epoch(4)), .remove,
             ] + scrubBodies + ShardMessageTests.samples.map { .shards($0) }
         let steps: [ObjectOperation] = [
@@ -272,12 +272,12 @@ import Wire
         let unfound = UnfoundListing(
             objects: [UnfoundObject(object: object, need: v(3), have: v(1), holder: OSDID(3), holders: [OSDID(2)])],
             hasMore: true)
-        let answers: [UnfoundAnswer] = [
+        let answers: [UnfoundReply] = [
             .done(UnfoundCounts(removed: 1, reverted: 2, kept: 3, left: 4)), .awaits([OSDID(1), OSDID(2)]),
             .idle([.peered, .degraded], waitingFor: [OSDID(3)]),
         ]
         #expect(try UnfoundListing(decoding: unfound.encoded) == unfound)
-        for answer in answers { #expect(try UnfoundAnswer(decoding: answer.encoded) == answer) }
+        for answer in answers { #expect(try UnfoundReply(decoding: answer.encoded) == answer) }
         var errors = 0
         let outputs = [lock.encoded, sparse.encoded, result.encoded, status.encoded, unfound.encoded]
         for bytes in (outputs + answers.map(\.encoded)).map(\.array) {
@@ -295,7 +295,7 @@ import Wire
                 if (try? NotifyResult(decoding: output)) == nil { errors += 1 }
                 if (try? ObjectStatus(decoding: output)) == nil { errors += 1 }
                 if (try? UnfoundListing(decoding: output)) == nil { errors += 1 }
-                if (try? UnfoundAnswer(decoding: output)) == nil { errors += 1 }
+                if (try? UnfoundReply(decoding: output)) == nil { errors += 1 }
             }
         }
         #expect(errors > 1000, "seed \(seed): damage hardly ever noticed")

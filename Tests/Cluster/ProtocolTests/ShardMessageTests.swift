@@ -84,7 +84,7 @@ import Wire
         }
     }
 
-    /// A keeper must not be asked to drop a copy.
+    /// A shard holder must not be asked to drop a copy.
     @Test func ordinaryObjectIsNoShard() throws {
         let stored = Bytes.encoding { Self.shard.stored.encode(into: &$0) }.array
         var bytes = encoded(.request(1, .drop([Self.shard]))).array

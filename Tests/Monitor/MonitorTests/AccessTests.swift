@@ -241,7 +241,7 @@ import Wire
         #expect(try world.command(client, 2, "auth require").errno == 0)
         let reply = try world.command(client, 3, "auth release")
         #expect(reply.errno == EINVAL && reply.message.hasPrefix("192.0.2.1:6800 can be reached"))
-        #expect(!MonitorGatekeeper(monitor: "a") { world.core.records }.admitsUnauthenticated)
+        #expect(!MonitorAuthenticator(monitor: "a") { world.core.records }.admitsUnauthenticated)
     }
 
     @Test func newOSDRegistersItsKey() throws {
@@ -279,7 +279,7 @@ import Wire
         #expect(try ServiceKeys(decoding: keys.serviceKeys).keys.count == 3)
         #expect(!ticket.label.isEmpty && ticket.secret.count == 32)
         // The OSD accepts the client's ticket, and learns its identity.
-        let (osdGatekeeper, clientGatekeeper) = (TicketGatekeeper(), TicketGatekeeper())
+        let (osdGatekeeper, clientGatekeeper) = (TicketAuthenticator(), TicketAuthenticator())
         try osdGatekeeper.adopt(keys)
         try clientGatekeeper.adopt(ticket)
         let shown = try #require(clientGatekeeper.credential(for: .osd))
@@ -306,16 +306,16 @@ import Wire
     @Test func gatekeeperKnowsAllKeys() throws {
         let world = try World()
         try make(world, "client.x", mon: "allow r")
-        let gatekeeper = MonitorGatekeeper(monitor: "a") { world.core.records }
-        #expect(gatekeeper.admission(for: Bytes("client.x"))?.peer.entity == "client.x")
-        #expect(gatekeeper.admission(for: Bytes("client.y")) == nil)
-        #expect(gatekeeper.admission(for: Bytes([0xff, 0xfe])) == nil)
-        #expect(gatekeeper.admitsUnauthenticated)
-        #expect(gatekeeper.credential(for: .monitor) == nil)
+        let authenticator = MonitorAuthenticator(monitor: "a") { world.core.records }
+        #expect(authenticator.admission(for: Bytes("client.x"))?.peer.entity == "client.x")
+        #expect(authenticator.admission(for: Bytes("client.y")) == nil)
+        #expect(authenticator.admission(for: Bytes([0xff, 0xfe])) == nil)
+        #expect(authenticator.admitsUnauthenticated)
+        #expect(authenticator.credential(for: .monitor) == nil)
         let client = world.open(.client)
         try world.command(client, 1, "auth prepare")
         try world.command(client, 2, "auth require")
-        #expect(!gatekeeper.admitsUnauthenticated && gatekeeper.credential(for: .monitor) != nil)
+        #expect(!authenticator.admitsUnauthenticated && authenticator.credential(for: .monitor) != nil)
     }
 
     /// A monitor that was rolled back does not know the keys of the others.
@@ -326,7 +326,7 @@ import Wire
         for name in ["mon.a", "mon.b"] {
             _ = try world.command(client, name == "mon.a" ? 2 : 3, "auth get-or-create", ["entity": name])
         }
-        let here = MonitorGatekeeper(monitor: "b", peerMonitor: { $0 == "10.0.0.1:6789" ? .monitor("a") : nil }) {
+        let here = MonitorAuthenticator(monitor: "b", peerMonitor: { $0 == "10.0.0.1:6789" ? .monitor("a") : nil }) {
             world.core.records
         }
         func shown(_ address: String) -> String? {

@@ -74,7 +74,7 @@ import Wire
         guard case .send(let answer, _)? = try peers.handleReply(reply, on: session, leads: true).first else {
             throw WireError("no answer")
         }
-        #expect(answer.kind == CephMessage.Kind.managerCommandAnswer.rawValue && answer.tid == 3)
+        #expect(answer.kind == CephMessage.Kind.managerCommandReply.rawValue && answer.tid == 3)
     }
 
     /// A client whose OSD has died requests the next map once, usually before the monitors have committed it.

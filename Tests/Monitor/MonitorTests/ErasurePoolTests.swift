@@ -189,7 +189,7 @@ import Wire
         report(group, .activeClean)
         #expect(try run("osd safe-to-destroy", [former]).errno == EBUSY)
         _ = try run("osd out", [former])
-        #expect(try run("osd safe-to-destroy", [former]).errno == EAGAIN, "the last report is of other keepers")
+        #expect(try run("osd safe-to-destroy", [former]).errno == EAGAIN, "the last report is of other shard holders")
         report(group, [.active, .recovering])
         #expect(try run("osd ok-to-stop", [former]).errno == EBUSY && run("osd safe-to-destroy", [former]).errno != 0)
         report(group, .activeClean)

@@ -248,7 +248,7 @@ import Wire
         for (name, session) in zip(["opal", "pearl", "agate"], sessions) {
             var report = report(name)
             // agate runs an earlier release, which never asks.
-            report.followsCephClients = name != "agate"
+            report.tracksCephClients = name != "agate"
             #expect(try world.command(session, 1, "gateway report", input: report.encoded).errno == 0)
         }
         #expect(try reportedImages("opal") == ["osd.0", "osd.1"])

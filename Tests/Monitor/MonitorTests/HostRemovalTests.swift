@@ -10,7 +10,7 @@ import Wire
 @Suite struct HostRemovalTests {
     private let world: World
     private var osds: [TestOSD] = []
-    private let gatekeeper: MonitorGatekeeper
+    private let authenticator: MonitorAuthenticator
 
     init() throws {
         let monitors = ["a", "opal", "onyx"].enumerated().map { index, name in
@@ -19,7 +19,7 @@ import Wire
         }
         let world = try World(failureDomain: .osd, endpoint: monitors[0].endpoint) { $0.monitors = monitors }
         self.world = world
-        gatekeeper = MonitorGatekeeper(monitor: "a") { world.core.records }
+        authenticator = MonitorAuthenticator(monitor: "a") { world.core.records }
         world.monitors = monitors.map { QuorumMember($0, decides: true, isHere: true, leads: $0.number == 1) }
         for (host, number) in [("pearl", 1), ("opal", 2), ("onyx", 3), ("ruby", 4)] {
             let osd = try world.newOSD(host: host)
@@ -52,7 +52,7 @@ import Wire
 
     /// The keys that are accepted for an entity in two attempts.
     private func keys(_ entity: String) -> Set<Secret?> {
-        Set([gatekeeper.admission(for: Bytes(entity))?.secret, gatekeeper.admission(for: Bytes(entity))?.secret])
+        Set([authenticator.admission(for: Bytes(entity))?.secret, authenticator.admission(for: Bytes(entity))?.secret])
     }
 
     private func report(_ indices: [Int]) {

@@ -14,7 +14,7 @@ final class CephPeers {
     private(set) var history: History
     let pool = History.pool(1)
     private var requests = CephRequests(classes: .standard)
-    private(set) var answers: [UInt64: [CephReadAnswer]] = [:]
+    private(set) var answers: [UInt64: [CephReadReply]] = [:]
     /// The kinds of the events that were sent to watchers.
     private(set) var events: [UInt8] = []
     private var tid: UInt64 = 0
@@ -72,7 +72,7 @@ final class CephPeers {
             _ = try reader.readU8()
             return events.append(try reader.readU8())
         }
-        answers[message.tid, default: []].append(try CephReadAnswer(message))
+        answers[message.tid, default: []].append(try CephReadReply(message))
     }
 
     /// Builds a request as a client would, with a new transaction id.
@@ -140,7 +140,7 @@ final class CephPeers {
     func limitWaitingRequests(to bytes: Int) { requests.limitWaitingRequests(to: bytes) }
 
     /// Sends a request and returns its reply.
-    func forward(_ name: String, _ operations: [CephOperation], from client: SessionID = first) throws -> CephReadAnswer
+    func forward(_ name: String, _ operations: [CephOperation], from client: SessionID = first) throws -> CephReadReply
     {
         let request = request(name, operations)
         try send(request, from: client)
@@ -151,7 +151,7 @@ final class CephPeers {
     func call(
         _ object: String, _ className: String, _ method: String, from client: SessionID = first,
         _ input: (inout ByteWriter) -> Void = { _ in }
-    ) throws -> CephReadAnswer {
+    ) throws -> CephReadReply {
         try forward(object, [.call(className, method, input)], from: client)
     }
 

@@ -105,9 +105,9 @@ import Wire
     @Test func lockOfDeadWriterMustBeBrokenFirst() throws {
         let peers = try CephPeers()
         try peers.createImage(Self.header)
-        let opener = OpenerRecord(client: 999, mayHaveWritten: true, peers: [])
+        let opener = OpenHandleRecord(client: 999, mayHaveWritten: true, peers: [])
         let entries = Bytes.encoding { w in
-            w.writeArray([KeyValue(ImageNaming.openerKey(5), opener.encoded)]) { w, entry in
+            w.writeArray([KeyValue(ImageNaming.openHandleKey(5), opener.encoded)]) { w, entry in
                 w.writeBytes(entry.key)
                 w.writeBytes(entry.value)
             }

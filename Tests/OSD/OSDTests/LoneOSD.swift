@@ -71,7 +71,7 @@ final class Disk {
 
     init() throws {
         options.journalSize = 1 << 20
-        options.keptSize = 1 << 20
+        options.deferredSize = 1 << 20
         options.capacity = ByteCount(32 << 20)
         options.growth = 1 << 20
         let identity = StoreIdentity(
@@ -371,7 +371,7 @@ final class LoneOSD: OSDEnvironment {
         stops.append(reason)
         if !mayStop { Issue.record("osd.0 stopped: \(reason)") }
     }
-    func note(_ text: String) {}
+    func logNotice(_ text: String) {}
     func warn(_ text: String) {}
     func endPause(_ number: UInt32, for pg: PGSlot, afterMilliseconds milliseconds: UInt64) {
         pauses.append((nowMilliseconds + milliseconds, number, pg))

@@ -62,8 +62,8 @@ import Wire
             return osd.failures.count == refusals
         }
         func opener(_ cookie: UInt64, of client: UInt64) -> ObjectOperation {
-            let record = OpenerRecord(client: client, mayHaveWritten: false, peers: [])
-            return .setOmap(entries: [KeyValue(ImageNaming.openerKey(cookie), record.encoded)])
+            let record = OpenHandleRecord(client: client, mayHaveWritten: false, peers: [])
+            return .setOmap(entries: [KeyValue(ImageNaming.openHandleKey(cookie), record.encoded)])
         }
         for name in ["rbd_header.1", "rbd_data.1.0"] {
             #expect(isAllowed([.create(exclusive: true)], on: name, from: LoneOSD.clients[0]))
@@ -73,14 +73,14 @@ import Wire
         #expect(isAllowed([.assertExists, watch, opener(5, of: 5)]))
         #expect(isAllowed([.assertExists, .setOmap(entries: [KeyValue(ImageNaming.childKey(child), child.encoded)])]))
         #expect(
-            isAllowed([.assertExists, .removeOmap(keys: [ImageNaming.openerKey(5), ImageNaming.childKey(child)])]))
+            isAllowed([.assertExists, .removeOmap(keys: [ImageNaming.openHandleKey(5), ImageNaming.childKey(child)])]))
 
         #expect(!isAllowed([opener(5, of: 5)], on: "rbd_header.2"))
         #expect(!isAllowed([.assertExists, opener(5, of: 5)], on: "rbd_data.1.0"))
         #expect(!isAllowed([.assertExists, opener(6, of: 5)]))
         #expect(!isAllowed([.assertExists, opener(5, of: 6)]))
-        #expect(!isAllowed([.assertExists, .removeOmap(keys: [ImageNaming.openerKey(6)])]))
-        for key in [ImageNaming.openerKey(5), ImageNaming.childKey(child), ImageNaming.size] {
+        #expect(!isAllowed([.assertExists, .removeOmap(keys: [ImageNaming.openHandleKey(6)])]))
+        for key in [ImageNaming.openHandleKey(5), ImageNaming.childKey(child), ImageNaming.size] {
             #expect(!isAllowed([.assertExists, .setOmap(entries: [KeyValue(key, Bytes("x"))])]))
         }
         let context = try #require(SnapContext(sequence: SnapID(9), snaps: [SnapID(9)]))

@@ -95,7 +95,7 @@ import Wire
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: path) }
         var options = options
-        options.keptSize = 0
+        options.deferredSize = 0
         let object = ObjectID(pool: PoolID(1), hash: 7, name: ObjectName("o"), snap: .head)
         try StoreDirectory(path).format(identity, options: options)
         for round in 0..<3 {

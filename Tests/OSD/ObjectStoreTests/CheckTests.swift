@@ -34,7 +34,7 @@ import Wire
         defer { try? FileManager.default.removeItem(atPath: path) }
         var model = Model()
         var options = options
-        options.keptSize = deferred
+        options.deferredSize = deferred
         try StoreDirectory(path).format(identity, options: options)
         do {
             let directory = try StoreDirectory(path)

@@ -159,7 +159,7 @@ import Wire
         // The largest transaction of this journal is 256 KiB.
         for part in 0..<16 {
             let entries = (0..<400).map { KeyValue(Bytes("key \(part) \($0)"), value) }
-            try harness.submit(Transaction([.setOmap(id, entries: entries), .setGroupKeys(group, entries: entries)]))
+            try harness.submit(Transaction([.setOmap(id, entries: entries), .setPGKeys(group, entries: entries)]))
             try harness.settle()
         }
         if n & 1 != 0 { try run(&harness, [.setOmap(other, entries: [KeyValue(Bytes("key 3 3"), value)])]) }
@@ -168,7 +168,7 @@ import Wire
             try harness.submit(
                 Transaction([
                     .setOmap(id, entries: [KeyValue(Bytes("key 3 3"), value)]),
-                    .setGroupKeys(group, entries: [KeyValue(Bytes("key 3 3"), value)]),
+                    .setPGKeys(group, entries: [KeyValue(Bytes("key 3 3"), value)]),
                 ]))
         } else {
             try harness.submit(

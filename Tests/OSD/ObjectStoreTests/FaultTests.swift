@@ -543,10 +543,10 @@ import Wire
         }
         for range in 0..<100 {
             let entries = (0...60).map { KeyValue(key(range, $0), .empty) }
-            try harness.submit(Transaction([.setGroupKeys(group, entries: entries)]))
+            try harness.submit(Transaction([.setPGKeys(group, entries: entries)]))
             try harness.settle()
         }
-        try harness.submit(Transaction((0..<100).map { .removeGroupKeys(group, from: key($0, 0), to: key($0, 60)) }))
+        try harness.submit(Transaction((0..<100).map { .removePGKeys(group, from: key($0, 0), to: key($0, 60)) }))
         try harness.settle()
         try harness.compareRunning()
         try harness.crash()

@@ -69,7 +69,7 @@ struct Harness {
         options.blocksInMemory = [0, 8, 64, 1000].randomElement(using: &chooser) ?? 8
         options.batchesInFlight = Int.random(in: 1...3, using: &chooser)
         options.preparedJournalLengths = 1
-        options.keptSize = deferred ?? [0, 0, 256 << 10, 1 << 20].randomElement(using: &chooser) ?? 0
+        options.deferredSize = deferred ?? [0, 0, 256 << 10, 1 << 20].randomElement(using: &chooser) ?? 0
         // Tests that damage the disk must not read from the cache.
         options.dataCacheBytes = 0
         options.cachedObjects = [2, 100].randomElement(using: &chooser) ?? 2
@@ -346,7 +346,7 @@ struct Harness {
         }
         for group in try store.groups() {
             var values: [Bytes: Bytes] = [:]
-            for entry in try store.groupKeys(group, limit: 10_000) { values[entry.key] = entry.value }
+            for entry in try store.pgKeys(group, limit: 10_000) { values[entry.key] = entry.value }
             model.groups[group] = values
         }
         return model

@@ -77,7 +77,7 @@ import Wire
         let ids = (0..<40).map { object("object\($0)", UInt32($0) &* 0x9e37_79b9) }
         let log = (0..<20).map { KeyValue(Bytes("log.\(100 + $0)"), Bytes("\($0)")) }
         try harness.submit(Transaction(ids.map { .write($0, offset: 0, data: Bytes("\($0)")) }))
-        try harness.submit(Transaction([.setGroupKeys(parent, entries: log)]))
+        try harness.submit(Transaction([.setPGKeys(parent, entries: log)]))
         try harness.settle()
         func objects(_ group: PGID, _ bits: Int) throws -> [ObjectID] {
             try harness.store.list(ObjectRange(pool: group.pool, seed: group.seed, bits: bits), limit: 100)
@@ -88,20 +88,20 @@ import Wire
         let (retained, moved) = (log[..<10], log[10...])
         try harness.submit(
             Transaction([
-                .setGroupKeys(child, entries: Array(moved)),
-                .removeGroupKeys(parent, from: moved[10].key, to: Bytes("log.999")),
+                .setPGKeys(child, entries: Array(moved)),
+                .removePGKeys(parent, from: moved[10].key, to: Bytes("log.999")),
             ]))
         try harness.settle()
         #expect(harness.store.counters.journalBytes - written <= 8192)
         try harness.crash()
         #expect(try objects(parent, 2) + objects(child, 2) == before)
-        #expect(try harness.store.groupKeys(parent, limit: 100) == Array(retained))
-        #expect(try harness.store.groupKeys(child, limit: 100) == Array(moved))
-        try harness.submit(Transaction([.setGroupKeys(parent, entries: Array(moved)), .removeGroup(child)]))
+        #expect(try harness.store.pgKeys(parent, limit: 100) == Array(retained))
+        #expect(try harness.store.pgKeys(child, limit: 100) == Array(moved))
+        try harness.submit(Transaction([.setPGKeys(parent, entries: Array(moved)), .removeGroup(child)]))
         try harness.settle()
         try harness.crash()
         #expect(try harness.store.groups() == [parent])
-        #expect(try harness.store.groupKeys(parent, limit: 100) == log)
+        #expect(try harness.store.pgKeys(parent, limit: 100) == log)
         #expect(try objects(parent, 1) == before)
     }
 }

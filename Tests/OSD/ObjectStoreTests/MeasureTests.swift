@@ -131,7 +131,7 @@ struct MeasureTests {
             store.submit(
                 Transaction([
                     .write(object, offset: offset, data: block), .setAttribute(object, name: "_", value: info),
-                    .setGroupKeys(
+                    .setPGKeys(
                         group,
                         entries: [KeyValue(Bytes("log.\(100_000_000 + token)"), entry), KeyValue(Bytes("info"), info)]),
                 ]), token: token)

@@ -23,7 +23,7 @@ struct Model: Equatable {
 
     mutating func apply(_ transaction: Transaction) {
         for operation in transaction.operations { apply(operation) }
-        if let (group, entry) = transaction.logEntry { apply(.setGroupKeys(group, entries: [entry])) }
+        if let (group, entry) = transaction.logEntry { apply(.setPGKeys(group, entries: [entry])) }
     }
 
     private mutating func apply(_ operation: Transaction.Operation) {
@@ -65,9 +65,9 @@ struct Model: Equatable {
             apply(.touch(target))
             let piece = Array(source.data.dropFirst(Int(offset)).prefix(Int(length)))
             if !piece.isEmpty { apply(.write(target, offset: at, data: Bytes(piece))) }
-        case .setGroupKeys(let group, let entries):
+        case .setPGKeys(let group, let entries):
             for entry in entries { groups[group, default: [:]][entry.key] = entry.value }
-        case .removeGroupKeys(let group, let from, let to):
+        case .removePGKeys(let group, let from, let to):
             groups[group] = groups[group]?.filter { $0.key < from || $0.key >= to }
             if groups[group]?.isEmpty == true { groups[group] = nil }
         case .removeGroup(let group):
@@ -222,7 +222,7 @@ struct Workload {
         case 30:
             // More keys than the store removes one by one.
             return .setOmap(object, entries: manyKeys())
-        case 31: return .setGroupKeys(group, entries: manyKeys())
+        case 31: return .setPGKeys(group, entries: manyKeys())
         case 0: return .touch(object)
         case 1...9:
             let (offset, length) = range()
@@ -237,12 +237,12 @@ struct Workload {
         case 17: return .setOmap(object, entries: [KeyValue(key(), bytes(20)), KeyValue(key(), bytes(200))])
         case 18: return .removeOmap(object, keys: [key(), key()])
         case 19: return .clearOmap(object)
-        case 20, 21: return .setGroupKeys(group, entries: [KeyValue(key(), bytes(150)), KeyValue(key(), bytes(9))])
+        case 20, 21: return .setPGKeys(group, entries: [KeyValue(key(), bytes(150)), KeyValue(key(), bytes(9))])
         case 22:
             let (a, b) = (key(), key())
-            return .removeGroupKeys(group, from: min(a, b), to: max(a, b))
+            return .removePGKeys(group, from: min(a, b), to: max(a, b))
         default:
-            return number(0..<4) == 0 ? .removeGroup(group) : .setGroupKeys(group, entries: [KeyValue(key(), bytes(5))])
+            return number(0..<4) == 0 ? .removeGroup(group) : .setPGKeys(group, entries: [KeyValue(key(), bytes(5))])
         }
     }
 

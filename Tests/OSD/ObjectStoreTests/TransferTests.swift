@@ -89,7 +89,7 @@ import Wire
         for (n, group) in groups.enumerated() {
             transactions.append(
                 Transaction([
-                    .setGroupKeys(
+                    .setPGKeys(
                         group,
                         entries: (0..<40).map { KeyValue(Bytes("l\($0)"), Bytes(repeating: UInt8(n), count: 300)) })
                 ]))
@@ -104,7 +104,7 @@ import Wire
     }
 
     private func importing(_ stream: [UInt8], into path: String) throws -> TransferSummary {
-        try StoreDirectory(path).importGroups { () throws(StoreError) in
+        try StoreDirectory(path).importPGs { () throws(StoreError) in
             var at = 0
             return { count throws(StoreError) in
                 let end = min(stream.count, at + count)
@@ -130,7 +130,7 @@ import Wire
                     .write(shard(6, position: 2), offset: 0, data: data),
                     .setAttribute(shard(6, position: 2), name: "sums", value: Bytes([1])),
                     .write(shard(6, position: 3, isPartial: true), offset: 0, data: data),
-                    .touch(object(3, 4, "coded")), .setGroupKeys(PGID(pool: PoolID(3), seed: 0), entries: keys),
+                    .touch(object(3, 4, "coded")), .setPGKeys(PGID(pool: PoolID(3), seed: 0), entries: keys),
                 ])
             ])
     }
@@ -179,7 +179,7 @@ import Wire
                 .clone(head, to: clone), .removeAttribute(head, name: "old"), .clearOmap(head),
                 .write(head, offset: 4096, data: Bytes("new")), .zero(head, offset: unit, length: unit),
                 .write(old, offset: 0, data: data), .clone(old, to: new), .write(new, offset: 0, data: Bytes("new")),
-                .setGroupKeys(groups[1], entries: [KeyValue(Bytes("i"), Bytes("info"))]),
+                .setPGKeys(groups[1], entries: [KeyValue(Bytes("i"), Bytes("info"))]),
             ]
             try submit(paths[0], history.map { Transaction([$0]) }, level: level)
             let (stream, summary) = try export(paths[0])
@@ -222,7 +222,7 @@ import Wire
         }
         for group in try store.groups() where wanted(group) {
             lines.append(
-                "\(group) \(try store.groupKeys(group, limit: 1000).map { "\($0.key.array)\($0.value.array)" })")
+                "\(group) \(try store.pgKeys(group, limit: 1000).map { "\($0.key.array)\($0.value.array)" })")
         }
         withExtendedLifetime(directory) {}
         return lines
@@ -246,7 +246,7 @@ import Wire
             try fill(paths[0])
             let range = ObjectRange(pool: groups[0].pool, seed: 0, bits: 2)
             let keys = [KeyValue(ObjectRange.groupKey, range.encoded), KeyValue(Bytes("l"), Bytes("x"))]
-            try submit(paths[1], [Transaction([.setGroupKeys(groups[0], entries: keys)])])
+            try submit(paths[1], [Transaction([.setPGKeys(groups[0], entries: keys)])])
             let (stream, summary) = try export(paths[0], only: groups[1])
             #expect(summary.groups == 1 && summary.objects == 3)
             _ = try importing(stream, into: paths[1])
@@ -264,7 +264,7 @@ import Wire
             if storesRange { keys.append(KeyValue(ObjectRange.groupKey, range.encoded)) }
             return [
                 Transaction(hashes.map { .write(object(1, $0, "o"), offset: 0, data: Bytes("\(range.seed)")) }),
-                Transaction([.setGroupKeys(PGID(pool: range.pool, seed: range.seed), entries: keys)]),
+                Transaction([.setPGKeys(PGID(pool: range.pool, seed: range.seed), entries: keys)]),
             ]
         }
         let cases = [
@@ -295,7 +295,7 @@ import Wire
     @Test(.whenOptimised) func importAsksToStartOSDIfPGRangeIsUnknown() throws {
         try withStores(2) { paths in
             try fill(paths[0])
-            try submit(paths[1], [Transaction([.setGroupKeys(groups[0], entries: [KeyValue(Bytes("l"), Bytes("x"))])])])
+            try submit(paths[1], [Transaction([.setPGKeys(groups[0], entries: [KeyValue(Bytes("l"), Bytes("x"))])])])
             let related = try export(paths[0], only: groups[1]).bytes
             let other = try export(paths[0], only: groups[2]).bytes
             #expect { try importing(related, into: paths[1]) } throws: {
@@ -386,7 +386,7 @@ import Wire
                 Transaction([.write(object(1, 4, "o\(n)"), offset: 0, data: Bytes(repeating: 1, count: 4 << 20))])
             }
             for n in 0..<7 { try submit(paths[0], [large[n]]) }
-            try submit(paths[0], [Transaction([.setGroupKeys(groups[0], entries: [KeyValue(Bytes("l"), Bytes("x"))])])])
+            try submit(paths[0], [Transaction([.setPGKeys(groups[0], entries: [KeyValue(Bytes("l"), Bytes("x"))])])])
             try submit(
                 paths[1],
                 [Transaction([.write(object(3, 4, "mine"), offset: 0, data: Bytes(repeating: 1, count: 4 << 20))])])

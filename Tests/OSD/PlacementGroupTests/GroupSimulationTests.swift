@@ -6,7 +6,7 @@ import Storage
 import Testing
 import Wire
 
-@Suite(.whenOptimised) struct GroupSimulationTests {
+@Suite(.whenOptimised) struct PGSimulationTests {
     /// Seeds from the environment (`NACRE_SEED=n`, one run, or `NACRE_SEED=a..b`), or the suite's own range.
     static var seeds: [UInt64] {
         let ends = (ProcessInfo.processInfo.environment["NACRE_SEED"] ?? "1..200").split(separator: ".").compactMap {

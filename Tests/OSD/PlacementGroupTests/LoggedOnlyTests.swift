@@ -403,7 +403,7 @@ import Wire
 
     // MARK: Objects being pushed
 
-    /// Like `lacking`, with an object of several parts that is being pushed to osd.3. Its first part is being read.
+    /// Like `missing`, with an object of several parts that is being pushed to osd.3. Its first part is being read.
     private static func sending() -> (script: Script, big: ObjectID) {
         let script = Script(osds: 5)
         let big = script.objects.sorted()[0]

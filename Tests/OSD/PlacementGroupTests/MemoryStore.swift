@@ -22,7 +22,7 @@ struct MemoryStore {
                 blocks.apply(operation, size: operation.object.flatMap { objects[$0]?.data.count } ?? 0)
                 apply(operation)
             }
-            if let (pg, entry) = transaction.logEntry { apply(.setGroupKeys(pg, entries: [entry])) }
+            if let (pg, entry) = transaction.logEntry { apply(.setPGKeys(pg, entries: [entry])) }
         }
 
         private mutating func apply(_ operation: Transaction.Operation) {
@@ -65,9 +65,9 @@ struct MemoryStore {
                 let piece = source.data.dropFirst(Int(offset)).prefix(Int(length))
                 objects[target, default: Object()].data += []
                 if !piece.isEmpty { apply(.write(target, offset: at, data: Bytes(Array(piece)))) }
-            case .setGroupKeys(let pg, let entries):
+            case .setPGKeys(let pg, let entries):
                 for entry in entries { pgs[pg, default: [:]][entry.key] = entry.value }
-            case .removeGroupKeys(let pg, let from, let to):
+            case .removePGKeys(let pg, let from, let to):
                 pgs[pg] = pgs[pg]?.filter { $0.key < from || $0.key >= to }
             case .removeGroup(let pg): pgs[pg] = nil
             }

@@ -97,7 +97,7 @@ import Wire
         setup.script.drain()
         setup.merge(try #require(setup.versions))
         setup.script.drain()
-        let newer = Transaction([.setGroupKeys(source.id, entries: keys.map { KeyValue($0.key, $0.value) })])
+        let newer = Transaction([.setPGKeys(source.id, entries: keys.map { KeyValue($0.key, $0.value) })])
         host.store.submit(newer, for: source.slot)
         host.store.crash(keeping: host.store.pending.count)
         source.tick()

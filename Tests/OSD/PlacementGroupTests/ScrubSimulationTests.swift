@@ -83,7 +83,7 @@ extension PGCluster {
     /// Copies are damaged during writes and scrubs. Repair finds them all.
     @Test(.whenOptimised) func repairHealsDamageDuringWrites() {
         var branches: [RareBranch: Int] = [:]
-        for seed in GroupSimulationTests.seeds.prefix(60) {
+        for seed in PGSimulationTests.seeds.prefix(60) {
             let cluster = PGCluster(seed: seed &+ 9000, osds: 3)
             cluster.writesMetadata = true
             for step in 0..<6000 {
@@ -100,7 +100,7 @@ extension PGCluster {
             #expect(cluster.damaged.count > 0)
             branches.merge(cluster.branches) { $0 + $1 }
         }
-        guard GroupSimulationTests.seeds.count > 1 else { return }
+        guard PGSimulationTests.seeds.count > 1 else { return }
         for branch in [RareBranch.scrubFoundDamage, .scrubbedClean, .copyReplaced, .readRepaired, .waitedForScrub] {
             #expect(branches[branch, default: 0] > 0, "\(branch) never happened")
         }
@@ -109,7 +109,7 @@ extension PGCluster {
     /// The same with crashes, session resets and placement changes.
     @Test(.whenOptimised) func repairHealsDamageDuringFaults() {
         var branches: [RareBranch: Int] = [:]
-        for seed in GroupSimulationTests.seeds.prefix(60) {
+        for seed in PGSimulationTests.seeds.prefix(60) {
             let cluster = PGCluster(seed: seed &+ 7000, osds: seed % 2 == 0 ? 3 : 5)
             cluster.writesMetadata = true
             cluster.hasMultipleCrashes = false
@@ -126,7 +126,7 @@ extension PGCluster {
             cluster.checkEnd(seed: seed)
             branches.merge(cluster.branches) { $0 + $1 }
         }
-        guard GroupSimulationTests.seeds.count > 1 else { return }
+        guard PGSimulationTests.seeds.count > 1 else { return }
         for branch in [RareBranch.scrubFoundDamage, .copyReplaced, .readRepaired, .scrubPreempted, .scrubResumed] {
             #expect(branches[branch, default: 0] > 0, "\(branch) never happened")
         }

@@ -78,7 +78,7 @@ import Wire
         whole.split(into: [load(other, pool)], pool, at: epoch)
         host.store.submit(
             Transaction([
-                .removeGroup(whole.id), .setGroupKeys(whole.id, entries: old.map { KeyValue($0.key, $0.value) }),
+                .removeGroup(whole.id), .setPGKeys(whole.id, entries: old.map { KeyValue($0.key, $0.value) }),
             ]), for: PGSlot(index: 0))
         host.store.crash(keeping: host.store.pending.count)
         load(whole.id, script.cluster.pool).split(into: [load(other, pool)], pool, at: epoch)
@@ -93,7 +93,7 @@ import Wire
         script.write("x")
         script.drain()
         host.store.submit(
-            Transaction([.removeGroupKeys(script.pg, from: ObjectRange.groupKey, to: Bytes("f"))]),
+            Transaction([.removePGKeys(script.pg, from: ObjectRange.groupKey, to: Bytes("f"))]),
             for: PGSlot(index: 0))
         // The primary cannot reach it, so it is not activated.
         script.held = [[0, 2]]
@@ -124,14 +124,14 @@ import Wire
             }
         }
         host.store.submit(
-            Transaction([.setGroupKeys(whole.id, entries: keys.map { KeyValue($0, .empty) })]), for: PGSlot(index: 0)
+            Transaction([.setPGKeys(whole.id, entries: keys.map { KeyValue($0, .empty) })]), for: PGSlot(index: 0)
         )
         host.store.crash(keeping: 1)
         let (pool, other, epoch, load) = splitting(script)
         load(whole.id, script.cluster.pool).split(into: [load(other, pool)], pool, at: epoch)
         for (transaction, _) in host.store.pending {
             let keys = transaction.operations.reduce(0) { count, operation in
-                if case .setGroupKeys(_, let entries) = operation { count + entries.count } else { count + 1 }
+                if case .setPGKeys(_, let entries) = operation { count + entries.count } else { count + 1 }
             }
             #expect(keys <= PGLimits.keysPerTransaction + 100)
         }

@@ -227,7 +227,7 @@ final class TestHost: PGHost, ShardHolderHost {
         count.last = found.count == limit ? found.last : nil
         return count
     }
-    func groupKeys(_ pg: PGID, from: Bytes, to: Bytes, limit: Int) -> [KeyValue] {
+    func pgKeys(_ pg: PGID, from: Bytes, to: Bytes, limit: Int) -> [KeyValue] {
         let keys = (store.current.pgs[pg] ?? [:]).filter { $0.key >= from && $0.key < to }
         return keys.sorted { $0.key < $1.key }.prefix(limit).map { KeyValue($0.key, $0.value) }
     }

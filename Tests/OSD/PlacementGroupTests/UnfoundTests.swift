@@ -23,8 +23,8 @@ extension Script {
         (try? UnfoundListing(decoding: administer(.listUnfound(after: nil))))?.objects ?? []
     }
 
-    func giveUp(_ decision: UnfoundDecision) -> UnfoundAnswer? {
-        try? UnfoundAnswer(decoding: administer(.giveUpUnfound(decision)))
+    func giveUp(_ decision: UnfoundDecision) -> UnfoundReply? {
+        try? UnfoundReply(decoding: administer(.giveUpUnfound(decision)))
     }
 }
 
@@ -321,8 +321,8 @@ extension Script {
         #expect(script.replies[first] == nil, "a member has not stored it")
         let second = script.send(script.request([.administer(.giveUpUnfound(.delete))], client: 2))
         script.drain()
-        func answer(_ number: UInt64) -> UnfoundAnswer? {
-            script.replies[number]?.outputs.first.flatMap { try? UnfoundAnswer(decoding: $0) }
+        func answer(_ number: UInt64) -> UnfoundReply? {
+            script.replies[number]?.outputs.first.flatMap { try? UnfoundReply(decoding: $0) }
         }
         #expect(answer(second) == .done(.init(left: 5)))
         script.slowDisks = []

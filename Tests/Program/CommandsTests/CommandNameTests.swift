@@ -41,7 +41,7 @@ import Testing
 
     private static var log: CommandName {
         var log = CommandName(["log"]) { [CommandName(["last"])] }
-        log.takesWords = true
+        log.takesPositionals = true
         return log
     }
 

@@ -8,7 +8,7 @@ import Testing
 import Wire
 
 /// A fake monitor that returns a fixed reply and records the commands that it receives.
-private final class FakeMon: CommandAnswering {
+private final class FakeMon: CommandTransport {
     let reply: CommandReply
     let asked = Mutex<[String]>([])
 

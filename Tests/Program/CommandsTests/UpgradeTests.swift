@@ -9,7 +9,7 @@ import Testing
 import Wire
 
 /// A fake host with one service per daemon, in a cluster of three hosts. It runs no process and no monitor.
-private final class FakeHost: HostServices, CommandAnswering {
+private final class FakeHost: HostServices, CommandTransport {
     struct State {
         var services: [HostService]
         /// The actions so far: one entry for each restart and each release of the maintenance lock.

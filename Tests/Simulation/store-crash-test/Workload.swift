@@ -72,7 +72,7 @@ struct Workload {
             return .setAttribute(object, name: "a\(random.number(below: 4))", value: bytes(random.number(below: 200)))
         case 15, 16: return .setOmap(object, entries: [KeyValue(key, bytes(random.number(below: 100)))])
         case 17: return .removeOmap(object, keys: [key])
-        case 18: return .setGroupKeys(Self.pg, entries: [KeyValue(key, bytes(150))])
+        case 18: return .setPGKeys(Self.pg, entries: [KeyValue(key, bytes(150))])
         case 19: return .clone(clone.head, to: clone)
         case 20: return .remove(clone)
         default:
@@ -93,7 +93,7 @@ struct Model {
     private(set) var applied: UInt64 = 0
     /// By their index in `Workload.objects`.
     private(set) var objects: [Int: Object] = [:]
-    private(set) var groupKeys: [Bytes: Bytes] = [:]
+    private(set) var pgKeys: [Bytes: Bytes] = [:]
 
     mutating func apply(_ transaction: Transaction) {
         for operation in transaction.operations { apply(operation) }
@@ -136,8 +136,8 @@ struct Model {
             for entry in entries { objects[index(id), default: Object()].omap[entry.key] = entry.value }
         case .removeOmap(let id, let keys): for key in keys { objects[index(id)]?.omap[key] = nil }
         case .clearOmap(let id): objects[index(id)]?.omap = [:]
-        case .setGroupKeys(_, let entries):
-            for entry in entries where entry.key != Workload.numberKey { groupKeys[entry.key] = entry.value }
+        case .setPGKeys(_, let entries):
+            for entry in entries where entry.key != Workload.numberKey { pgKeys[entry.key] = entry.value }
         default: preconditionFailure("an operation that the workload does not make: \(operation)")
         }
     }

@@ -161,7 +161,7 @@ struct MapCommand: AsyncParsableCommand {
     }
 }
 
-struct UnmapCommand: AsyncParsableCommand, NamesTargets {
+struct UnmapCommand: AsyncParsableCommand, TargetArguments {
     static let configuration = CommandConfiguration(
         commandName: "unmap", abstract: "Unmap an image from its block device.",
         discussion: """
@@ -210,7 +210,7 @@ struct DeviceListOptions: ParsableArguments {
 
     func show() {
         clientOptions.output.show(DeviceTable().devices().map { DeviceRow($0) }) { rows in
-            Layout.table(
+            TextFormat.table(
                 ["id", "pool", "namespace", "image", "snap", "device", "cookie"].map { ($0, .left) },
                 rows.map {
                     [String($0.id), $0.pool.text, $0.namespace, $0.image.text, $0.snap.text, $0.device, $0.cookie]

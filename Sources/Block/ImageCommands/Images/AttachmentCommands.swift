@@ -25,7 +25,7 @@ struct AttachmentCommand: AsyncParsableCommand {
             try await clientOptions.images(in: spec.place) { images in
                 let rows = try await images.attachments(of: spec.image).all.map(AttachmentRow.init)
                 clientOptions.output.show(rows, as: XMLNames("attachments", "attachment")) { rows in
-                    Layout.table(
+                    TextFormat.table(
                         [("NUMBER", .right), ("HOLDER", .left), ("ACCESS", .left)],
                         rows.map { ["\($0.number)", Text.clean($0.holder.text), $0.access] })
                 }

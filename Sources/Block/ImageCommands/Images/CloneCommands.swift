@@ -8,7 +8,7 @@ import Reports
 import Wire
 
 extension RBDCommand {
-    struct Clone: AsyncParsableCommand, NamesTargets {
+    struct Clone: AsyncParsableCommand, TargetArguments {
         static let configuration = CommandConfiguration(
             commandName: "clone",
             abstract: "Create an image with the content of a snapshot. It takes no space until it is written.")

@@ -76,7 +76,7 @@ extension UnsupportedCommandGroup {
 
     func run() async throws {
         throw CommandError(
-            errno: Calling.current.program.isOfCeph ? Self.exitStatusIfUnused : EOPNOTSUPP,
+            errno: Invocation.current.program.isOfCeph ? Self.exitStatusIfUnused : EOPNOTSUPP,
             "there is no '\(Self.name)': \(Self.advice)")
     }
 }

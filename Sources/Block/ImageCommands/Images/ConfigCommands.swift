@@ -40,7 +40,7 @@ struct ConfigCommand: AsyncParsableCommand {
                         Row(name: $0.name, value: $0.value, section: $0.section)
                     }
                     clientOptions.output.show(rows, as: XMLNames("config", "option")) { rows in
-                        Layout.table(
+                        TextFormat.table(
                             [("Name", .left), ("Value", .left), ("Section", .left)],
                             rows.map { [$0.name, $0.value, $0.section] })
                     }
@@ -93,7 +93,7 @@ struct ConfigCommand: AsyncParsableCommand {
             commandName: "pool", abstract: "Settings of all images of a pool.",
             subcommands: [List.self, Get.self, Set.self, Remove.self])
 
-        struct List: AsyncParsableCommand, NamesPool {
+        struct List: AsyncParsableCommand, PoolTargetArguments {
             static let configuration = CommandConfiguration(
                 commandName: "list", abstract: "Show the settings of a pool.", aliases: ["ls"])
             @Argument(help: "The pool's name.") var pool: Name
@@ -101,7 +101,7 @@ struct ConfigCommand: AsyncParsableCommand {
             func run() async throws { try await SettingsOwner.pool(pool).list(clientOptions) }
         }
 
-        struct Get: AsyncParsableCommand, NamesPool {
+        struct Get: AsyncParsableCommand, PoolTargetArguments {
             static let configuration = CommandConfiguration(
                 commandName: "get", abstract: "Show a value that is set for a pool.")
             @Argument(help: "The pool's name.") var pool: Name
@@ -110,7 +110,7 @@ struct ConfigCommand: AsyncParsableCommand {
             func run() async throws { try await SettingsOwner.pool(pool).show(key, clientOptions) }
         }
 
-        struct Set: AsyncParsableCommand, NamesPool {
+        struct Set: AsyncParsableCommand, PoolTargetArguments {
             static let configuration = CommandConfiguration(
                 commandName: "set", abstract: "Set a value for a pool.")
             @Argument(help: "The pool's name.") var pool: Name
@@ -120,7 +120,7 @@ struct ConfigCommand: AsyncParsableCommand {
             func run() async throws { try await SettingsOwner.pool(pool).set(key, to: value, clientOptions) }
         }
 
-        struct Remove: AsyncParsableCommand, NamesPool {
+        struct Remove: AsyncParsableCommand, PoolTargetArguments {
             static let configuration = CommandConfiguration(
                 commandName: "remove", abstract: "Remove a value of a pool.", aliases: ["rm"])
             @Argument(help: "The pool's name.") var pool: Name
@@ -212,7 +212,7 @@ private enum SettingsOwner {
                     return Row(name: name, value: known[name] ?? "", source: "config")
                 }, as: XMLNames("config", "option")
             ) { rows in
-                Layout.table(
+                TextFormat.table(
                     [("Name", .left), ("Value", .left), ("Source", .left)], rows.map { [$0.name, $0.value, $0.source] })
             }
         }

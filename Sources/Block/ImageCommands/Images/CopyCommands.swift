@@ -5,7 +5,7 @@ import RBD
 import Wire
 
 /// The source and the destination of a copy.
-struct CopyOptions: ParsableArguments, NamesTargets {
+struct CopyOptions: ParsableArguments, TargetArguments {
     @OptionGroup var source: SnapshotOptionsGroup
     @Argument(help: ArgumentHelp("The new image, as [pool/]image.", valueName: "dest-image-spec")) var target: String?
     @OptionGroup var destination: DestinationOptions

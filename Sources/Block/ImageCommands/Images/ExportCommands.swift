@@ -6,7 +6,7 @@ import RBD
 import Wire
 
 extension RBDCommand {
-    struct Export: AsyncParsableCommand, NamesTargets {
+    struct Export: AsyncParsableCommand, TargetArguments {
         static let configuration = CommandConfiguration(
             commandName: "export", abstract: "Write an image, or a snapshot of it, to a file.",
             discussion: "The file gets its name when it is complete. Holes of the image become holes of the file.")
@@ -16,7 +16,7 @@ extension RBDCommand {
                 "A new file, or - for standard output. Default: the image's name.", valueName: "path-name"))
         var file: String?
         @Option(help: "The same.") var path: String?
-        @Option(help: "1: the bytes of the image. 2: the image with its snapshots.") var exportFormat = ExportForm.raw
+        @Option(help: "1: the bytes of the image. 2: the image with its snapshots.") var exportFormat = ExportVersion.raw
         @OptionGroup var progress: ProgressOptions
         @OptionGroup var clientOptions: ClientOptions
         var targets: [String] { get throws { [try target.specAndArgument(file).0.description] } }
@@ -88,7 +88,7 @@ extension RBDCommand {
         }
     }
 
-    struct ExportDiff: AsyncParsableCommand, NamesTargets {
+    struct ExportDiff: AsyncParsableCommand, TargetArguments {
         static let configuration = CommandConfiguration(
             commandName: "export-diff", abstract: "Write the changes since a snapshot to a file.")
         @OptionGroup var target: SnapshotOptionsGroup

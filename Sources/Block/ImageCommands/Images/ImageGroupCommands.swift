@@ -52,7 +52,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
         }
     }
 
-    struct Rename: AsyncParsableCommand, NamesTargets {
+    struct Rename: AsyncParsableCommand, TargetArguments {
         static let configuration = CommandConfiguration(commandName: "rename", abstract: "Give a group another name.")
         @OptionGroup var target: GroupOptions
         @Option(help: "The pool of the new name: that of the old one.") var destPool: Name?
@@ -79,7 +79,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
 }
 
 /// The group that a command operates on, as a spec or as options, and the command's other positional arguments.
-struct GroupOptions: ParsableArguments, NamesTargets {
+struct GroupOptions: ParsableArguments, TargetArguments {
     @Argument(
         help: ArgumentHelp("The group, as [pool/]group; then the other arguments.", valueName: "group-spec"))
     var words: [String] = []
@@ -156,7 +156,7 @@ struct ImageGroupMembers: AsyncParsableCommand {
 }
 
 /// A group and an image, as specs or as options.
-struct MemberOptions: ParsableArguments, NamesTargets {
+struct MemberOptions: ParsableArguments, TargetArguments {
     @Argument(help: ArgumentHelp("The group and the image, as [pool/]group and [pool/]image.", valueName: "spec"))
     var words: [String] = []
     @Option(name: .shortAndLong, help: "The pool of both.") var pool: Name?
@@ -194,7 +194,7 @@ struct MemberOptions: ParsableArguments, NamesTargets {
 }
 
 /// The snapshot of a group that a command operates on.
-struct GroupSnapshotOptions: ParsableArguments, NamesTargets {
+struct GroupSnapshotOptions: ParsableArguments, TargetArguments {
     @OptionGroup var target: GroupOptions
     @Option(help: "The snapshot's name.") var snap: Name?
 
@@ -255,7 +255,7 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
                     Row(snapshot: $0.name, state: $0.isComplete ? "complete" : "incomplete")
                 }
                 clientOptions.output.show(rows, as: XMLNames("group_snaps", "group_snap")) { rows in
-                    Layout.table([("NAME", .left), ("STATUS", .left)], rows.map { [$0.snapshot.text, $0.state] })
+                    TextFormat.table([("NAME", .left), ("STATUS", .left)], rows.map { [$0.snapshot.text, $0.state] })
                 }
             }
         }

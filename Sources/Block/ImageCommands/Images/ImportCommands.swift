@@ -6,7 +6,7 @@ import RBD
 import Wire
 
 extension RBDCommand {
-    struct Import: AsyncParsableCommand, NamesTargets {
+    struct Import: AsyncParsableCommand, TargetArguments {
         static let configuration = CommandConfiguration(
             commandName: "import", abstract: "Create an image from a file.",
             discussion: "The image appears when it is complete. An export of format 2 is recognised by its beginning.")
@@ -21,7 +21,7 @@ extension RBDCommand {
         @OptionGroup var destination: DestinationOptions
         @OptionGroup var layout: LayoutOptions
         @OptionGroup var sparse: SparseOptions
-        @Option(help: "1: the bytes of an image. 2: an image with its snapshots.") var exportFormat: ExportForm?
+        @Option(help: "1: the bytes of an image. 2: an image with its snapshots.") var exportFormat: ExportVersion?
         @OptionGroup var progress: ProgressOptions
         @OptionGroup var clientOptions: ClientOptions
         private var names: (path: String, image: ImageSpec) {
@@ -64,7 +64,7 @@ extension RBDCommand {
                     switch format ?? ImageImport.format(beginning) {
                     case .raw:
                         try await RawImport.run(file, to: spec.image, pool, options, grain, report)
-                        guard let format = DiskFileForm(beginning: beginning) else { return }
+                        guard let format = DiskFileFormat(beginning: beginning) else { return }
                         output.printMessage(
                             "\(path) is in \(format) format, and was imported into '\(spec)' unconverted: a "
                                 + "virtual machine needs raw data, from `qemu-img convert -f \(format) -O raw \(path) "
@@ -77,7 +77,7 @@ extension RBDCommand {
         }
     }
 
-    struct ImportDiff: AsyncParsableCommand, NamesTargets {
+    struct ImportDiff: AsyncParsableCommand, TargetArguments {
         static let configuration = CommandConfiguration(
             commandName: "import-diff", abstract: "Apply the changes in a file of `export-diff` to an image.",
             discussion: "If the command is interrupted, repeat it: the snapshot is taken at the end.")

@@ -62,7 +62,7 @@ extension RBDCommand {
         }
 
         private static func table(_ rows: [ImageRow]) -> String {
-            Layout.table(
+            TextFormat.table(
                 [
                     ("NAME", .left), ("SIZE", .right), ("PARENT", .left), ("FMT", .right), ("PROT", .left),
                     ("LOCK", .left),
@@ -70,7 +70,7 @@ extension RBDCommand {
                 rows.map { row in
                     let name = row.snapshot.map { "\(row.image)@\($0)" } ?? row.image.text
                     return [
-                        name, Layout.bytes(row.size), row.parent?.spec ?? "", "\(row.format)",
+                        name, TextFormat.bytes(row.size), row.parent?.spec ?? "", "\(row.format)",
                         row.protected == "true" ? "yes" : "",
                         row.lockType == "exclusive" ? "excl" : row.lockType == "shared" ? "shr" : "",
                     ]
@@ -78,14 +78,14 @@ extension RBDCommand {
         }
     }
 
-    struct Info: AsyncParsableCommand, NamesTargets {
+    struct Info: AsyncParsableCommand, TargetArguments {
         static let configuration = CommandConfiguration(
             commandName: "info", abstract: "Show the properties of an image, or of a snapshot of it.")
         @OptionGroup var target: SnapshotOptionsGroup
         @Option(help: "The image's id, also of one in the trash.") var imageId: String?
         @OptionGroup var clientOptions: ClientOptions
 
-        private var image: ChosenImage {
+        private var image: ImageSelector {
             get throws(CommandError) {
                 guard let imageId else { return .named(try target.imageOrSnapshotSpec) }
                 return .identified(
@@ -108,7 +108,7 @@ extension RBDCommand {
                 if report.createTimestamp != nil {
                     // Opening or closing an image changes its header.
                     let used = try await images.watchers(of: info).isEmpty ? images.changed(info) : Images.systemTime()
-                    report.accessTimestamp = Layout.localTime(used)
+                    report.accessTimestamp = TextFormat.localTime(used)
                     report.modifyTimestamp = report.accessTimestamp
                 }
                 if let parent = snapshot == nil ? info.header.parent : snapshot?.parent {
@@ -142,7 +142,7 @@ extension RBDCommand {
                             formerNames: former[$0.cookie])
                     })
                 report.migration = try await MigrationReport(of: info, in: images)
-                report.barred = try await BarredReport(from: info, in: images)
+                report.barred = try await FencingReport(from: info, in: images)
                 if info.header.attachments.areRequired {
                     report.attachments = info.header.attachments.all.map(AttachmentRow.init)
                 }
@@ -254,15 +254,15 @@ private struct ImageReport: Report {
         if mirroring?.primary == false { features.append(ImageFeature.nonPrimary.name) }
         opFeatures = []
         flags = []
-        createTimestamp = info.header.created.map(Layout.localTime)
+        createTimestamp = info.header.created.map(TextFormat.localTime)
         snapshotLimit = info.header.snapshotLimit
     }
 
     var text: String {
         """
         rbd image '\(name)':
-        \tsize \(Layout.bytes(size)) in \(objects) objects
-        \torder \(order) (\(Layout.bytes(objectSize)) objects)
+        \tsize \(TextFormat.bytes(size)) in \(objects) objects
+        \torder \(order) (\(TextFormat.bytes(objectSize)) objects)
         \tsnapshot_count: \(snapshotCount)
         \tid: \(id)\(dataPool.map { "\n\tdata_pool: \($0)" } ?? "")
         \tblock_name_prefix: \(blockNamePrefix)
@@ -276,8 +276,8 @@ private struct ImageReport: Report {
             + (modifyTimestamp.map { "\tmodify_timestamp: \($0)\n" } ?? "")
             + (snapshotLimit.map { "\tsnapshot_limit: \($0)\n" } ?? "")
             + (protected.map { "\tprotected: \($0 == "true" ? "True" : "False")\n" } ?? "")
-            + (parent.map { "\tparent: \($0.text)\n\toverlap: \(Layout.bytes($0.overlap ?? 0))\n" } ?? "")
-            + (stripeUnit.map { "\tstripe unit: \(Layout.bytes($0))\n" } ?? "")
+            + (parent.map { "\tparent: \($0.text)\n\toverlap: \(TextFormat.bytes($0.overlap ?? 0))\n" } ?? "")
+            + (stripeUnit.map { "\tstripe unit: \(TextFormat.bytes($0))\n" } ?? "")
             + (stripeCount.map { "\tstripe count: \($0)\n" } ?? "") + (mirroring?.text ?? "")
     }
 }
@@ -342,7 +342,7 @@ private struct ImageStatus: Report {
     /// Absent for an image that is not being migrated.
     var migration: MigrationReport?
     /// Absent if every client may change the image.
-    var barred: BarredReport?
+    var barred: FencingReport?
     /// Absent unless the image requires attachments.
     var attachments: [AttachmentRow]?
 
@@ -354,7 +354,7 @@ private struct ImageStatus: Report {
 }
 
 /// The clients that may not change an image, in the output of `rbd status`.
-private struct BarredReport: Codable {
+private struct FencingReport: Codable {
     /// The clients of a gateway.
     struct Clients: Codable {
         /// The gateway's host and addresses, perhaps after those of the clients; or `device` and an id.
@@ -374,7 +374,7 @@ private struct BarredReport: Codable {
     init?(from info: ImageInfo, in images: Images) async throws {
         let barred = try await images.barred(from: info)
         guard !barred.isEmpty, let owner = info.header.owner else { return nil }
-        clients = barred.map { .init(gateway: $0.gateway, until: $0.isDevice ? nil : $0.until.map(Layout.localTime)) }
+        clients = barred.map { .init(gateway: $0.gateway, until: $0.isDevice ? nil : $0.until.map(TextFormat.localTime)) }
         self.owner = owner.name
         let location = try await images.location(of: info).place
         liftedBy = "rbd lock rm \(location)/\(info.name) 'auto \(owner.client)' client.\(String(owner.client, radix: 16))"

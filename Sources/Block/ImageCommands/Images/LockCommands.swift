@@ -47,7 +47,7 @@ struct LockCommand: AsyncParsableCommand {
             let kind = tag == nil ? "exclusive" : "shared"
             return (rows.count == 1 ? "There is 1 \(kind) lock" : "There are \(rows.count) \(kind) locks")
                 + " on this image.\n" + (tag.map { "Lock tag: \($0)\n" } ?? "")
-                + Layout.table(
+                + TextFormat.table(
                     ["Locker", "ID", "Address", "Name"].map { ($0, .left) },
                     rows.map { [$0.locker, $0.id, $0.address, $0.name] })
         }

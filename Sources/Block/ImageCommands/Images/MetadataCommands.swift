@@ -26,7 +26,7 @@ struct MetadataCommand: AsyncParsableCommand {
                         metadata.count == 1
                         ? "There is 1 metadatum on this image:" : "There are \(metadata.count) metadata on this image:"
                     return title + "\n\n"
-                        + Layout.table([("Key", .left), ("Value", .left)], metadata.map { [$0.key, $0.value] })
+                        + TextFormat.table([("Key", .left), ("Value", .left)], metadata.map { [$0.key, $0.value] })
                 }
             }
         }

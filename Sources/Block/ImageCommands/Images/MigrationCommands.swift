@@ -15,7 +15,7 @@ extension RBDCommand {
                 """,
             subcommands: [Prepare.self, Execute.self, Commit.self, Abort.self])
 
-        struct Prepare: AsyncParsableCommand, NamesTargets {
+        struct Prepare: AsyncParsableCommand, TargetArguments {
             static let configuration = CommandConfiguration(
                 commandName: "prepare", abstract: "Create the new image to which another one will be moved.")
             @OptionGroup var source: ImageOptionsGroup

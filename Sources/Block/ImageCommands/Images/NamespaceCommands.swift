@@ -24,7 +24,7 @@ struct NamespaceCommand: AsyncParsableCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show the namespaces of a pool.", aliases: ["list"])
-        @OptionGroup var target: PoolGroup
+        @OptionGroup var target: PoolNameOptions
         @OptionGroup var clientOptions: ClientOptions
 
         private struct Row: Report {
@@ -36,7 +36,7 @@ struct NamespaceCommand: AsyncParsableCommand {
             try await clientOptions.rbd { cluster in
                 let names = try await Namespaces(pool: try await cluster.pool(named: pool)).list()
                 clientOptions.output.show(names.map(Row.init), as: XMLNames("namespaces", "namespace")) { rows in
-                    Layout.table([("NAME", .left)], rows.map { [$0.name.text] })
+                    TextFormat.table([("NAME", .left)], rows.map { [$0.name.text] })
                 }
             }
         }

@@ -22,7 +22,7 @@ struct PerformanceCommand: AsyncParsableCommand {
     }
 
     /// Which images are shown, and in which order.
-    struct Selection: ParsableArguments, NamesTargets {
+    struct Selection: ParsableArguments, TargetArguments {
         @Argument(help: ArgumentHelp("The pool, as pool[/namespace]. Default: all.", valueName: "pool-spec"))
         var word: Name?
         @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
@@ -223,9 +223,9 @@ private struct ImageRates: Report {
         func latency(_ nanoseconds: Double) -> String {
             let units = [("ns", 1.0), ("us", 1e3), ("ms", 1e6), ("s", 1e9)]
             let unit = units.last { nanoseconds >= $0.1 } ?? units[0]
-            return Layout.decimal(nanoseconds / unit.1, 2) + " " + unit.0
+            return TextFormat.decimal(nanoseconds / unit.1, 2) + " " + unit.0
         }
-        return Layout.table(
+        return TextFormat.table(
             [
                 ("NAME", .left), ("WR", .right), ("RD", .right), ("WR_BYTES", .right), ("RD_BYTES", .right),
                 ("WR_LAT", .right), ("RD_LAT", .right),
@@ -234,7 +234,7 @@ private struct ImageRates: Report {
                 [
                     withPools ? row.spec : row.specInPool, "\(Int(row.writeOps.rounded()))/s",
                     "\(Int(row.readOps.rounded()))/s",
-                    Layout.bytes(UInt64(row.writeBytes)) + "/s", Layout.bytes(UInt64(row.readBytes)) + "/s",
+                    TextFormat.bytes(UInt64(row.writeBytes)) + "/s", TextFormat.bytes(UInt64(row.readBytes)) + "/s",
                     latency(row.writeLatency), latency(row.readLatency),
                 ]
             })

@@ -34,7 +34,7 @@ extension RBDCommand {
         struct Init: AsyncParsableCommand {
             static let configuration = CommandConfiguration(
                 commandName: "init", abstract: "Prepare a pool for images.")
-            @OptionGroup var target: PoolGroup
+            @OptionGroup var target: PoolNameOptions
             @Flag(help: "For scripts written for Ceph: it is always shown.") var force = false
             @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
@@ -80,6 +80,6 @@ private struct PoolStats: Report {
                 + "\n"
         }
         return line("Total Images") { "\($0.count)" } + line("Total Snapshots") { "\($0.snapCount)" }
-            + line("Provisioned Size") { Layout.bytes($0.provisionedBytes) }
+            + line("Provisioned Size") { TextFormat.bytes($0.provisionedBytes) }
     }
 }

@@ -46,7 +46,7 @@ struct PurgeScheduleCommand: ScheduleCommand {
 
         func run(_ scope: ScheduleTarget?, in cluster: Cluster) async throws {
             if let scope, !recursive { return show(try await cluster.images(in: scope.poolSpec).purgeSchedules()) }
-            if !recursive, Calling.current.program.isOfCeph { return show(try await cluster.commonSchedules()) }
+            if !recursive, Invocation.current.program.isOfCeph { return show(try await cluster.commonSchedules()) }
             let found = try await cluster.purgeSchedules(in: scope?.poolSpec, isAlone: !recursive)
             showTable(found.map { ScheduleListRow($0, $1) }, titles: ["POOL", "NAMESPACE", "SCHEDULE"], cells: \.cells)
         }
@@ -107,7 +107,7 @@ struct PurgeScheduleCommand: ScheduleCommand {
                 let next = schedules.map { $0.next(after: now) }.min() ?? now
                 return Row(
                     poolName: poolSpec.pool, namespace: poolSpec.namespace,
-                    scheduleTime: Layout.localTime(Timestamp(seconds: UInt32(clamping: next), nanoseconds: 0)))
+                    scheduleTime: TextFormat.localTime(Timestamp(seconds: UInt32(clamping: next), nanoseconds: 0)))
             }
             showTable(rows, as: XMLNames("scheduled", "item"), titles: ["POOL", "NAMESPACE", "SCHEDULE TIME"]) {
                 [$0.poolName.text, $0.namespace.text, $0.scheduleTime]

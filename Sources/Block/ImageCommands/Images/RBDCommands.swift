@@ -33,7 +33,7 @@ struct PoolAndImageOptions: ParsableArguments {
 }
 
 /// The image that a command operates on, as a spec or as options.
-struct ImageOptionsGroup: ParsableArguments, NamesTargets {
+struct ImageOptionsGroup: ParsableArguments, TargetArguments {
     @Argument(help: ArgumentHelp("The image, as [pool/]image.", valueName: "image-spec"))
     var spec: String?
     @OptionGroup var location: PoolAndImageOptions
@@ -168,7 +168,7 @@ extension Cluster {
         }
         try devices.propagateResize(identity, to: size.rawValue, in: machine)
         guard machine == nil, size != info.header.size,
-            let names = await images.clientNames(of: info, where: { !$0.followsSize })
+            let names = await images.clientNames(of: info, where: { !$0.tracksSize })
         else { return }
         Notice.printMessage(
             "these NBD clients keep the old size until they connect again: \(names). For QEMU, repeat this with --qmp")

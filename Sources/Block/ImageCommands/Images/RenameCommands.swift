@@ -33,7 +33,7 @@ struct RenamingOptions: ParsableArguments {
 }
 
 extension RBDCommand {
-    struct Rename: AsyncParsableCommand, NamesTargets {
+    struct Rename: AsyncParsableCommand, TargetArguments {
         static let configuration = CommandConfiguration(
             commandName: "rename", abstract: "Give an image another name; it may be in use.", aliases: ["mv"])
         @OptionGroup var names: RenamingOptions
@@ -62,7 +62,7 @@ extension RBDCommand {
 }
 
 extension SnapshotCommand {
-    struct Rename: AsyncParsableCommand, NamesTargets {
+    struct Rename: AsyncParsableCommand, TargetArguments {
         static let configuration = CommandConfiguration(
             commandName: "rename", abstract: "Give a snapshot another name.")
         @OptionGroup var names: RenamingOptions

@@ -101,7 +101,7 @@ struct SlowCommand: AsyncParsableCommand {
     }
 
     private static func text(_ rows: [SlowOperation]) -> String {
-        Layout.table(
+        TextFormat.table(
             [("TIME", .left), ("TOOK", .right), ("REQUEST", .left), ("WHERE THE TIME WENT, IN MS", .left)],
             rows.map { row in
                 let took = SlowOperation.milliseconds(row.request.total) + " ms"
@@ -132,7 +132,7 @@ private struct SlowOperation {
     /// The time of day at which the request ended, in the local time zone.
     var clock: String {
         let end = (startTime + request.total * 1000) / 1_000_000_000
-        return Layout.timeOfDay(end)
+        return TextFormat.timeOfDay(end)
     }
 
     var summary: String {
@@ -142,7 +142,7 @@ private struct SlowOperation {
             case .write: "write"
             case .discard: "discard"
             }
-        return "\(kind) of \(Layout.bytes(request.length)) at \(Layout.bytes(request.offset))"
+        return "\(kind) of \(TextFormat.bytes(request.length)) at \(TextFormat.bytes(request.offset))"
     }
 
     /// The latency breakdown as text: the longest stage first, and without negligible stages.
@@ -156,21 +156,21 @@ private struct SlowOperation {
 
     /// Formats microseconds as milliseconds.
     static func milliseconds(_ count: UInt64) -> String {
-        Layout.decimal(Double(count) / 1000, count < 10_000 ? 1 : 0)
+        TextFormat.decimal(Double(count) / 1000, count < 10_000 ? 1 : 0)
     }
 
     /// The request in the format of Ceph's tools.
     var operation: SlowOperations.Operation {
         var (time, events) = (
-            startTime, [SlowOperations.Event(time: Layout.preciseTime(startTime), event: "initiated", duration: 0)]
+            startTime, [SlowOperations.Event(time: TextFormat.preciseTime(startTime), event: "initiated", duration: 0)]
         )
         for (what, microseconds) in request.parts() where microseconds > 0 {
             time += microseconds * 1000
             events.append(
-                .init(time: Layout.preciseTime(time), event: what, duration: Double(microseconds) / 1e6))
+                .init(time: TextFormat.preciseTime(time), event: what, duration: Double(microseconds) / 1e6))
         }
         return .init(
-            description: "osd_op(\(user) \(spec) \(summary))", initiatedAt: Layout.preciseTime(startTime),
+            description: "osd_op(\(user) \(spec) \(summary))", initiatedAt: TextFormat.preciseTime(startTime),
             age: Double(request.age + request.total) / 1e6, duration: Double(request.total) / 1e6,
             typeData: .init(
                 flagPoint: request.isUnderWay ? (waitingAt.isEmpty ? "waiting" : waitingAt) : "done",

@@ -17,7 +17,7 @@ struct SnapshotCommand: AsyncParsableCommand {
 }
 
 /// The snapshot that a command operates on, as a spec or as options.
-struct SnapshotOptionsGroup: ParsableArguments, NamesTargets {
+struct SnapshotOptionsGroup: ParsableArguments, TargetArguments {
     @Argument(help: ArgumentHelp("The snapshot, as [pool/]image@snap.", valueName: "snap-spec"))
     var spec: String?
     @OptionGroup var location: PoolAndImageOptions
@@ -69,7 +69,7 @@ extension SnapshotCommand {
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "ls", abstract: "Show an image's snapshots.", aliases: ["list"])
-        @OptionGroup var target: ChosenImageOptions
+        @OptionGroup var target: ImageSelectorOptions
         @Flag(name: .shortAndLong, help: "Also show snapshots of groups, and removed ones that have clones.")
         var all = false
         @OptionGroup var clientOptions: ClientOptions
@@ -97,11 +97,11 @@ extension SnapshotCommand {
             let titles: [(String, Alignment)] = [
                 ("SNAPID", .right), ("NAME", .left), ("SIZE", .left), ("PROTECTED", .left), ("TIMESTAMP", .left),
             ]
-            return Layout.table(
+            return TextFormat.table(
                 titles + (first.namespace == nil ? [] : [("NAMESPACE", .left)]),
                 rows.map { row in
                     [
-                        "\(row.id)", row.name.text, Layout.bytes(row.size), row.protected == "true" ? "yes" : "",
+                        "\(row.id)", row.name.text, TextFormat.bytes(row.size), row.protected == "true" ? "yes" : "",
                         row.timestamp,
                     ] + (row.namespace.map { [$0.text] } ?? [])
                 })
@@ -111,7 +111,7 @@ extension SnapshotCommand {
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove a snapshot.", aliases: ["remove"])
-        @OptionGroup var target: ChosenSnapshotOptions
+        @OptionGroup var target: SnapshotSelectorOptions
         @Option(help: "The snapshot's number, as `snap ls` shows it.") var snapId: UInt64?
         @Flag(help: "Flatten its clones and remove its protection first.") var force = false
         @OptionGroup var progress: ProgressOptions
@@ -159,7 +159,7 @@ extension SnapshotCommand {
         static let configuration = CommandConfiguration(
             commandName: "purge",
             abstract: "Remove all snapshots of an image that are not protected.")
-        @OptionGroup var target: ChosenImageOptions
+        @OptionGroup var target: ImageSelectorOptions
         @OptionGroup var progress: ProgressOptions
         @OptionGroup var clientOptions: ClientOptions
 
@@ -173,7 +173,7 @@ extension SnapshotCommand {
                         let left = try await cluster.find(image).info.header.snapshots.filter {
                             !$0.isOfGroup && !$0.isHidden
                         }
-                        guard Calling.current.program == .rbd, error.errno == EBUSY, left.allSatisfy(\.isProtected)
+                        guard Invocation.current.program == .rbd, error.errno == EBUSY, left.allSatisfy(\.isProtected)
                         else { throw error }
                         clientOptions.output.printMessage("\(error)")
                     }
@@ -198,7 +198,7 @@ extension SnapshotCommand {
                     sizes = try await cluster.images(in: spec.place).rollBack(spec.image, to: snapshot, progress: $0)
                 }
                 guard sizes.before != sizes.after else { return }
-                var (old, new) = (Layout.bytes(sizes.before.rawValue), Layout.bytes(sizes.after.rawValue))
+                var (old, new) = (TextFormat.bytes(sizes.before.rawValue), TextFormat.bytes(sizes.after.rawValue))
                 if old == new { (old, new) = ("\(sizes.before) B", "\(sizes.after) B") }
                 clientOptions.output.printMessage(
                     "image '\(spec.place)/\(spec.image)' has \(new) again, as at the snapshot; it had \(old)")
@@ -209,7 +209,7 @@ extension SnapshotCommand {
     struct Protect: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "protect", abstract: "Prevent a snapshot from being removed.")
-        @OptionGroup var target: ChosenSnapshotOptions
+        @OptionGroup var target: SnapshotSelectorOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             try await target.protect(true, clientOptions)
@@ -219,7 +219,7 @@ extension SnapshotCommand {
     struct Unprotect: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "unprotect", abstract: "Allow a snapshot to be removed again.")
-        @OptionGroup var target: ChosenSnapshotOptions
+        @OptionGroup var target: SnapshotSelectorOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             try await target.protect(false, clientOptions)
@@ -275,6 +275,6 @@ private struct SnapshotRow: Report {
         name = snapshot.name
         size = snapshot.size.rawValue
         protected = snapshot.isProtected ? "true" : "false"
-        timestamp = Layout.localTime(snapshot.created)
+        timestamp = TextFormat.localTime(snapshot.created)
     }
 }

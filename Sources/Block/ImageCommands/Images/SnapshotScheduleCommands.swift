@@ -54,7 +54,7 @@ struct SnapshotScheduleCommand: ScheduleCommand {
                     )
                 }
                 try await schedules.add(schedule, keeping: keep, for: scope.subject)
-                let next = Layout.time(schedule.next(after: UInt64(Images.systemTime().seconds)))
+                let next = TextFormat.time(schedule.next(after: UInt64(Images.systemTime().seconds)))
                 clientOptions.output.printMessage(
                     "\(scope): every \(schedule.intervalText) from \(next) on; \(count) images keep up to "
                         + "\(most) of the \(limit) snapshots that a pool allows")
@@ -141,7 +141,7 @@ private struct StatusRow: Report {
 
     init(_ scope: ScheduleTarget, _ schedule: SnapshotSchedule, _ kept: [SnapshotNeed: Int]) {
         self.schedule = ScheduleRow(scope, schedule)
-        (last, next) = (schedule.last.map { Layout.time($0) }, Layout.time(schedule.next))
+        (last, next) = (schedule.last.map { TextFormat.time($0) }, TextFormat.time(schedule.next))
         (protected, cloned, read) = (kept[.isProtected] ?? 0, kept[.hasClones] ?? 0, kept[.isRead] ?? 0)
         problem = schedule.problem
     }

@@ -5,14 +5,14 @@ import RBD
 import Wire
 
 /// The formats in which an image is exported and imported, with the numbers that `rbd` uses.
-enum ExportForm: Int, CaseIterable, ExpressibleByArgument {
+enum ExportVersion: Int, CaseIterable, ExpressibleByArgument {
     /// The bytes of the image.
     case raw = 1
     /// The image with its snapshots.
     case complete = 2
 
     init?(argument: String) {
-        guard let format = Int(argument).flatMap(ExportForm.init) else { return nil }
+        guard let format = Int(argument).flatMap(ExportVersion.init) else { return nil }
         self = format
     }
 }

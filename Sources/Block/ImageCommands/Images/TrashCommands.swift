@@ -52,9 +52,9 @@ struct TrashCommand: AsyncParsableCommand {
                 (self.id, name) = (id, entry.name)
                 guard let now else { return }
                 source = "USER"
-                deletedAt = Layout.localTime(entry.deleted)
+                deletedAt = TextFormat.localTime(entry.deleted)
                 status =
-                    (entry.keptUntil <= now ? "expired at " : "protected until ") + Layout.localTime(entry.keptUntil)
+                    (entry.keptUntil <= now ? "expired at " : "protected until ") + TextFormat.localTime(entry.keptUntil)
             }
         }
 
@@ -65,7 +65,7 @@ struct TrashCommand: AsyncParsableCommand {
                 let rows = try await images.trash().map { Row($0.id, $0.entry, now: long ? now : nil) }
                 clientOptions.output.show(rows, as: XMLNames("trash", "image")) { rows in
                     guard long else { return rows.map { "\($0.id) \($0.name)\n" }.joined() }
-                    return Layout.table(
+                    return TextFormat.table(
                         ["ID", "NAME", "SOURCE", "DELETED_AT", "STATUS", "PARENT"].map { ($0, .left) },
                         rows.map { [$0.id, $0.name.text, $0.source ?? "", $0.deletedAt ?? "", $0.status ?? "", ""] })
                 }
@@ -173,7 +173,7 @@ struct TrashCommand: AsyncParsableCommand {
 }
 
 /// The image in the trash that a command operates on, as a spec or as options.
-struct TrashedOptions: ParsableArguments, NamesTargets {
+struct TrashedOptions: ParsableArguments, TargetArguments {
     @Argument(help: ArgumentHelp("The image's id, as [pool/]id.", valueName: "image-id")) var word: String?
     @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
     @Option(help: "The namespace's name.") var namespace: Name?

@@ -8,7 +8,7 @@ import Wire
 
 /// Commands of `rbd` that show where images have data.
 extension RBDCommand {
-    struct Usage: AsyncParsableCommand, NamesTargets {
+    struct Usage: AsyncParsableCommand, TargetArguments {
         static let configuration = CommandConfiguration(
             commandName: "du", abstract: "Show how much space the images of a pool, or one of them, use.",
             discussion: """
@@ -73,14 +73,14 @@ extension RBDCommand {
             clientOptions.output.show(report, as: XMLNames("stats")) { report in
                 var rows = report.images.map { row in
                     [
-                        row.name.text + (row.snapshot.map { "@\($0)" } ?? ""), Layout.bytes(row.provisionedSize),
-                        Layout.bytes(row.usedSize),
+                        row.name.text + (row.snapshot.map { "@\($0)" } ?? ""), TextFormat.bytes(row.provisionedSize),
+                        TextFormat.bytes(row.usedSize),
                     ]
                 }
                 if let provisioned = report.totalProvisionedSize, let used = report.totalUsedSize {
-                    rows.append(["<TOTAL>", Layout.bytes(provisioned), Layout.bytes(used)])
+                    rows.append(["<TOTAL>", TextFormat.bytes(provisioned), TextFormat.bytes(used)])
                 }
-                return Layout.table([("NAME", .left), ("PROVISIONED", .right), ("USED", .right)], rows)
+                return TextFormat.table([("NAME", .left), ("PROVISIONED", .right), ("USED", .right)], rows)
             }
         }
     }
@@ -105,7 +105,7 @@ extension RBDCommand {
                     return try await DiffRow.all(of: image, since: first, in: ranges, wholeObjects)
                 }
                 clientOptions.output.show(rows, as: XMLNames("extents", "extent")) { rows in
-                    Layout.table(
+                    TextFormat.table(
                         [("Offset", .left), ("Length", .left), ("Type", .left)],
                         rows.map { ["\($0.offset)", "\($0.length)", $0.exists == "true" ? "data" : "zero"] })
                 }

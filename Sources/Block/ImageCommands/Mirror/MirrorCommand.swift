@@ -49,7 +49,7 @@ extension Cluster {
     }
 
     /// The pool and those of its namespaces that are mirrored.
-    func mirroredPlaces(in pool: Name) async throws -> [PoolSpec] {
+    func mirroredLocations(in pool: Name) async throws -> [PoolSpec] {
         var locations: [PoolSpec] = []
         for location in try await poolAndNamespaces(in: pool) {
             if try await MirrorDirectory(try await images(in: location)).mode() != nil { locations.append(location) }
@@ -85,7 +85,7 @@ struct PromotionOptions: ParsableArguments {
 }
 
 /// The positional arguments of a command on a pool's mirror, as in `rbd`: the pool unless --pool names it, then the rest.
-struct PoolArguments: ParsableArguments, NamesTargets {
+struct PoolArguments: ParsableArguments, TargetArguments {
     @Argument(help: ArgumentHelp("The pool, unless --pool names it; then the other arguments.")) var words: [String] =
         []
     @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?

@@ -24,7 +24,7 @@ struct MirrorPeerCommand: AsyncParsableCommand {
             commandName: "create", abstract: "Print a token with which another site can mirror this pool.",
             discussion:
                 "The token has a key that may read the whole pool, so keep it secret. That key cannot change images.")
-        @OptionGroup var location: PoolGroup
+        @OptionGroup var location: PoolNameOptions
         @Option(help: "The name of this site. Default: its present name, or the cluster's id.") var siteName: String?
         @OptionGroup var clientOptions: ClientOptions
 

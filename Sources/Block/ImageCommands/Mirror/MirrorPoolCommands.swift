@@ -51,7 +51,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
             let location = try location.spec
             try await clientOptions.rbd { cluster in
                 if location.namespace.isEmpty,
-                    let inner = try await cluster.mirroredPlaces(in: location.pool).first(where: { $0 != location })
+                    let inner = try await cluster.mirroredLocations(in: location.pool).first(where: { $0 != location })
                 {
                     throw CommandError(errno: EBUSY, "'\(inner)' is still mirrored: disable that first")
                 }
@@ -95,12 +95,12 @@ struct MirrorPoolCommand: AsyncParsableCommand {
             let location = try location.spec
             try await clientOptions.rbd { cluster in
                 var status = try await report(location, cluster)
-                for inner in location.namespace.isEmpty ? try await cluster.mirroredPlaces(in: location.pool) : []
+                for inner in location.namespace.isEmpty ? try await cluster.mirroredLocations(in: location.pool) : []
                 where inner != location {
                     status.add(try await report(inner, cluster), of: inner)
                 }
                 clientOptions.output.show(status, as: XMLNames("status"), plain: \.text)
-                try await noteUnmirroredNamespaces(of: location, cluster)
+                try await warnOfUnmirroredNamespaces(of: location, cluster)
             }
         }
 
@@ -132,12 +132,12 @@ struct MirrorPoolCommand: AsyncParsableCommand {
             let (location, positionals) = try arguments.splitPool(remove ? [] : ["witness"])
             let token = remove ? nil : try await SiteToken(witness: positionals[0])
             try await clientOptions.rbd { cluster in
-                let locations = try await cluster.mirroredPlaces(in: location.pool)
+                let locations = try await cluster.mirroredLocations(in: location.pool)
                 for location in locations where !remove {
-                    try await cluster.withMirror(in: location) { try await $0.refuseCephClients() }
+                    try await cluster.withMirror(in: location) { try await $0.requireNoCephClients() }
                 }
                 try await cluster.withMirror(in: location) { try await $0.setWitness(token) }
-                for location in locations { try await cluster.withMirror(in: location) { try await $0.followWitness() } }
+                for location in locations { try await cluster.withMirror(in: location) { try await $0.applyWitnessToAll() } }
             }
             clientOptions.output.show(
                 line: remove
@@ -152,7 +152,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
             abstract: "Let this site write although neither the other site nor the witness answers.",
             discussion:
                 "This holds until the other site answers again. If that site is not off, both may accept writes.")
-        @OptionGroup var location: PoolGroup
+        @OptionGroup var location: PoolNameOptions
         @Option(help: ArgumentHelp("Your word that the site of this name does not write.", valueName: "site"))
         var siteIsOff: String
         @OptionGroup var clientOptions: ClientOptions
@@ -237,8 +237,8 @@ struct MirrorPoolCommand: AsyncParsableCommand {
     ) async throws {
         try await clientOptions.rbd { cluster in
             _ = try await cluster.withMirror(in: location) { try await $0.requireMode() }
-            let locations = location.namespace.isEmpty ? try await cluster.mirroredPlaces(in: location.pool) : [location]
-            try await noteUnmirroredNamespaces(of: location, cluster)
+            let locations = location.namespace.isEmpty ? try await cluster.mirroredLocations(in: location.pool) : [location]
+            try await warnOfUnmirroredNamespaces(of: location, cluster)
             let tasks = locations.map { location in
                 Task {
                     try await cluster.withMirror(in: location) { mirror in
@@ -263,7 +263,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
     }
 
     /// The mode `pool` does not cover the namespaces, which is easy to miss.
-    private static func noteUnmirroredNamespaces(of pool: PoolSpec, _ cluster: Cluster) async throws {
+    private static func warnOfUnmirroredNamespaces(of pool: PoolSpec, _ cluster: Cluster) async throws {
         guard pool.namespace.isEmpty, try await MirrorDirectory(try await cluster.images(in: pool)).mode() == .pool
         else { return }
         for location: PoolSpec in try await cluster.poolAndNamespaces(in: pool.pool) {

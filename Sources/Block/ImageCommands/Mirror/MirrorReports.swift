@@ -137,7 +137,7 @@ struct MirrorPoolReport: Report {
         ]
         lines += summary.states.sorted { $0.key < $1.key }.map { "    \($0.value) \($0.key)" }
         if let name = summary.furthestBehind, let seconds = summary.secondsBehind {
-            lines.append("furthest behind: \(name), \(Layout.duration(seconds))")
+            lines.append("furthest behind: \(name), \(TextFormat.duration(seconds))")
         }
         if let daemons { lines += ["", "DAEMONS"] + daemons.map { "service \($0.serviceId)" } }
         if let images { lines += ["", "IMAGES"] + images.map { $0.text + "\n" } }

@@ -11,7 +11,7 @@ import Wire
 
 /// Creates the keys and tokens that other clusters get.
 extension Cluster {
-    private struct KeyAnswer: Report {
+    private struct KeyReply: Report {
         var key: String
     }
 
@@ -70,7 +70,7 @@ extension Cluster {
 
     /// The key of an entity, which gets these capabilities. The pool may have been renamed since it was created.
     private func key(_ entity: String, _ capabilities: [String: String]) async throws -> Keyring.Entry {
-        let reply: KeyAnswer = try await administration.report("auth get-or-create-key", ["entity": entity])
+        let reply: KeyReply = try await administration.report("auth get-or-create-key", ["entity": entity])
         let arguments = Dictionary(uniqueKeysWithValues: capabilities.map { ("caps \($0.key)", $0.value) })
         _ = try await administration.sendChange("auth caps", arguments.merging(["entity": entity]) { $1 })
         guard let name = EntityName(entity), let secret = Secret(text: reply.key) else {

@@ -5,22 +5,22 @@ import RBD
 import Wire
 
 /// A part of a command line that names the command's targets. Tests check this for all commands.
-package protocol NamesTargets {
+package protocol TargetArguments {
     /// The full names of the targets.
     var targets: [String] { get throws }
 }
 
 /// A command that takes a pool only as its first positional argument.
-protocol NamesPool: NamesTargets {
+protocol PoolTargetArguments: TargetArguments {
     var pool: Name { get }
 }
 
-extension NamesPool {
+extension PoolTargetArguments {
     var targets: [String] { [pool.text] }
 }
 
 /// The positional arguments of an image command, as in `rbd`: the image's spec (unless options name it), then the rest.
-struct ImageArguments: ParsableArguments, NamesTargets {
+struct ImageArguments: ParsableArguments, TargetArguments {
     @Argument(
         help: ArgumentHelp("The image, as [pool/]image, unless --image names it; then the other arguments."))
     var words: [String] = []
@@ -78,7 +78,7 @@ struct DestinationOptions: ParsableArguments {
 }
 
 /// The pool or namespace that a command operates on, as an argument or as options.
-struct PoolSpecOptions: ParsableArguments, NamesTargets {
+struct PoolSpecOptions: ParsableArguments, TargetArguments {
     @Argument(help: ArgumentHelp("The pool, as pool[/namespace]. Default: rbd.", valueName: "pool-spec"))
     var word: Name?
     @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
@@ -89,7 +89,7 @@ struct PoolSpecOptions: ParsableArguments, NamesTargets {
 }
 
 /// The pool of a command for which namespaces do not matter.
-struct PoolGroup: ParsableArguments, NamesTargets {
+struct PoolNameOptions: ParsableArguments, TargetArguments {
     @Argument(help: "The pool's name. Default: rbd.") var poolName: Name?
     @Option(name: .shortAndLong, help: "The pool's name.") var pool: Name?
 

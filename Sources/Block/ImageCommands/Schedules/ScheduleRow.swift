@@ -78,7 +78,7 @@ extension ScheduleSubcommand {
         cells: (Row) -> [String]
     ) {
         clientOptions.output.show(rows, as: names) { rows in
-            Layout.table(titles.map { ($0, .left) }, rows.map(cells)) + problems.map { $0 + "\n" }.joined()
+            TextFormat.table(titles.map { ($0, .left) }, rows.map(cells)) + problems.map { $0 + "\n" }.joined()
         }
     }
 }

@@ -49,7 +49,7 @@ package struct ScheduleTarget: Hashable, CustomStringConvertible {
 }
 
 /// The options that select the target of a schedule.
-package protocol ScheduleSelector: ParsableArguments, NamesTargets {
+package protocol ScheduleSelector: ParsableArguments, TargetArguments {
     /// Nil if no option was given, which selects all pools.
     var scope: ScheduleTarget? { get throws(CommandError) }
     /// The options that an error suggests if none was given.

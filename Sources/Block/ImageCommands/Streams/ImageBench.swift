@@ -172,8 +172,8 @@ final class BenchedImage: Sendable {
         guard let done else { return }
         let rate = Double(done) / seconds
         let cells = [
-            ("\(Int(seconds))", 5), ("\(done)", 10), (Layout.decimal(rate, 2), 10),
-            (Layout.bytes(UInt64(rate * Double(bench.size))) + "/s", 12),
+            ("\(Int(seconds))", 5), ("\(done)", 10), (TextFormat.decimal(rate, 2), 10),
+            (TextFormat.bytes(UInt64(rate * Double(bench.size))) + "/s", 12),
         ]
         screen.show(line: cells.map { String(repeating: " ", count: max(0, $1 - $0.count)) + $0 }.joined())
     }
@@ -182,7 +182,7 @@ final class BenchedImage: Sendable {
 
     private func rates(_ name: String, _ count: UInt64, _ seconds: Double) -> String {
         let rate = Double(count) / seconds
-        return "\(name)ops: \(count)   \(name)ops/sec: \(Layout.decimal(rate, 2))   \(name)bytes/sec: "
-            + Layout.bytes(UInt64(rate * Double(bench.size))) + "/s"
+        return "\(name)ops: \(count)   \(name)ops/sec: \(TextFormat.decimal(rate, 2))   \(name)bytes/sec: "
+            + TextFormat.bytes(UInt64(rate * Double(bench.size))) + "/s"
     }
 }

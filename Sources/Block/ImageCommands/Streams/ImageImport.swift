@@ -8,7 +8,7 @@ import Wire
 /// Imports exports and diffs into images.
 enum ImageImport {
     /// The format of a file, according to its beginning.
-    static func format(_ first: Bytes) -> ExportForm {
+    static func format(_ first: Bytes) -> ExportVersion {
         let banner = ExportRecord.banner
         return first.count >= banner.count && first[0..<banner.count] == banner ? .complete : .raw
     }

@@ -53,8 +53,8 @@ extension Image {
         let hasOthers =
             !isComplete
             || openHandles?.contains { handleRecord in
-                handleRecord.key != ImageNaming.openerKey(cookie)
-                    && (try? OpenerRecord(decoding: handleRecord.value))?.mayHaveWritten ?? true
+                handleRecord.key != ImageNaming.openHandleKey(cookie)
+                    && (try? OpenHandleRecord(decoding: handleRecord.value))?.mayHaveWritten ?? true
             } ?? true
         // Another client may have had the image while our watch was not valid.
         let wasWatchValid = objects.now &- tracker.watch.lastRenewalTime < Self.idleNanoseconds

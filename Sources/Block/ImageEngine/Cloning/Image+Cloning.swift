@@ -269,7 +269,7 @@ extension Image {
     /// Handles the reply to a request to one of the layers.
     func receivedFromLayers(_ reply: OperationReply, _ query: Int) {
         guard let layering, case .done(let errno) = reply.outcome else {
-            preconditionFailure("an answer to question \(query) nobody waits for")
+            preconditionFailure("nobody waits for the reply to query \(query)")
         }
         switch layering.answered(query) {
         case .take(let part, let object, let range):

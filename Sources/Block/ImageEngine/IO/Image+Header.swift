@@ -9,7 +9,7 @@ extension Image {
     /// Handles a notification that the header has changed.
     public func headerChanged(notification number: UInt64) {
         guard tracker.changed(notification: number) else { return }
-        isRemoved ? answerNotices() : renew()
+        isRemoved ? replyToNotices() : renew()
     }
 
     /// Applies the current header.
@@ -19,7 +19,7 @@ extension Image {
         if let move = header.move, move.isOld, move.state == .moved {
             tracker.addFormerSnapshots(header.snapshots.map(\.id))
             handOver(to: move.other)
-            return answerNotices()
+            return replyToNotices()
         }
         guard !isRemovedOrRolledBack(header) else { return markRemoved() }
         tracker.apply(isBeingMoved: header.move != nil)
@@ -48,7 +48,7 @@ extension Image {
         } else if applyParent(header) {
             startNewGeneration()
         }
-        answerNotices()
+        replyToNotices()
     }
 
     /// True when the image, or the snapshot that is read, does not exist any more.
@@ -68,11 +68,11 @@ extension Image {
     /// Records the end of a request from an earlier generation.
     func outdatedRequestEnded() {
         tracker.outdatedRequestEnded()
-        answerNotices()
+        replyToNotices()
         continueHandover()
     }
 
-    func answerNotices() {
+    func replyToNotices() {
         for number in tracker.takeNotices() { acknowledge(number, ImageNaming.headerChanged) }
     }
 

@@ -116,7 +116,7 @@ extension Image {
         startNewGeneration()
         failHeldBack(Errno.noEntry)
         releaseHeld()
-        answerNotices()
+        replyToNotices()
         if !tracker.watch.isClosing { objects.imageRemoved() }
     }
 }

@@ -98,7 +98,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         // Each session is a separate client instance, and uses the same number as its watch cookie. So it can be
         // blocklisted while the connection's other sessions continue.
         let cookie = ClientLimits.randomNumber()
-        let handleRecord = OpenerRecord(
+        let handleRecord = OpenHandleRecord(
             client: cookie, mayHaveWritten: false, peers: SessionUsers(user.peer).listedInHeader)
         let opened = try await find(name, at: snapshot, in: pool, cookie: cookie, as: handleRecord, by: user.actor)
         if user.yields, opened.snapshot == nil {
@@ -121,7 +121,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
 
     /// Watches the image that a name resolves to.
     static func find(
-        _ name: Name, at snapshot: Name?, in pool: RADOSPool, cookie: UInt64, as handleRecord: OpenerRecord,
+        _ name: Name, at snapshot: Name?, in pool: RADOSPool, cookie: UInt64, as handleRecord: OpenHandleRecord,
         by actor: ImageActor = .user
     ) async throws(RBDError) -> Backing {
         var (connection, name) = (pool, name)

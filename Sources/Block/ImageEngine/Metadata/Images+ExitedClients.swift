@@ -22,7 +22,7 @@ extension Images {
             let isBlocklisted: Void? = try? await pool.blocklist(client, seconds: ImageLimits.endedExclusionSeconds)
             guard isBlocklisted != nil else { continue }
             // Otherwise, the next client that takes over the image would blocklist it again, for much longer.
-            let keys = ended.filter { $0.client == client }.map { ImageNaming.openerKey($0.cookie) }
+            let keys = ended.filter { $0.client == client }.map { ImageNaming.openHandleKey($0.cookie) }
             _ = try await performGuarded([.assertExists, .removeOmap(keys: keys)], on: ImageNaming.header(id), name)
             living.removeAll { $0.client == client }
         }

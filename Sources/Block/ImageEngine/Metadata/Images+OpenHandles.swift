@@ -9,7 +9,7 @@ import Wire
 extension Images {
     package struct OpenHandle: Sendable {
         package var key: Bytes
-        package var record: OpenerRecord
+        package var record: OpenHandleRecord
         /// The watch with which the client opened the image; nil once it has expired.
         package var watcher: Watcher?
 
@@ -71,7 +71,7 @@ extension Images {
         // A client that is still opening the image replies with an empty payload.
         let aware = result.answers.filter { $0.payload == ImageNaming.headerChanged }
         func keys(_ answers: [NotifyResult.Answer]) -> Set<Bytes> {
-            Set(answers.map { ImageNaming.openerKey($0.cookie) })
+            Set(answers.map { ImageNaming.openHandleKey($0.cookie) })
         }
         return (keys(aware), keys(result.answers), result.missed.isEmpty)
     }
@@ -183,9 +183,9 @@ extension Images {
                 try Watcher(from: &r)
             }
             for entry in entries {
-                let record = try OpenerRecord(decoding: entry.value)
+                let record = try OpenHandleRecord(decoding: entry.value)
                 let watcher = watchers.first {
-                    $0.client == record.client && ImageNaming.openerKey($0.cookie) == entry.key
+                    $0.client == record.client && ImageNaming.openHandleKey($0.cookie) == entry.key
                 }
                 openHandles.append(OpenHandle(key: entry.key, record: record, watcher: watcher))
             }

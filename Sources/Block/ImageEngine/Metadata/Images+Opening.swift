@@ -37,7 +37,7 @@ extension Images {
         // Snapshots are not written to.
         if snapshot == nil {
             steps.append(
-                .setOmap(entries: [KeyValue(ImageNaming.openerKey(cookie), handleRecord ?? ImageNaming.number(client))])
+                .setOmap(entries: [KeyValue(ImageNaming.openHandleKey(cookie), handleRecord ?? ImageNaming.number(client))])
             )
         }
         do throws(RBDError) {
@@ -67,6 +67,6 @@ extension Images {
     /// The reader of a snapshot has no key among the open handles, and may lack the right to remove one.
     static func unwatchSteps(cookie: UInt64, atSnapshot: Bool) -> [ObjectOperation] {
         [.assertExists, .unwatch(cookie: cookie)]
-            + (atSnapshot ? [] : [.removeOmap(keys: [ImageNaming.openerKey(cookie)])])
+            + (atSnapshot ? [] : [.removeOmap(keys: [ImageNaming.openHandleKey(cookie)])])
     }
 }

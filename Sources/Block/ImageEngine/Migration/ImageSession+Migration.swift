@@ -19,7 +19,7 @@ extension ImageSession {
     public func moved(to place: ImagePlace) {
         let (opened, cookie, loop) = (backing, cookie, loop)
         // A client that takes over the image relies on replies from all possible writers.
-        let handleRecord = OpenerRecord(
+        let handleRecord = OpenHandleRecord(
             client: cookie, mayHaveWritten: true, peers: users.listedInHeader, attachment: user.attachment)
         Task { [weak self] in
             while self != nil {

@@ -169,7 +169,7 @@ extension Image {
     }
 
     /// Gives the image up as closing would, for a session whose remaining users have only read.
-    func release(recording handleRecord: OpenerRecord) {
+    func release(recording handleRecord: OpenHandleRecord) {
         let ownEntry = tracker.ownership.ownEntry
         guard tracker.ownership.state == .owner, !ownEntry.isShared, tracker.handover == nil, !tracker.watch.isClosing,
             !requests.contains(where: { $0.reply != nil && $0.kind.isChange }), !permit.isAwaited
@@ -180,7 +180,7 @@ extension Image {
             [
                 .tryWhenFull, .assertExists, .compareOmap(key: ImageNaming.owner, expected: ownEntry.encoded),
                 .removeOmap(keys: [ImageNaming.owner]),
-                .setOmap(entries: [KeyValue(ImageNaming.openerKey(cookie), handleRecord.encoded)]),
+                .setOmap(entries: [KeyValue(ImageNaming.openHandleKey(cookie), handleRecord.encoded)]),
             ])
     }
 

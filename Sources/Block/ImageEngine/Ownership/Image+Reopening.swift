@@ -47,12 +47,12 @@ extension ImageObjects {
 
 extension Images {
     /// The record of a blocklisted session, if it may continue as a new instance.
-    package func reopeningRecord(of cookie: UInt64, in info: ImageInfo) async throws(RBDError) -> OpenerRecord? {
-        let key = ImageNaming.openerKey(cookie)
+    package func reopeningRecord(of cookie: UInt64, in info: ImageInfo) async throws(RBDError) -> OpenHandleRecord? {
+        let key = ImageNaming.openHandleKey(cookie)
         let records = try await entries(
             of: ImageNaming.header(info.id), prefix: key, "image '\(displayName(info.name))'"
         ) {
-            entry throws(WireError) in try OpenerRecord(decoding: entry.value)
+            entry throws(WireError) in try OpenHandleRecord(decoding: entry.value)
         }
         return records.first { $0.mayReopen }
     }
@@ -73,7 +73,7 @@ extension Images {
         }
         guard let now = try await self.header(of: info.id, info.name) else { throw .notFound(displayName(info.name)) }
         _ = try? await performGuarded(
-            [.assertExists, .removeOmap(keys: [ImageNaming.openerKey(old)])], on: header, info.name)
+            [.assertExists, .removeOmap(keys: [ImageNaming.openHandleKey(old)])], on: header, info.name)
         return now.owner
     }
 }

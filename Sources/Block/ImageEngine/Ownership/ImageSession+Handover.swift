@@ -37,6 +37,6 @@ extension ImageSession {
     /// Gives the image up, because all users that have changed it have left. The next change takes it over again. Must
     /// be called on the loop.
     package func release() {
-        image.release(recording: OpenerRecord(client: cookie, mayHaveWritten: false, peers: users.listedInHeader))
+        image.release(recording: OpenHandleRecord(client: cookie, mayHaveWritten: false, peers: users.listedInHeader))
     }
 }

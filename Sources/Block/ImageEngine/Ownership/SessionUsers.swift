@@ -58,12 +58,12 @@ extension Images {
     /// Writes the users of a session to the header, and keeps the rest of its entry. If that fails, the users are only
     /// missing from reports.
     func enter(_ peers: [String], of cookie: UInt64, inHeader id: String) async {
-        let (header, key) = (ImageNaming.header(id), ImageNaming.openerKey(cookie))
+        let (header, key) = (ImageNaming.header(id), ImageNaming.openHandleKey(cookie))
         for _ in 0..<ImageLimits.attempts {
             guard let outputs = try? await pool.perform([.getOmap(keys: [key])], on: header) else { return }
             var reader = ByteReader(outputs.first ?? .empty)
             let entries = try? reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }
-            guard let before = entries?.first?.value, var record = try? OpenerRecord(decoding: before) else { return }
+            guard let before = entries?.first?.value, var record = try? OpenHandleRecord(decoding: before) else { return }
             record.peers = peers
             do {
                 try await pool.perform(

@@ -46,7 +46,7 @@ package struct Takeover: Sendable {
 
     private let claimant: Claimant
     private let cookie: UInt64
-    private let record: OpenerRecord
+    private let record: OpenHandleRecord
     private var phase = Phase.looking
     private var blocklistedClients: Set<UInt64> = []
     /// The keys of blocklisted clients whose processes have ended, until the keys are removed from the header.
@@ -69,7 +69,7 @@ package struct Takeover: Sendable {
     /// `cookie` is our client instance, and our watch cookie.
     package init(_ claimant: Claimant, cookie: UInt64, peers: [String]) {
         (self.claimant, self.cookie) = (claimant, cookie)
-        record = OpenerRecord(client: cookie, mayHaveWritten: true, peers: peers, attachment: claimant.attachment)
+        record = OpenHandleRecord(client: cookie, mayHaveWritten: true, peers: peers, attachment: claimant.attachment)
     }
 
     package func begin() -> Step { .request(OwnershipRecords.request(for: claimant.entry.seat)) }
@@ -139,7 +139,7 @@ package struct Takeover: Sendable {
         phase = .claiming
         previousOwner = request?.owner ?? records.displacedOwner(by: claimant)
         return .request(
-            records.claim(for: claimant, handleRecord: KeyValue(ImageNaming.openerKey(cookie), record.encoded)))
+            records.claim(for: claimant, handleRecord: KeyValue(ImageNaming.openHandleKey(cookie), record.encoded)))
     }
 
     /// Our client was displaced. But if that was a Ceph command, such as `rbd snap create` while our gateway restarted,
@@ -189,15 +189,15 @@ package struct Takeover: Sendable {
         if let previousCephOwner, !blocklistedClients.contains(previousCephOwner) { silent.append(previousCephOwner) }
         var seemEnded = false
         awaitedClientKeys = []
-        for entry in entries where entry.key != ImageNaming.openerKey(cookie) {
-            let handleRecord = try OpenerRecord(decoding: entry.value)
+        for entry in entries where entry.key != ImageNaming.openHandleKey(cookie) {
+            let handleRecord = try OpenHandleRecord(decoding: entry.value)
             guard !blocklistedClients.contains(handleRecord.client), !acknowledgedClients.contains(entry.key),
                 handleRecord.client != previousCephOwner
             else {
                 continue
             }
             let watcher = watchers.first {
-                $0.client == handleRecord.client && ImageNaming.openerKey($0.cookie) == entry.key
+                $0.client == handleRecord.client && ImageNaming.openHandleKey($0.cookie) == entry.key
             }
             if let watcher, !claimant.hasEnded(watcher.name) {
                 awaitedClientKeys.insert(entry.key)
@@ -233,7 +233,7 @@ package struct Takeover: Sendable {
         let result = try NotifyResult(decoding: outputs.first ?? .empty)
         // A client that is still opening the image sends an empty reply.
         for answer in result.answers {
-            let key = ImageNaming.openerKey(answer.cookie)
+            let key = ImageNaming.openHandleKey(answer.cookie)
             if answer.payload == ImageNaming.headerChanged || cephClientKeys.contains(key) {
                 acknowledgedClients.insert(key)
             }

@@ -152,7 +152,7 @@ extension PoolMirror {
         let until = Timestamp(seconds: images.now().seconds + MirrorLimits.trashSeconds, nanoseconds: 0)
         if expires, await images.pool.level.supports(.expiringCopies) {
             let old = try await images.annotation(Self.expiryAnnotation, ofID: image.info.id, name)
-            _ = try await images.replaceNote(
+            _ = try await images.replaceAnnotation(
                 Self.expiryAnnotation, old, with: Bytes("\(until.seconds)"), ofID: image.info.id, name)
         }
         guard image.mirror.isCopy, image.mirror.base == nil, image.snapshots.isEmpty else {

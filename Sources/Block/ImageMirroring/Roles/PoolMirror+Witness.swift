@@ -47,7 +47,7 @@ extension PoolMirror {
         }
         let there: MirrorLink?
         do { there = try await network.link(.voters, at: peer.address) } catch { throw error.at(peer.name) }
-        var configuration = WitnessChoice(
+        var configuration = WitnessSetting(
             generation: max(link.witness.generation, there?.witness.generation ?? 0) + 1, enrolment: newID(),
             token: token ?? link.witness.token)
         let fences = try await storeAtBothSites(on: configuration, with: peer)
@@ -63,7 +63,7 @@ extension PoolMirror {
     }
 
     /// Stores the witness configuration at both sites, and returns the fences of both.
-    private func storeAtBothSites(on configuration: WitnessChoice, with peer: SiteToken) async throws(RBDError)
+    private func storeAtBothSites(on configuration: WitnessSetting, with peer: SiteToken) async throws(RBDError)
         -> [SiteTerm]
     {
         let peerFences: [SiteTerm]
@@ -74,14 +74,14 @@ extension PoolMirror {
     }
 
     /// Throws EBUSY if a Ceph client has a primary image open.
-    package func refuseCephClients() async throws(RBDError) {
+    package func requireNoCephClients() async throws(RBDError) {
         for image in try await mirroredImages() {
             try await MirrorRecordWriter(images).requireNoOpenHandles(of: image.info, .cephClients)
         }
     }
 
     /// Applies the pool's witness configuration to all local primary images.
-    package func followWitness() async throws(RBDError) {
+    package func applyWitnessToAll() async throws(RBDError) {
         let configuration = try await network.link(.voters)?.witness
         for image in try await mirroredImages() where image.mirror.role == .primary {
             // Retry, because the mirror service may be making the same change.
@@ -97,7 +97,7 @@ extension PoolMirror {
     /// Applies a witness configuration to a primary image. The header records the witness only after all writers use
     /// it, because a forced promotion relies on that record.
     @discardableResult
-    func applyWitness(_ configuration: WitnessChoice?, _ primary: MirroredImage) async throws(RBDError) -> MirroredImage
+    func applyWitness(_ configuration: WitnessSetting?, _ primary: MirroredImage) async throws(RBDError) -> MirroredImage
     {
         let generation = configuration?.token == nil ? 0 : configuration?.generation ?? 0
         guard primary.mirror.witness != generation || primary.info.header.isWitnessed != (generation != 0) else {

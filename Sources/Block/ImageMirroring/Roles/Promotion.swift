@@ -158,7 +158,7 @@ package struct Promotion {
     /// Adds the witness's fences to `fences`, and returns the witness if it can fence the other site. If it cannot,
     /// throws unless `--site-is-off` was given.
     private func askWitness(about images: [MirroredImage], adding fences: inout [SiteTerm]) async throws(RBDError)
-        -> WitnessChoice?
+        -> WitnessSetting?
     {
         guard let link, link.peer != nil else { return nil }
         func requireConfirmation(_ reason: String) throws(RBDError) {
@@ -200,7 +200,7 @@ package struct Promotion {
         }
     }
 
-    private static func text(_ seconds: UInt64) -> String { Layout.time(seconds) }
+    private static func text(_ seconds: UInt64) -> String { TextFormat.time(seconds) }
 
     /// Waits for `MirrorTimes.absenceSeconds`. A site that was down for that long asks its peer before it writes again.
     private mutating func confirmPeerIsDown(_ images: [MirroredImage]) async throws(RBDError) {

@@ -284,7 +284,7 @@ package final class PoolWorker: Sendable {
             guard let time = outcome.copiedTime else { continue }
             samples.append(.init(.mirrorLag, image: label, now - min(now, time)))
             guard outcome.interval > 0, now > time + 3 * outcome.interval else { continue }
-            problems.append(.init(.mirrorLag, "the copy of \(label) lacks what was written since \(Layout.time(time))"))
+            problems.append(.init(.mirrorLag, "the copy of \(label) lacks what was written since \(TextFormat.time(time))"))
             isWaiting = isWaiting || report.role == .primary
         }
         if isWaiting, await isSpaceShort() {

@@ -3,16 +3,16 @@ public final class ExportClient {
     /// The client's address or process, for display.
     public let name: String
     /// False if the client learns the size of the export only when it connects.
-    public let followsSize: Bool
+    public let tracksSize: Bool
     /// True if the client's machine has not answered for `Limits.silenceSeconds`.
     public let isSilent: () -> Bool
     /// Closes the connection without further replies.
     public let disconnect: () -> Void
 
     public init(
-        name: String, followsSize: Bool = false, isSilent: @escaping () -> Bool = { false },
+        name: String, tracksSize: Bool = false, isSilent: @escaping () -> Bool = { false },
         disconnect: @escaping () -> Void = {}
     ) {
-        (self.name, self.followsSize, self.isSilent, self.disconnect) = (name, followsSize, isSilent, disconnect)
+        (self.name, self.tracksSize, self.isSilent, self.disconnect) = (name, tracksSize, isSilent, disconnect)
     }
 }

@@ -149,14 +149,14 @@ package struct Negotiation {
         guard case .awaitingDirectory(let query) = state else { preconditionFailure("described while \(state)") }
         state = .option
         if let request = query.contexts {
-            answerContexts(request, of: export, to: query.option, &output)
+            replyWithContexts(request, of: export, to: query.option, &output)
         } else {
             output.writeInformation(export, format, to: query.option, asked: query.types)
         }
         return .wait
     }
 
-    private mutating func answerContexts(
+    private mutating func replyWithContexts(
         _ request: MetaContextRequest, of export: ExportDescription, to option: UInt32, _ output: inout ByteBuffer
     ) {
         guard option == OptionCode.setMetaContext else {

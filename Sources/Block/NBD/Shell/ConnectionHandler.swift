@@ -387,12 +387,12 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     }
 
     /// Asks the directory, which may take time, and passes its answer to the negotiation on the event loop.
-    private func queryDirectory<Answer: Sendable>(
-        _ query: @escaping @Sendable () async throws(OpenFailure) -> Answer,
-        reply: @escaping (ConnectionHandler, Answer) -> Negotiation.Action
+    private func queryDirectory<Reply: Sendable>(
+        _ query: @escaping @Sendable () async throws(OpenFailure) -> Reply,
+        reply: @escaping (ConnectionHandler, Reply) -> Negotiation.Action
     ) {
         guard let loop = context?.eventLoop else { return }
-        let asked = loop.makeFutureWithTask { () async -> Result<Answer, OpenFailure> in
+        let asked = loop.makeFutureWithTask { () async -> Result<Reply, OpenFailure> in
             do throws(OpenFailure) { return .success(try await query()) } catch { return .failure(error) }
         }
         asked.assumeIsolated().whenSuccess { [self] result in

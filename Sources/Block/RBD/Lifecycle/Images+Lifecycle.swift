@@ -54,7 +54,7 @@ extension Images {
     }
 
     /// Sets the size of the image that this actor is creating. No data may have been written beyond that size.
-    package func setSizeOfFilled(_ size: ByteCount, _ name: Name) async throws(RBDError) {
+    package func setSizeOfImport(_ size: ByteCount, _ name: Name) async throws(RBDError) {
         guard case .creator(let id) = actor else { preconditionFailure("\(actor) is not creating an image") }
         try SizeText.checkImageSize(size)
         try await perform(

@@ -6,7 +6,7 @@ import Wire
 /// Annotations that services keep in the header of an image. Users do not see them, and copies do not get them.
 extension Images {
     /// The ids of the backups that an image was restored from, separated by spaces.
-    package static let originsNote = "restored_from"
+    package static let originsAnnotation = "restored_from"
 
     package static func annotationKey(_ annotation: String) -> Bytes { Bytes("nacre_" + annotation) }
 
@@ -18,7 +18,7 @@ extension Images {
     }
 
     /// Compares and swaps an annotation. False if its value is not `old`, or the image does not exist.
-    package func replaceNote(
+    package func replaceAnnotation(
         _ annotation: String, _ old: Bytes?, with new: Bytes, ofID id: String, _ name: Name
     ) async throws(RBDError) -> Bool {
         let key = Self.annotationKey(annotation)

@@ -24,7 +24,7 @@ extension Images {
             return try await ImageCreator(self).finishCreation(claim.id, name)
         }
         _ = try await create(name, size: size, options: options, parent: nil) { id throws(RBDError) in
-            _ = try await replaceNote(Self.sourceAnnotation, nil, with: Bytes(source), ofID: id, name)
+            _ = try await replaceAnnotation(Self.sourceAnnotation, nil, with: Bytes(source), ofID: id, name)
             try await resume(id, name, fill)
         }
     }
@@ -37,7 +37,7 @@ extension Images {
             images: acting(as: .creator(id: id)), id: id, name: name,
             stored: try await annotation(Self.offsetAnnotation, ofID: id, name))
         try await fill(progress)
-        _ = try await replaceNote(Self.completedAnnotation, nil, with: Bytes("1"), ofID: id, name)
+        _ = try await replaceAnnotation(Self.completedAnnotation, nil, with: Bytes("1"), ofID: id, name)
     }
 
     /// Whether the image with this id is or was filled from this source.
@@ -46,7 +46,7 @@ extension Images {
     }
 
     /// Whether a call of `createResumably` has begun this image, and has not completed it.
-    package func isBeingFilled(_ name: Name) async throws(RBDError) -> Bool {
+    package func hasUnfinishedImport(_ name: Name) async throws(RBDError) -> Bool {
         guard let claim = try await claim(name), claim.isCreating else { return false }
         return try await annotation(Self.sourceAnnotation, ofID: claim.id, name) != nil
     }
@@ -72,7 +72,7 @@ package struct ImportProgress: Sendable {
     package mutating func advance(to offset: UInt64) async throws(RBDError) {
         let new = Bytes("\(offset)")
         guard try await images.isIncomplete(id, name),
-            try await images.replaceNote(Images.offsetAnnotation, stored, with: new, ofID: id, name)
+            try await images.replaceAnnotation(Images.offsetAnnotation, stored, with: new, ofID: id, name)
         else { throw .contended(images.displayName(name)) }
         stored = new
     }

@@ -61,7 +61,7 @@ public final class DiffImporter {
             to = snapshot
         case .isProtected(let value): isProtected = value
         case .size(let bytes):
-            if isNew, isFirst { return try await images.setSizeOfFilled(ByteCount(bytes), name) }
+            if isNew, isFirst { return try await images.setSizeOfImport(ByteCount(bytes), name) }
             // Open the image before any change, because it may be in use.
             _ = try await open()
             if let report { try await compare(report) }

@@ -80,7 +80,7 @@ public final class VirtioBlockServer: Sendable {
         let disk = try loop.makeFutureWithTask { try await directory.open(export, for: peer) }.wait()
         let loop = disk.loop ?? loop
         let (frontEnd, client) = try loop.submit { [self] in
-            let client = ExportClient(name: peer, followsSize: true, disconnect: { [self] in disconnect(connection) })
+            let client = ExportClient(name: peer, tracksSize: true, disconnect: { [self] in disconnect(connection) })
             disk.joined(by: client)
             disk.writerJoined()
             let frontEnd = FrontEnd(connection, access(disk), budget, on: loop) {

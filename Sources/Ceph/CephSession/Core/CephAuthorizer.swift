@@ -12,7 +12,7 @@ struct CephAuthorizer {
         /// The ticket, as a monitor issued it.
         var ticket: Bytes
         /// Encrypted with the ticket's key.
-        var authenticator: Bytes
+        var sealedNonce: Bytes
 
         init(from reader: inout ByteReader) throws(WireError) {
             _ = try reader.readU8()
@@ -20,7 +20,7 @@ struct CephAuthorizer {
             // The service, and a key number.
             _ = try reader.readRaw(4 + 1 + 8)
             ticket = try reader.readBytes(atMost: CephLimits.maxCephxPayloadBytes)
-            authenticator = try reader.readBytes(atMost: CephLimits.maxCephxPayloadBytes)
+            sealedNonce = try reader.readBytes(atMost: CephLimits.maxCephxPayloadBytes)
         }
     }
 
@@ -35,22 +35,22 @@ struct CephAuthorizer {
     private(set) var key: Secret?
     private(set) var number: UInt64 = 0
     private let challenge: UInt64
-    private unowned let gatekeeper: any CephGatekeeper
+    private unowned let authenticator: any CephAuthenticator
 
-    init(_ gatekeeper: any CephGatekeeper) {
-        self.gatekeeper = gatekeeper
-        challenge = gatekeeper.unguessable(8).withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) }
+    init(_ authenticator: any CephAuthenticator) {
+        self.authenticator = authenticator
+        challenge = authenticator.unguessable(8).withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) }
     }
 
     /// Nil if the ticket is invalid, or belongs to a client with another global ID.
     mutating func reply(to claim: Bytes, connectionSecret: Bytes) throws(WireError) -> Reply? {
         var reader = ByteReader(claim)
         let claim = try Claim(from: &reader)
-        guard let admission = gatekeeper.admission(for: claim.ticket), admission.permits(claim.number) else {
+        guard let admission = authenticator.admission(for: claim.ticket), admission.permits(claim.number) else {
             return nil
         }
-        let seal = gatekeeper.seal(admission.secret)
-        var proof = try seal.open(claim.authenticator, .authorizer)
+        let seal = authenticator.seal(admission.secret)
+        var proof = try seal.open(claim.sealedNonce, .authorizer)
         _ = try proof.readU8()
         let nonce = try proof.readU64()
         guard try proof.readBool(), try proof.readU64() == challenge &+ 1 else {

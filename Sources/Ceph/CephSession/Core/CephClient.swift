@@ -36,7 +36,7 @@ public struct CephClient: Sendable {
 }
 
 /// Decides which of Ceph's clients may connect. Confined to the event loop of its daemon.
-public protocol CephGatekeeper: AnyObject {
+public protocol CephAuthenticator: AnyObject {
     /// True if local clients may connect without authentication.
     var admitsUnauthenticated: Bool { get }
     /// Verifies a cephx ticket and returns its owner; nil unless the ticket is valid now.
@@ -49,12 +49,12 @@ public protocol CephGatekeeper: AnyObject {
     func lastReceived(from client: UInt64, cookie: UInt64) -> UInt64?
 }
 
-extension CephGatekeeper {
+extension CephAuthenticator {
     public func lastReceived(from client: UInt64, cookie: UInt64) -> UInt64? { nil }
 }
 
 /// The authenticator of a monitor, at which clients log in.
-public protocol CephMonitorGatekeeper: CephGatekeeper {
+public protocol CephMonitorAuthenticator: CephAuthenticator {
     /// Whether tickets can be issued.
     var hasTickets: Bool { get }
     /// The key and the rights of an entity; nil if it has no key.

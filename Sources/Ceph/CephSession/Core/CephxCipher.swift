@@ -75,7 +75,7 @@ package struct CephxCipher {
     }
 }
 
-extension CephGatekeeper {
+extension CephAuthenticator {
     /// The cipher for a key, using this authenticator's random numbers.
     package func seal(_ secret: Secret) -> CephxCipher { CephxCipher(secret) { self.unguessable($0) } }
 

@@ -43,7 +43,7 @@ struct CephxHandshake {
 
     var daemon: CephDaemon
     private let isLocal: Bool
-    private unowned let gatekeeper: any CephGatekeeper
+    private unowned let authenticator: any CephAuthenticator
     private var modes: [CephConnectionMode] = []
     private var login: CephxServer?
     private var authorizer: CephAuthorizer?
@@ -51,11 +51,11 @@ struct CephxHandshake {
     private static let clientEntityType: UInt32 = 8
 
     /// `isLocal` is true if the client connected from this host.
-    init(to daemon: CephDaemon, isLocal: Bool, gatekeeper: any CephGatekeeper) {
-        (self.daemon, self.isLocal, self.gatekeeper) = (daemon, isLocal, gatekeeper)
+    init(to daemon: CephDaemon, isLocal: Bool, authenticator: any CephAuthenticator) {
+        (self.daemon, self.isLocal, self.authenticator) = (daemon, isLocal, authenticator)
     }
 
-    private var allowsUnauthenticated: Bool { isLocal && gatekeeper.admitsUnauthenticated }
+    private var allowsUnauthenticated: Bool { isLocal && authenticator.admitsUnauthenticated }
 
     /// Remote clients use secure mode, unless the cluster has encryption turned off.
     private var mode: CephConnectionMode? {
@@ -65,8 +65,8 @@ struct CephxHandshake {
     }
 
     /// Nil unless the daemon is a monitor.
-    private var monitor: (any CephMonitorGatekeeper)? {
-        daemon.service == .monitor ? (gatekeeper as? any CephMonitorGatekeeper) : nil
+    private var monitor: (any CephMonitorAuthenticator)? {
+        daemon.service == .monitor ? (authenticator as? any CephMonitorAuthenticator) : nil
     }
 
     private func refusal(_ reason: Refusal) -> Reply {
@@ -84,12 +84,12 @@ struct CephxHandshake {
         case .tickets?:
             guard mode != nil else { return refusal(.mode) }
             guard let monitor else {
-                authorizer = CephAuthorizer(gatekeeper)
+                authorizer = CephAuthorizer(authenticator)
                 return try respond(claim)
             }
             guard monitor.hasTickets else { return refusal(.method) }
             let (entity, number) = try Self.decodeIdentity(claim)
-            let login = CephxServer(entity, number: number, gatekeeper: monitor)
+            let login = CephxServer(entity, number: number, authenticator: monitor)
             self.login = login
             return .challenge(login.encodedChallenge)
         default: return refusal(.method)
@@ -116,7 +116,7 @@ struct CephxHandshake {
 
     /// Handles the client's answer to a challenge.
     mutating func respond(_ payload: Bytes) throws(WireError) -> Reply {
-        let secret: Bytes = mode == .sealed ? gatekeeper.unguessable(Msgr2SecureFrames.secretSize) : .empty
+        let secret: Bytes = mode == .sealed ? authenticator.unguessable(Msgr2SecureFrames.secretSize) : .empty
         if login != nil {
             guard let reply = try login?.reply(to: payload, connectionSecret: secret), let login else {
                 return refusal(.wrongProof)
@@ -139,7 +139,7 @@ struct CephxHandshake {
     }
 
     /// The cipher with which both ends sign; nil without authentication.
-    func seal(of admitted: Admitted) -> CephxCipher? { admitted.key.map { gatekeeper.seal($0) } }
+    func seal(of admitted: Admitted) -> CephxCipher? { admitted.key.map { authenticator.seal($0) } }
 
     /// Answers an open session's request for new tickets; nil if it did not log in with cephx here.
     mutating func renewal(_ message: CephMessage) throws(WireError) -> CephMessage? {
@@ -154,7 +154,7 @@ struct CephxHandshake {
             w.writeBytes(reply ?? .empty)
             w.writeString("")
         }
-        return CephMessage(.authenticationAnswer, tid: message.tid, front: front)
+        return CephMessage(.authenticationReply, tid: message.tid, front: front)
     }
 }
 

@@ -35,12 +35,12 @@ struct CephxServer {
     /// False if the client has kept the global ID of an earlier connection.
     private(set) var isNew = false
     private let challenge: Bytes
-    private unowned let gatekeeper: any CephMonitorGatekeeper
+    private unowned let authenticator: any CephMonitorAuthenticator
 
     /// Starts a login for a client that claims this entity and global ID.
-    init(_ entity: Bytes, number: UInt64, gatekeeper: any CephMonitorGatekeeper) {
-        (self.entity, self.number, self.gatekeeper) = (entity, number, gatekeeper)
-        challenge = gatekeeper.unguessable(8)
+    init(_ entity: Bytes, number: UInt64, authenticator: any CephMonitorAuthenticator) {
+        (self.entity, self.number, self.authenticator) = (entity, number, authenticator)
+        challenge = authenticator.unguessable(8)
     }
 
     /// The challenge for the client.
@@ -72,13 +72,13 @@ struct CephxServer {
             return nil
         }
         // Assign a new global ID, unless the session is already open or the client proves that it owns the old ID.
-        if peer == nil, number == 0 || !gatekeeper.isOwner(admission.peer, of: number, showing: former) {
-            (number, isNew) = (gatekeeper.newNumber(), true)
+        if peer == nil, number == 0 || !authenticator.isOwner(admission.peer, of: number, showing: former) {
+            (number, isNew) = (authenticator.newNumber(), true)
         }
-        let session = gatekeeper.sessionKey(admission.secret.cipher), seal = gatekeeper.seal(session)
+        let session = authenticator.sessionKey(admission.secret.cipher), seal = authenticator.seal(session)
         (peer, key) = (admission.peer, session)
-        let label = gatekeeper.loginTicket(for: admission.peer, number: number)
-        let login = ticket(.login, label, session, Self.loginValiditySeconds, under: gatekeeper.seal(admission.secret))
+        let label = authenticator.loginTicket(for: admission.peer, number: number)
+        let login = ticket(.login, label, session, Self.loginValiditySeconds, under: authenticator.seal(admission.secret))
         let encryptedSecret = seal.seal(.connectionSecret) { $0.writeBytes(connectionSecret) }
         let further = try tickets(wanted, for: admission.peer, under: session)
         return .encoding { w in
@@ -93,8 +93,8 @@ struct CephxServer {
     /// During a key rotation, the client may have either key.
     private func admission(_ claimed: UInt64, _ own: Bytes) -> Admission? {
         for _ in 0..<2 {
-            guard let admission = gatekeeper.admission(ofEntity: entity) else { return nil }
-            if gatekeeper.seal(admission.secret).challengeResponse(challenge, own) == claimed { return admission }
+            guard let admission = authenticator.admission(ofEntity: entity) else { return nil }
+            if authenticator.seal(admission.secret).challengeResponse(challenge, own) == claimed { return admission }
         }
         return nil
     }
@@ -108,11 +108,11 @@ struct CephxServer {
             throw WireError("it asks the monitor for 0x\(String(kind, radix: 16))")
         }
         let claimed = try CephAuthorizer.Claim(from: &reader)
-        _ = try gatekeeper.seal(key).open(claimed.authenticator, .authorizer)
+        _ = try authenticator.seal(key).open(claimed.sealedNonce, .authorizer)
         _ = try reader.readU8()
         let wanted = try reader.readU32()
         // Look the client up again: its caps may have changed, or its key may have been removed.
-        guard let admission = gatekeeper.admission(ofEntity: entity) else { return nil }
+        guard let admission = authenticator.admission(ofEntity: entity) else { return nil }
         let tickets = try tickets(wanted, for: admission.peer, under: key)
         return .encoding { w in
             w.writeU16(Self.ticketRequest)
@@ -130,16 +130,16 @@ struct CephxServer {
     {
         var tickets: [Bytes] = []
         for target in Target.allCases where target != .login && wanted & target.rawValue != 0 {
-            let secret = gatekeeper.sessionKey(session.cipher)
+            let secret = authenticator.sessionKey(session.cipher)
             // The ticket for monitors is never read.
             var label = Bytes.encoding { $0.writeU64(number) }
             if target != .monitor, let service = CephService(rawValue: UInt8(target.rawValue)) {
-                guard let made = gatekeeper.ticket(for: peer, at: service, number: number, secret: secret) else {
+                guard let made = authenticator.ticket(for: peer, at: service, number: number, secret: secret) else {
                     throw WireError("there are no tickets yet")
                 }
                 label = made
             }
-            tickets.append(ticket(target, label, secret, Self.validitySeconds, under: gatekeeper.seal(session)))
+            tickets.append(ticket(target, label, secret, Self.validitySeconds, under: authenticator.seal(session)))
         }
         return Self.list(tickets)
     }

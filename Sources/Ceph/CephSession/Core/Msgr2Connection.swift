@@ -30,7 +30,7 @@ public struct Msgr2Connection: ~Copyable {
 
     private var daemon: CephDaemon
     private let peer: CephAddress
-    private unowned let gatekeeper: any CephGatekeeper
+    private unowned let authenticator: any CephAuthenticator
     private var stage = Stage.banner
     private var banner: [UInt8] = []
     private var parser = CephFrameParser()
@@ -56,9 +56,9 @@ public struct Msgr2Connection: ~Copyable {
         "it does not encrypt: allow `secure` in ms_client_mode and ms_mon_client_mode, or map with ms_mode=prefer-crc"
 
     /// A client has connected to `daemon` from the address `peer`.
-    public init(to daemon: CephDaemon, from peer: CephAddress, gatekeeper: any CephGatekeeper) {
-        (self.daemon, self.peer, self.gatekeeper) = (daemon, peer, gatekeeper)
-        handshake = CephxHandshake(to: daemon, isLocal: peer.host.isLoopback, gatekeeper: gatekeeper)
+    public init(to daemon: CephDaemon, from peer: CephAddress, authenticator: any CephAuthenticator) {
+        (self.daemon, self.peer, self.authenticator) = (daemon, peer, authenticator)
+        handshake = CephxHandshake(to: daemon, isLocal: peer.host.isLoopback, authenticator: authenticator)
         write(CephBanner.own)
         if daemon.service != .monitor { sendHello() }
     }
@@ -107,13 +107,13 @@ public struct Msgr2Connection: ~Copyable {
             let message = try CephMessage(frame)
             guard message.kind == CephMessage.Kind.authentication.rawValue else { return .message(message) }
             if let response = try handshake.renewal(message) { send(response) }
-        case (.open, .keepAlive): write(.keepAliveAnswer) { $0.writeRaw(frame.first) }
+        case (.open, .keepAlive): write(.keepAliveReply) { $0.writeRaw(frame.first) }
         case (.open, .acknowledgement):
             var reader = ByteReader(frame.first)
             if isLossless { return .acknowledged(try reader.readU64()) }
         case (.hello, .hello):
             let nonce = Self.dialedNonce(inHello: frame.first)
-            if daemon.service == .monitor { answerHello(nonce) }
+            if daemon.service == .monitor { replyToHello(nonce) }
             // A request to resume names no address. The answer that it is unknown would make the client drop its session.
             if isLossless, nonce != daemon.nonce { throw Self.otherIncarnation }
             stage = .authentication
@@ -127,7 +127,7 @@ public struct Msgr2Connection: ~Copyable {
             let response = try handshake.request(method, modes, claim)
             try reply(response, method)
             if case .refused(.mode, _, _) = response { return .refused(Self.modeAdvice) }
-        case (.authentication, .authenticationAnswer):
+        case (.authentication, .authenticationReply):
             var payload = ByteReader(frame.first)
             try reply(
                 try handshake.respond(try payload.readBytes(atMost: CephLimits.maxCephxPayloadBytes)),
@@ -149,7 +149,7 @@ public struct Msgr2Connection: ~Copyable {
         return (try? reader.readU8()) == nil ? nil : (try? CephAddress(from: &reader))?.nonce
     }
 
-    private mutating func answerHello(_ dialedNonce: UInt32?) {
+    private mutating func replyToHello(_ dialedNonce: UInt32?) {
         if dialedNonce == CephManager.nonce {
             daemon = CephDaemon(.manager, number: CephManager.number, nonce: CephManager.nonce, seals: daemon.seals)
             handshake.daemon = daemon
@@ -210,7 +210,7 @@ public struct Msgr2Connection: ~Copyable {
         }
         let number = daemon.number
         let cookie =
-            isLossless ? gatekeeper.unguessable(8).withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) } | 1 : 0
+            isLossless ? authenticator.unguessable(8).withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) } | 1 : 0
         write(.serverIdentity) { w in
             // Echo the address exactly as the client dialed it.
             CephAddress.encode(dialed, into: &w)
@@ -232,7 +232,7 @@ public struct Msgr2Connection: ~Copyable {
         let cookie = try request.readU64()
         _ = try request.readRaw(8 + 8)
         let received = try request.readU64()
-        guard let last = gatekeeper.lastReceived(from: admitted?.number ?? 0, cookie: cookie) else {
+        guard let last = authenticator.lastReceived(from: admitted?.number ?? 0, cookie: cookie) else {
             write(.reset) { $0.writeBool(true) }
             return nil
         }

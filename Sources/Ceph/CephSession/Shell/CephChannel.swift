@@ -35,7 +35,7 @@ final class CephChannel: ChannelInboundHandler {
                 CephAddress(.second, $0, port: UInt16(address.port ?? 0), nonce: 0)
             }
         }
-        link = Msgr2Connection(to: server.daemon, from: peer ?? .blank, gatekeeper: server.gatekeeper)
+        link = Msgr2Connection(to: server.daemon, from: peer ?? .blank, authenticator: server.authenticator)
         // Keepalive detects a client whose host is gone, even if there is nothing to send to it.
         let marks = ChannelOptions.Types.WriteBufferWaterMark(
             low: SessionLimits.unsentBytes.low, high: SessionLimits.unsentBytes.high)

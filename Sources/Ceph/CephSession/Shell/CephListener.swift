@@ -31,7 +31,7 @@ public final class CephListener {
     public var admitsClients = true
     let loop: any EventLoop
     let logger: Logger
-    unowned let gatekeeper: any CephGatekeeper
+    unowned let authenticator: any CephAuthenticator
     unowned let owner: any CephListenerOwner
     private var channels: [SessionID: CephChannel] = [:]
     /// The channels with pending output.
@@ -50,10 +50,10 @@ public final class CephListener {
     public static func owns(_ session: SessionID) -> Bool { session.rawValue >> 62 == 1 }
 
     public init(
-        of daemon: CephDaemon, gatekeeper: any CephGatekeeper, owner: any CephListenerOwner, on loop: any EventLoop,
+        of daemon: CephDaemon, authenticator: any CephAuthenticator, owner: any CephListenerOwner, on loop: any EventLoop,
         logger: Logger
     ) {
-        (self.daemon, self.gatekeeper, self.owner) = (daemon, gatekeeper, owner)
+        (self.daemon, self.authenticator, self.owner) = (daemon, authenticator, owner)
         (self.loop, self.logger) = (loop, logger)
     }
 
@@ -131,7 +131,7 @@ public final class CephListener {
     /// Disconnects clients whose tickets have expired, so that they reconnect with new ones. Call it periodically.
     public func closeExpiredSessions() {
         for channel in channels.values {
-            if let authenticatedPeer = channel.authenticatedPeer, !gatekeeper.isStillValid(authenticatedPeer) {
+            if let authenticatedPeer = channel.authenticatedPeer, !authenticator.isStillValid(authenticatedPeer) {
                 channel.close()
             }
         }
@@ -146,7 +146,7 @@ public final class CephListener {
     }
 }
 
-extension CephGatekeeper {
+extension CephAuthenticator {
     public func unguessable(_ count: Int) -> Bytes { .unguessable(count) }
 }
 

@@ -6,7 +6,7 @@ public enum CephTag: UInt8, Sendable {
     case authenticationRequest = 2
     case wrongMethod = 3
     case authenticationMore = 4
-    case authenticationAnswer = 5
+    case authenticationReply = 5
     case authenticationDone = 6
     case signature = 7
     case clientIdentity = 8
@@ -17,7 +17,7 @@ public enum CephTag: UInt8, Sendable {
     case reconnectDone = 15
     case message = 17
     case keepAlive = 18
-    case keepAliveAnswer = 19
+    case keepAliveReply = 19
     case acknowledgement = 20
 }
 

@@ -51,7 +51,7 @@ public struct CephMaps: Sendable {
     public mutating func newest() -> CephMessage? {
         if cachedMessage == nil, let map {
             let encoded = CephOSDMap(map, resending: moved).encoded
-            cachedMessage = CephMonitorAnswer.osdMap(encoded, epoch: map.epoch, of: map.cluster)
+            cachedMessage = CephMonitorReply.osdMap(encoded, epoch: map.epoch, of: map.cluster)
         }
         return cachedMessage
     }

@@ -41,7 +41,7 @@ public struct CephLogLine: Hashable, Sendable {
     }
 }
 
-extension CephMonitorAnswer {
+extension CephMonitorReply {
     /// Lines of the log. Clients skip a version that they have already seen.
     public static func log(_ lines: [CephLogLine], version: UInt64, of cluster: UniqueID) -> CephMessage {
         let front = Bytes.encoding { w in

@@ -44,6 +44,6 @@ public enum CephManager {
             w.writeI32(-errno)
             w.writeString(text)
         }
-        return CephMessage(.managerCommandAnswer, tid: tid, front: front, data: Payload(output))
+        return CephMessage(.managerCommandReply, tid: tid, front: front, data: Payload(output))
     }
 }

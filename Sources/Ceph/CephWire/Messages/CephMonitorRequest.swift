@@ -108,7 +108,7 @@ extension ByteReader {
 }
 
 /// The messages from monitors to Ceph's clients.
-public enum CephMonitorAnswer {
+public enum CephMonitorReply {
     /// The reply to a ping, with the monitor's status.
     public static func ping(_ json: Bytes) -> CephMessage {
         CephMessage(.ping, front: .encoding { $0.writeBytes(json) })
@@ -168,7 +168,7 @@ public enum CephMonitorAnswer {
                 w.writeU64(snap.rawValue)
             }
         }
-        return CephMessage(.poolAnswer, tid: tid, front: front)
+        return CephMessage(.poolReply, tid: tid, front: front)
     }
 
     /// The reply to a command.
@@ -181,7 +181,7 @@ public enum CephMonitorAnswer {
             w.writeString(message)
             w.writeArray([text]) { $0.writeString($1) }
         }
-        return CephMessage(.commandAnswer, tid: tid, front: front, data: Payload(output))
+        return CephMessage(.commandReply, tid: tid, front: front, data: Payload(output))
     }
 
     /// The reply to `statfs`, in KiB.

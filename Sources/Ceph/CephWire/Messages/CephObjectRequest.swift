@@ -52,7 +52,7 @@ public struct CephObjectRequest: Sendable {
         }
         tid = message.tid
         var reader = ByteReader(message.front)
-        group = try reader.versioned("group", supported: 1) { r, _ throws(WireError) in try r.readCephGroup() }
+        group = try reader.versioned("group", supported: 1) { r, _ throws(WireError) in try r.readCephPG() }
         _ = try reader.readU32()
         epoch = Epoch(try reader.readU32())
         flags = Flags(rawValue: try reader.readU32())
@@ -128,7 +128,7 @@ public struct CephObjectRequest: Sendable {
 }
 
 /// The reply to a request. Clients accept it only if the tid, the attempt and the number of operations match.
-public struct CephObjectAnswer: Sendable {
+public struct CephObjectReply: Sendable {
     /// The request's fields that the reply repeats.
     public var request: Echo
     /// 0 or more, or a negative errno.

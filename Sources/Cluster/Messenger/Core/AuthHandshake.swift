@@ -33,7 +33,7 @@ package final class AuthHandshake {
 
     /// Whether frames are encrypted is negotiated within the handshake, so that a man in the middle cannot influence
     /// it.
-    private enum FrameForm: String { case encrypted = "nacre", plain = "nacre-plain" }
+    private enum FrameFormat: String { case encrypted = "nacre", plain = "nacre-plain" }
 
     private static let handshakeRecord: UInt8 = 22
     /// The first byte of a frame, with which a peer without keys answers TLS.
@@ -41,7 +41,7 @@ package final class AuthHandshake {
 
     private enum Role {
         case initiator(Credential, Service, address: String)
-        case acceptor((any Gatekeeper)?)
+        case acceptor((any Authenticator)?)
     }
 
     private let role: Role
@@ -58,13 +58,13 @@ package final class AuthHandshake {
     ) throws(TLSError) {
         role = .initiator(credential, service, address: address)
         isEncrypted = encrypted
-        let formats = encrypted ? [FrameForm.encrypted] : [.plain, .encrypted]
+        let formats = encrypted ? [FrameFormat.encrypted] : [.plain, .encrypted]
         session = try TLSSession(initiator: .initiator, showing: credential, protocols: formats.map(\.rawValue))
     }
 
     /// Waits for an initiator. Without an authenticator, no initiator can authenticate.
-    package init(admittedBy gatekeeper: (any Gatekeeper)?, encrypted: Bool) {
-        role = .acceptor(gatekeeper)
+    package init(admittedBy authenticator: (any Authenticator)?, encrypted: Bool) {
+        role = .acceptor(authenticator)
         isEncrypted = encrypted
     }
 
@@ -83,20 +83,20 @@ package final class AuthHandshake {
                         .handshakeRefused(
                             "\(address) has no keys: enable authentication there, or connect without a key"))
                 }
-            case .acceptor(let gatekeeper):
+            case .acceptor(let authenticator):
                 guard first == Self.handshakeRecord else { return .done(nil, nil, unread: bytes.count) }
-                guard let gatekeeper else {
+                guard let authenticator else {
                     refusalFrame = Refusal.frame("no authentication here")
                     return .failed(.handshakeRefused("it wants to authenticate, and this end has no keys"))
                 }
-                do throws(TLSError) { try accept(gatekeeper) } catch { return .failed(.unreachable("\(error)")) }
+                do throws(TLSError) { try accept(authenticator) } catch { return .failed(.unreachable("\(error)")) }
             }
         }
         guard let session else { preconditionFailure("bytes after the proof") }
         do throws(TLSError) {
             guard let unread = try session.receiveHandshake(bytes) else { return .pending }
-            let isPlain = session.agreedProtocol == FrameForm.plain.rawValue
-            guard isPlain || session.agreedProtocol == FrameForm.encrypted.rawValue else {
+            let isPlain = session.agreedProtocol == FrameFormat.plain.rawValue
+            guard isPlain || session.agreedProtocol == FrameFormat.encrypted.rawValue else {
                 return .failed(.violation("no frame format was agreed"))
             }
             return .done(admission?.peer, isPlain ? nil : session, unread: unread)
@@ -105,17 +105,17 @@ package final class AuthHandshake {
         }
     }
 
-    private func accept(_ gatekeeper: any Gatekeeper) throws(TLSError) {
+    private func accept(_ authenticator: any Authenticator) throws(TLSError) {
         session = try TLSSession(
             acceptor: .acceptor,
             admit: { [unowned self] label in
-                admission = gatekeeper.admission(for: label)
+                admission = authenticator.admission(for: label)
                 peerLabel = Self.text(label)
                 return admission?.secret
             },
             choose: { [isEncrypted] offered in
                 offered.firstIndex {
-                    $0 == FrameForm.encrypted.rawValue || !isEncrypted && $0 == FrameForm.plain.rawValue
+                    $0 == FrameFormat.encrypted.rawValue || !isEncrypted && $0 == FrameFormat.plain.rawValue
                 }
             })
     }

@@ -146,11 +146,11 @@ extension MessengerCore {
 
     /// Why the peer is not admitted, for this end's log; nil when it is.
     private func admissionDenial(_ hello: Hello, _ connection: Connection) -> String? {
-        guard let gatekeeper else { return nil }
+        guard let authenticator else { return nil }
         let entity = hello.identity.entity
         guard let authenticatedPeer = connection.authenticatedPeer else {
             guard connection.isLocal else { return "\(entity) has not authenticated" }
-            return gatekeeper.admitsUnauthenticated
+            return authenticator.admitsUnauthenticated
                 ? nil : "\(entity) has not authenticated, and authentication is enabled"
         }
         // Clients choose their visible name, but daemons must use their authenticated one. The exception is a peer
@@ -221,7 +221,7 @@ extension MessengerCore {
     func fail(_ connection: Connection, _ why: Interruption) {
         guard connection.phase != .ended else { return }
         if case .violation = why { shell.report("closed \(connection.address): \(why)") }
-        if case .handshakeRefused = why, connection.phase == .awaitingHello, gatekeeper?.isLearningKeys != true {
+        if case .handshakeRefused = why, connection.phase == .awaitingHello, authenticator?.isLearningKeys != true {
             shell.report("refused \(connection.address): \(why)")
         }
         end(connection)

@@ -19,7 +19,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
     /// What this end reports about itself in future handshakes.
     public var identity: Identity
     /// Decides which peers are admitted. Nil without authentication: then only processes on this host are admitted.
-    let gatekeeper: (any Gatekeeper)?
+    let authenticator: (any Authenticator)?
     let encryption: Encryption
     package var sessions = SlotTable<Link>()
     package var connections = SlotTable<Connection>()
@@ -41,12 +41,12 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
 
     /// A core without sessions. It does not keep `environment` alive.
     public init(
-        identity: Identity, gatekeeper: (any Gatekeeper)? = nil, encryption: Encryption = .betweenHosts,
+        identity: Identity, authenticator: (any Authenticator)? = nil, encryption: Encryption = .betweenHosts,
         environment: Environment
     ) {
         MessengerLimits.check()
         self.identity = identity
-        self.gatekeeper = gatekeeper
+        self.authenticator = authenticator
         self.encryption = encryption
         shell = environment
     }
@@ -116,7 +116,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
             preconditionFailure("\(id) was not dialed")
         }
         let service = expected?.service ?? .monitor
-        guard let credential = gatekeeper?.credential(for: service, at: "\(endpoint)") else {
+        guard let credential = authenticator?.credential(for: service, at: "\(endpoint)") else {
             guard isLocal else { throw refusal(of: endpoint, service) }
             return nil
         }
@@ -129,23 +129,23 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
 
     /// The handshake for a stream that a peer opened.
     package func acceptorHandshake(isSameHost: Bool) -> AuthHandshake {
-        AuthHandshake(admittedBy: gatekeeper, encrypted: encryption.isNeeded(onSameHost: isSameHost))
+        AuthHandshake(admittedBy: authenticator, encrypted: encryption.isNeeded(onSameHost: isSameHost))
     }
 
     /// True when every peer must authenticate, so that other hosts may connect.
-    var requiresAuthentication: Bool { gatekeeper?.admitsUnauthenticated == false }
+    var requiresAuthentication: Bool { authenticator?.admitsUnauthenticated == false }
 
     /// Why the core does not even try to connect to an address now.
     private func rejectionReason(toDialing endpoint: Endpoint, _ expected: Entity?) -> Interruption? {
         let service = expected?.service ?? .monitor
         // A host name may resolve to this host, or not at all, so try it.
         if endpoint.isLoopback || service == .monitor && endpoint.isName { return nil }
-        return gatekeeper?.credential(for: service) == nil ? refusal(of: endpoint, service) : nil
+        return authenticator?.credential(for: service) == nil ? refusal(of: endpoint, service) : nil
     }
 
     /// The error for connecting to another host without a credential.
     private func refusal(of endpoint: Endpoint, _ service: Service) -> Interruption {
-        guard gatekeeper != nil else { return .forbidden(endpoint.refusal(to: "connect to")) }
+        guard authenticator != nil else { return .forbidden(endpoint.refusal(to: "connect to")) }
         // A missing ticket is temporary: tickets may arrive after sessions were requested, and may expire.
         return service == .osd
             ? .unreachable("no ticket yet for \(endpoint)")
@@ -381,7 +381,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
         // initiators, the oldest are forgotten.
         if !link.isInitiator, interruptedCount < MessengerLimits.keptSessions / 2,
             let peer = connection.authenticatedPeer,
-            gatekeeper?.isStillValid(peer) == false
+            authenticator?.isStillValid(peer) == false
         {
             return fail(connection, .handshakeRefused("the ticket of \(peer.entity) is no longer valid"))
         }

@@ -49,7 +49,7 @@ public final class Messenger<Handler: MessengerHandler> {
     /// A messenger that listens nowhere and has no connections. It keeps `handler`, and itself, alive until `shutdown`.
     /// Without an authenticator, it communicates only with processes of this host, without authentication.
     public init(
-        identity: Identity, gatekeeper: (any Gatekeeper)? = nil, encryption: Encryption = .betweenHosts,
+        identity: Identity, authenticator: (any Authenticator)? = nil, encryption: Encryption = .betweenHosts,
         handler: Handler, on loop: any EventLoop, logger: Logger
     ) {
         loop.preconditionInEventLoop()
@@ -57,7 +57,7 @@ public final class Messenger<Handler: MessengerHandler> {
         self.handler = handler
         self.logger = logger
         core = MessengerCore(
-            identity: identity, gatekeeper: gatekeeper, encryption: encryption, environment: self)
+            identity: identity, authenticator: authenticator, encryption: encryption, environment: self)
         let bound = NIOLoopBound(self, eventLoop: loop)
         turnEnd = { bound.value.core.endTurn() }
         directTurnEnd = DirectTask { [self] in core.endTurn() }

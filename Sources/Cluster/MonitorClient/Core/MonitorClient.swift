@@ -21,7 +21,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     public private(set) var cluster: UniqueID?
 
     /// Holds this end's credentials, and receives new tickets from this client. Nil without authentication.
-    private let gatekeeper: TicketGatekeeper?
+    private let authenticator: TicketAuthenticator?
     private unowned let owner: Environment
     /// The monitors in the map, once there is one, followed by the configured monitors.
     private var monitors: [Endpoint]
@@ -71,7 +71,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     /// A client that knows the addresses of monitors (at least one), and perhaps a cluster, and a map from an earlier
     /// run. It does not keep `environment` alive.
     public init(
-        monitors: [Endpoint], cluster: UniqueID?, map: OSDMap? = nil, gatekeeper: TicketGatekeeper? = nil,
+        monitors: [Endpoint], cluster: UniqueID?, map: OSDMap? = nil, authenticator: TicketAuthenticator? = nil,
         environment: Environment
     ) {
         MonitorClientLimits.check()
@@ -80,7 +80,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         configuredEndpoints = monitors
         self.cluster = cluster ?? map?.cluster
         self.map = map
-        self.gatekeeper = gatekeeper
+        self.authenticator = authenticator
         owner = environment
         if let map { learnMonitors(map) }
     }
@@ -135,7 +135,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
 
     /// Subscribes to this program's settings at the connected monitor; they and every change arrive in
     /// `settingsChanged`. Monitors without settings refuse the command, which has the same effect as having none.
-    public func followSettings() {
+    public func subscribeToSettings() {
         _ = command(words: ["config", "follow"], timeoutMilliseconds: MonitorClientLimits.attemptMilliseconds)
     }
 
@@ -192,19 +192,19 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     public func interrupted(_ session: SessionID, why: Interruption) {
         guard owns(session) else { return }
         switchMonitor(to: session)
-        if why.isRefusal, let gatekeeper, let entry = owner.reloadKey(), gatekeeper.adopt(entry) {
+        if why.isRefusal, let authenticator, let entry = owner.reloadKey(), authenticator.adopt(entry) {
             // The messenger reconnects by itself, with the new key.
             return owner.report(
                 "monitor at \(monitors[currentMonitorIndex]): \(why). The key of \(entry.name) has changed since")
         }
         // Retrying without a key helps only on this host: other hosts admit no client without one.
-        if !isReachable, monitors[currentMonitorIndex].isLoopback, let gatekeeper {
+        if !isReachable, monitors[currentMonitorIndex].isLoopback, let authenticator {
             // Monitors of earlier releases do not support keys, and close the connection without a reason when they get
             // one.
-            let isSilent = why == .closedByPeer && gatekeeper.isClient
+            let isSilent = why == .closedByPeer && authenticator.isClient
             if why.isRefusal || isSilent {
                 // The messenger reconnects by itself, and reaches the same monitor.
-                guard !gatekeeper.tryWithoutKey() else {
+                guard !authenticator.tryWithoutKey() else {
                     keyRefusal = isSilent ? nil : "\(why)"
                     return
                 }
@@ -214,7 +214,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
                             "monitor at \(monitors[currentMonitorIndex]): \(keyRefusal)", isFinal: true, isForKey: true)
                     }
                     // The monitor supports keys and did not refuse this one, so it is presented again.
-                    if gatekeeper.hasKey, !gatekeeper.requiresKey { return }
+                    if authenticator.hasKey, !authenticator.requiresKey { return }
                 }
             }
         }
@@ -291,7 +291,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     // MARK: Tickets
 
     private func requestTickets() {
-        guard gatekeeper?.wantsTickets == true else { return }
+        guard authenticator?.wantsTickets == true else { return }
         send(.wantTickets)
         waitForTickets(seconds: MonitorClientLimits.ticketSeconds)
     }
@@ -302,7 +302,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     }
 
     private func adopt(_ grant: TicketGrant) {
-        do throws(WireError) { try gatekeeper?.adopt(grant) } catch {
+        do throws(WireError) { try authenticator?.adopt(grant) } catch {
             return owner.report(
                 "monitor at \(monitors[currentMonitorIndex]) sent tickets that cannot be read: \(error)")
         }
@@ -311,11 +311,11 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
 
     /// Stores a key for this OSD. The next request for tickets confirms this to the monitor.
     private func storeNewKey(_ text: String) {
-        guard let gatekeeper, let entry = (try? Keyring(text))?.entries.first, gatekeeper.acceptsKey(entry) else {
+        guard let authenticator, let entry = (try? Keyring(text))?.entries.first, authenticator.acceptsKey(entry) else {
             return
         }
         guard owner.keep(keyring: text) else { return }
-        gatekeeper.adopt(entry)
+        authenticator.adopt(entry)
         requestTickets()
     }
 

@@ -21,7 +21,7 @@ public protocol MonitorClientEnvironment: AnyObject, SendableMetatype {
     func monitorReachable(_ isReachable: Bool)
     /// Delivers the result of a command, once per command.
     func commandEnded(_ number: UInt64, _ result: Result<CommandReply, MonitorClientError>)
-    /// Delivers this program's settings, see `followSettings`.
+    /// Delivers this program's settings, see `subscribeToSettings`.
     func settingsChanged(_ settings: DaemonSettings)
     /// The monitor refuses the boot that was announced, for this reason; only OSDs boot.
     func bootRefused(_ reason: String)
@@ -51,7 +51,7 @@ extension MonitorClientEnvironment {
     public func keep(keyring: String) -> Bool { false }
     /// The key of a command does not change while it runs.
     public func reloadKey() -> Keyring.Entry? { nil }
-    /// Settings arrive only after `followSettings`.
+    /// Settings arrive only after `subscribeToSettings`.
     public func settingsChanged(_ settings: DaemonSettings) {}
     /// Clients do not boot.
     public func bootRefused(_ reason: String) {}

@@ -75,10 +75,10 @@ private final class Owner: MessengerHandler, MonitorClientEnvironment {
         _ monitors: [Endpoint], _ identity: Identity, _ key: Keyring.Entry?, _ loop: any EventLoop, _ logger: Logger
     ) {
         self.logger = logger
-        let gatekeeper = TicketGatekeeper(key)
-        messenger = Messenger(identity: identity, gatekeeper: gatekeeper, handler: self, on: loop, logger: logger)
+        let authenticator = TicketAuthenticator(key)
+        messenger = Messenger(identity: identity, authenticator: authenticator, handler: self, on: loop, logger: logger)
         client = MonitorClient(
-            monitors: monitors, cluster: identity.cluster, gatekeeper: gatekeeper, environment: self)
+            monitors: monitors, cluster: identity.cluster, authenticator: authenticator, environment: self)
         client.start()
     }
 

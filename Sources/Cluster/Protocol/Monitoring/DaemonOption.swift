@@ -231,7 +231,7 @@ extension DaemonOption {
         .monitors, "osd_pool_default_pg_autoscale_mode", .word(["on", "warn", "off"]), standard: "on",
         "The pg_autoscale_mode of new pools for which no pg_num is given. Off in clusters from before 0.6.")
     /// How many copies of PGs automatic `pg_num` aims at.
-    package static let targetGroupsPerOSD = DaemonOption(
+    package static let targetPGsPerOSD = DaemonOption(
         .monitors, "mon_target_pg_per_osd", .number(1...65536), standard: "100",
         "Automatic pg_num aims at this many copies of PGs on each OSD of a full cluster.")
     /// The pace of the balancer and of automatic `pg_num`.
@@ -314,7 +314,7 @@ extension DaemonOption {
     package var wasUnused: Bool {
         [
             .scrubBeginHour, .scrubEndHour, .scrubBeginDay, .scrubEndDay, .autoRepair, .autoscaleMode,
-            .targetGroupsPerOSD,
+            .targetPGsPerOSD,
         ]
         .contains(self)
     }
@@ -326,7 +326,7 @@ extension DaemonOption {
             complaintTime, memoryTarget, logLevel, downOutInterval, clockDrift, levelDelay, groupsPerOSD,
             allowsPoolDeletion, allowsSingleCopies, poolSize, poolGroups, diskWarning,
             gatewayGrace, metrics, localReads, cephClients, scrubBeginHour, scrubEndHour, scrubBeginDay, scrubEndDay,
-            autoRepair, autoscaleMode, targetGroupsPerOSD, rebalanceInterval, encryptDisks, clusterName,
+            autoRepair, autoscaleMode, targetPGsPerOSD, rebalanceInterval, encryptDisks, clusterName,
             anonymousAccess, lifecycleDay,
         ] + rates).sorted { $0.name < $1.name }
 }

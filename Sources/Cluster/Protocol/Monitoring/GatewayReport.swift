@@ -18,7 +18,7 @@ public struct GatewayReport: Hashable, Sendable {
     public var isLeaving = false
     /// True for a gateway that queries how Ceph's clients use images (`osd images`). Gateways of earlier releases do
     /// not.
-    public var followsCephClients = true
+    public var tracksCephClients = true
     /// The load on the busiest images.
     public private(set) var loads: [Load] = []
     /// Clients that have lost an image to something other than a gateway, or were dropped, since the last report.
@@ -121,7 +121,7 @@ public struct GatewayReport: Hashable, Sendable {
                     previousOwner: try r.readString(atMost: MonitorLimits.word))
             }
             report.isLeaving = try r.readBool()
-            report.followsCephClients = version > 2
+            report.tracksCephClients = version > 2
             guard version > 1 else { return report }
             report.loads = try r.readArray(atMost: MonitorLimits.gatewayLoads) { r throws(WireError) in
                 var load = Load(image: try r.readString(atMost: MonitorLimits.word))
@@ -147,7 +147,7 @@ public struct GatewayReport: Hashable, Sendable {
     public var encoded: Bytes {
         .encoding { writer in
             // Monitors that only know version 1 skip the new fields.
-            writer.versioned(followsCephClients ? 4 : 2) { w in
+            writer.versioned(tracksCephClients ? 4 : 2) { w in
                 w.writeString(name)
                 w.writeArray(addresses) { $0.writeString($1) }
                 w.writeArray(exports) { w, export in
@@ -169,7 +169,7 @@ public struct GatewayReport: Hashable, Sendable {
                     }
                     w.writeString(load.cause)
                 }
-                guard followsCephClients else { return }
+                guard tracksCephClients else { return }
                 for list in Self.incidents {
                     w.writeArray(self[keyPath: list].prefix(MonitorLimits.gatewayTakeovers)) { w, incident in
                         w.writeString(incident.image)

@@ -90,7 +90,7 @@ extension MonitorMessage {
             let (osd, incarnation) = (OSDID(try reader.readI32()), try reader.readU64())
             self = .acting(
                 osd, incarnation: incarnation,
-                try reader.readArray(atMost: Int(MapLimits.groupsPerPool)) { r throws(WireError) in
+                try reader.readArray(atMost: Int(MapLimits.pgsPerPool)) { r throws(WireError) in
                     try ActingRequest(from: &r)
                 })
         case .command: self = .command(try CommandRequest(from: &reader))

@@ -258,7 +258,7 @@ public struct OSDStatistics: Sendable {
             var statistics = OSDStatistics(
                 id: OSDID(try r.readI32()), incarnation: try r.readU64(), epoch: Epoch(try r.readU32()),
                 capacity: try r.readU64(), used: try r.readU64(),
-                groups: try r.readArray(atMost: Int(MapLimits.groupsPerPool)) { r throws(WireError) in
+                groups: try r.readArray(atMost: Int(MapLimits.pgsPerPool)) { r throws(WireError) in
                     try PGStatistics(from: &r)
                 })
             statistics.isWhole = try r.readBool()

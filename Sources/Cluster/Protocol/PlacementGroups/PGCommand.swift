@@ -15,7 +15,7 @@ public enum PGCommand: Hashable, Sendable {
     case listInconsistent(after: ObjectID?)
     /// List unfound objects after `after` in storage order. Output: an `UnfoundListing`.
     case listUnfound(after: ObjectID?)
-    /// Give up unfound objects, as many as fit into one step. Output: an `UnfoundAnswer`.
+    /// Give up unfound objects, as many as fit into one step. Output: an `UnfoundReply`.
     case giveUpUnfound(UnfoundDecision)
 
     init(from reader: inout ByteReader) throws(WireError) {

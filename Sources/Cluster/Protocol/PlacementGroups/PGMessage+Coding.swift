@@ -7,7 +7,7 @@ extension PGMessage {
         case replicate = 1, replicated, queryInfo, info, queryLog, log, activate, activated, pull, push, pushed
         case cannotPush, scan, scanned, backfillProgress, backfilled, backfillStored, reserve, reserved, started, clean
         case remove, scrub
-        case replicateTogether = 64, partStored, noRoom, pullOnlyCopy, queryCommitted, committed, readFailed, flatWrite
+        case replicateTogether = 64, partStored, outOfSpace, pullOnlyCopy, queryCommitted, committed, readFailed, flatWrite
         case shards, writeRefused, pullWithOptions, pushPieces, baseRefused
     }
 
@@ -82,8 +82,8 @@ extension PGMessage {
         case .partStored(let object):
             tag(.partStored, &writer)
             object.encode(into: &writer)
-        case .noRoom(let object):
-            tag(.noRoom, &writer)
+        case .outOfSpace(let object):
+            tag(.outOfSpace, &writer)
             object.encode(into: &writer)
         case .pushed(let object, let version):
             tag(.pushed, &writer)
@@ -99,13 +99,13 @@ extension PGMessage {
             tag(.scanned, &writer)
             writer.writeArray(objects) { $1.encode(into: &$0) }
             writer.writeBool(more)
-        case .backfillProgress(let object, let lacking):
+        case .backfillProgress(let object, let missing):
             tag(.backfillProgress, &writer)
             object.encode(into: &writer)
-            writer.writeArray(lacking) { $1.encode(into: &$0) }
-        case .backfilled(let lacking):
+            writer.writeArray(missing) { $1.encode(into: &$0) }
+        case .backfilled(let missing):
             tag(.backfilled, &writer)
-            writer.writeArray(lacking) { $1.encode(into: &$0) }
+            writer.writeArray(missing) { $1.encode(into: &$0) }
         case .backfillStored: tag(.backfillStored, &writer)
         case .reserve: tag(.reserve, &writer)
         case .reserved(let isGranted):
@@ -183,7 +183,7 @@ extension PGMessage {
         case .push, .pushPieces: return .push(try ObjectPart(from: &reader, isPlain: tag == .push))
         case .baseRefused: return .baseRefused(try ObjectID(from: &reader), base: SnapID(try reader.readU64()))
         case .partStored: return .partStored(try ObjectID(from: &reader))
-        case .noRoom: return .noRoom(try ObjectID(from: &reader))
+        case .outOfSpace: return .outOfSpace(try ObjectID(from: &reader))
         case .pushed:
             let stored = try ObjectVersion(from: &reader)
             return .pushed(stored.object, stored.version)
@@ -200,8 +200,8 @@ extension PGMessage {
             return .scanned(objects, more: try reader.readBool())
         case .backfillProgress:
             let object = try ObjectID(from: &reader)
-            return .backfillProgress(object, lacking: try Self.missing(from: &reader))
-        case .backfilled: return .backfilled(lacking: try Self.missing(from: &reader))
+            return .backfillProgress(object, missing: try Self.missing(from: &reader))
+        case .backfilled: return .backfilled(missing: try Self.missing(from: &reader))
         case .backfillStored: return .backfillStored
         case .reserve: return .reserve
         case .reserved: return .reserved(try reader.readBool())

@@ -59,7 +59,7 @@ public struct PGMessage: Sendable {
         /// Receiver of a push → sender: the last part is stored, so the object is on my disk at this version.
         case pushed(ObjectID, Version)
         /// Receiver of a push → sender: no space for the object now.
-        case noRoom(ObjectID)
+        case outOfSpace(ObjectID)
         /// Member → primary: the base of this push cannot be used here; nothing of the push was stored.
         case baseRefused(ObjectID, base: SnapID)
         /// The reply to `pull` if the member does not have the object at that version.
@@ -68,9 +68,9 @@ public struct PGMessage: Sendable {
         indirect case scan(after: ObjectID?, limit: UInt32)
         case scanned([ObjectVersion], more: Bool)
         /// Primary → backfill target: everything up to this object is valid, except for objects that no member has.
-        case backfillProgress(ObjectID, lacking: [MissingObject])
+        case backfillProgress(ObjectID, missing: [MissingObject])
         /// Primary → member: the copy has every object except these, so it is complete.
-        case backfilled(lacking: [MissingObject])
+        case backfilled(missing: [MissingObject])
         /// Member → primary: the result of the backfill is on disk.
         case backfillStored
         /// Primary → member: requests a backfill reservation. Answered when the PG gets it. Repeating the request is
@@ -86,7 +86,7 @@ public struct PGMessage: Sendable {
         case remove
         /// Messages for comparing the copies.
         indirect case scrub(ScrubMessage)
-        /// Messages between the primary and the keepers of an erasure-coded PG.
+        /// Messages between the primary and the shard holders of an erasure-coded PG.
         indirect case shards(ShardMessage)
     }
 }

@@ -4,21 +4,21 @@ import Wire
 
 /// The messages between the primary of an erasure-coded PG and the OSDs that keep its shards.
 public enum ShardMessage: Sendable {
-    /// Primary → keeper. A request may be repeated after a lost session.
+    /// Primary → shard holder. A request may be repeated after a lost session.
     case request(UInt32, ShardRequest)
-    /// Keeper → primary: the reply to the request with this number.
+    /// Shard holder → primary: the reply to the request with this number.
     case reply(UInt32, ShardReply)
-    /// An OSD that is no keeper of the PG → primary: it has shards of the PG.
+    /// An OSD that is not a shard holder of the PG → primary: it has shards of the PG.
     case stray
 }
 
-/// What a primary asks of a keeper.
+/// What a primary asks of a shard holder.
 public enum ShardRequest: Sendable {
     /// Creates a shard. The reply is `done` once that is durable.
     case put(ShardPut)
     /// Reads a range. The reply is `data`, without the zeros at the end of the shard.
     case get(ShardID, offset: Int, length: Int)
-    /// Asks for a shard's `checksums`. With `readsData`, the keeper first verifies all chunks against them.
+    /// Asks for a shard's `checksums`. With `readsData`, the shard holder first verifies all chunks against them.
     case check(ShardID, readsData: Bool)
     /// Lists the durable shards of the objects after this one. The last object comes with all its shards.
     case list(after: ObjectID?, limit: Int)
@@ -31,10 +31,10 @@ public enum ShardRequest: Sendable {
     case compare(ShardID, with: BaseID)
 }
 
-/// A keeper's answer.
+/// A shard holder's answer.
 public enum ShardReply: Sendable {
     case done
-    /// The keeper does not have the shard. This never means zeros.
+    /// The shard holder does not have the shard. This never means zeros.
     case absent
     case unreadable
     case noSpace
@@ -61,10 +61,10 @@ public struct ShardPut: Sendable {
         case write = 1
         /// A fold that frees more space than it takes. It may use the reserve.
         case reclaim
-        /// A shard that the keeper has missed or lost. It must not make the store full, unless it replaces a shard of
+        /// A shard that the shard holder has missed or lost. It must not make the store full, unless it replaces a shard of
         /// the same name.
         case rebuild
-        /// A shard for a new keeper. Like `rebuild`, but it takes only space that a backfill would.
+        /// A shard for a new shard holder. Like `rebuild`, but it takes only space that a backfill would.
         case move
     }
 
@@ -99,10 +99,10 @@ public enum ShardLimits {
     public static let folds = 8
     /// The most objects that a PG remembers for a later fold. The next audit finds the others.
     public static let foldCandidates = 4096
-    /// Milliseconds after which a request to an OSD that is no keeper any more counts as unanswered.
+    /// Milliseconds after which a request to an OSD that is not a shard holder any more counts as unanswered.
     public static let strayTimeout: UInt64 = 10_000
     /// The most seconds between two audits while shards cannot be rebuilt.
-    public static let longestAuditDelay = 60
+    public static let longestShardScanDelay = 60
 }
 
 /// The sizes and times at which erasure-coded PGs encode data. Simulation uses small ones.

@@ -88,7 +88,7 @@ public enum UnfoundDecision: UInt8, Hashable, Sendable {
 }
 
 /// A primary's reply to the command to give up unfound objects.
-public enum UnfoundAnswer: Hashable, Sendable {
+public enum UnfoundReply: Hashable, Sendable {
     /// Every member has stored the decision. The objects that result may be on the primary's disk only, until recovery
     /// has sent them to the others.
     case done(UnfoundCounts)

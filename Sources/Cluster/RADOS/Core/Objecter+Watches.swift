@@ -5,7 +5,7 @@ import Wire
 /// The watches of this client. A primary learns a watcher's session from the last renewal. So a new primary, or one
 /// whose session was restarted, does not know the watcher's session, and cannot deliver events.
 extension Objecter {
-    struct FollowedWatch {
+    struct TrackedWatch {
         var pool: Int
         /// The hash of the watched object.
         var hash: UInt32
@@ -19,7 +19,7 @@ extension Objecter {
     /// From now on, `Environment.watchForgotten` reports when the watch with `cookie` should be renewed at once.
     public func follow(cookie: UInt64, on name: ObjectName, in slot: PoolSlot) {
         let hash = Map.hash(of: name)
-        trackedWatches[cookie] = FollowedWatch(
+        trackedWatches[cookie] = TrackedWatch(
             pool: slot.index, hash: hash, target: target(ofHash: hash, in: slot.index),
             pgs: pools[slot.index].pool?.groupCount)
     }

@@ -54,7 +54,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     /// True when the client's own instance is blocklisted.
     public var isFenced: Bool { fenced.contains(client) }
     /// The tracked watches, by cookie.
-    var trackedWatches: [UInt64: FollowedWatch] = [:]
+    var trackedWatches: [UInt64: TrackedWatch] = [:]
     /// The OSDs on the client's host, if they may answer its reads as replicas.
     package var localOSDs: [OSDID] = []
 
@@ -79,7 +79,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         var seed: UInt32
         var cost: Int
         /// Set for operations on a PG itself: the object's name does not determine their PG.
-        var isGroupOperation: Bool
+        var isPGOperation: Bool
         /// An OSD refused this request, or an earlier one on its object, with EAGAIN. It is not sent before the next
         /// `retry`.
         var isHeldBack = false
@@ -369,7 +369,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
             number: nextRequestID, client: submission.client, token: submission.token, object: object,
             scope: submission.scope,
             steps: submission.steps,
-            pool: submission.pool, seed: seed, cost: submission.cost, isGroupOperation: submission.name == nil,
+            pool: submission.pool, seed: seed, cost: submission.cost, isPGOperation: submission.name == nil,
             sentTo: nil, sentEpoch: .none, previous: -1, next: -1)
         nextRequestID += 1
         bytesInFlight += submission.cost
@@ -445,7 +445,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
             let request = requests[Int(slot)]
             requests[Int(slot)].previous = -1
             requests[Int(slot)].next = -1
-            if !request.isGroupOperation { requests[Int(slot)].seed = pool.group(ofHash: request.object.hash).seed }
+            if !request.isPGOperation { requests[Int(slot)].seed = pool.group(ofHash: request.object.hash).seed }
             let seed = Int(requests[Int(slot)].seed)
             guard seed < pools[index].pgs.count else {
                 failed.append(request.token)

@@ -17,5 +17,5 @@ extension Cluster {
     }
 
     /// Adds a failure of a gateway's request to `trouble`.
-    package func noteFailure(_ text: String) { loop.execute { [state] in state.value.noteFailure(text) } }
+    package func recordFailure(_ text: String) { loop.execute { [state] in state.value.recordFailure(text) } }
 }

@@ -113,7 +113,7 @@ public final class Cluster: Sendable {
     public func followClientSettings(for owner: some AnyObject & Sendable) {
         let state = state
         loop.execute { [weak owner] in
-            if let owner { state.value.followSettings(SettingsFollower(owner: owner, changed: {})) }
+            if let owner { state.value.subscribeToSettings(SettingsSubscriber(owner: owner, changed: {})) }
         }
     }
 

@@ -54,12 +54,12 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     private var listeners: [UInt64: (WatchUpdate) -> Void] = [:]
     private var nextPromiseID: UInt64 = 1
     private var commands: [UInt64: EventLoopPromise<CommandReply>] = [:]
-    /// This client's settings; empty until `followSettings` is called.
+    /// This client's settings; empty until `subscribeToSettings` is called.
     private(set) var settings = DaemonSettings()
     /// The name of this host, once the settings make reads prefer its OSDs.
     private var localHost: String?
     /// Subscribers that are called after every change of the settings, while their owners exist.
-    private var subscribers: [SettingsFollower] = []
+    private var subscribers: [SettingsSubscriber] = []
     private var firstMap: EventLoopPromise<Void>?
     private var isRetryScheduled = false
     private var ages = RequestAges()
@@ -81,12 +81,12 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         self.reloadedKey = reloadedKey
         let client = ClientLimits.randomNumber()
         objecter = Objecter(client: client, environment: self)
-        let gatekeeper = TicketGatekeeper(key)
+        let authenticator = TicketAuthenticator(key)
         messenger = Messenger(
-            identity: Identity(cluster: nil, entity: .client(name), incarnation: client), gatekeeper: gatekeeper,
+            identity: Identity(cluster: nil, entity: .client(name), incarnation: client), authenticator: authenticator,
             handler: self, on: loop, logger: logger)
         monitors = MonitorClient(
-            monitors: endpoints, cluster: nil, gatekeeper: gatekeeper, environment: self)
+            monitors: endpoints, cluster: nil, authenticator: authenticator, environment: self)
     }
 
     /// Looks for a monitor; completes when the first map has arrived.
@@ -119,7 +119,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     private static var nowMilliseconds: UInt64 { NIODeadline.now().uptimeNanoseconds / 1_000_000 }
 
-    func noteFailure(_ text: String) { failures.record(other: text, now: Self.nowMilliseconds) }
+    func recordFailure(_ text: String) { failures.record(other: text, now: Self.nowMilliseconds) }
 
     func trouble() -> ClientTrouble {
         var oldest = ages.sample(objecter, now: Self.nowMilliseconds)
@@ -176,10 +176,10 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         return promise.futureResult
     }
 
-    func followSettings(_ subscriber: SettingsFollower) {
+    func subscribeToSettings(_ subscriber: SettingsSubscriber) {
         subscribers.removeAll { $0.owner == nil }
         subscribers.append(subscriber)
-        if subscribers.count == 1, monitors.isReachable { monitors.followSettings() }
+        if subscribers.count == 1, monitors.isReachable { monitors.subscribeToSettings() }
     }
 
     // MARK: Effects of the objecter
@@ -209,7 +209,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
             failures.note(errno, now: Self.nowMilliseconds)
             // Single requests also try pools that the key may not use. Channels carry the I/O of clients.
             if errno == Errno.notPermitted, token.owner != 0 {
-                noteFailure("the OSDs refuse its key: " + String(reply.outputs.first ?? .empty))
+                recordFailure("the OSDs refuse its key: " + String(reply.outputs.first ?? .empty))
             }
         }
         if token.owner == 0 {
@@ -366,7 +366,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     func monitorReachable(_ isReachable: Bool) {
         if isReachable { hasLoggedRefusal = false }
-        if isReachable, !subscribers.isEmpty { monitors.followSettings() }
+        if isReachable, !subscribers.isEmpty { monitors.subscribeToSettings() }
     }
 
     func settingsChanged(_ settings: DaemonSettings) {

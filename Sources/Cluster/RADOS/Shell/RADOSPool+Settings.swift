@@ -9,12 +9,12 @@ extension RADOSPool {
     /// Calls `changed` when the settings are first known and on every change, for as long as `owner` exists. Call this
     /// on the connection's event loop; `changed` is called there too.
     public func followClientSettings(for owner: AnyObject, _ changed: @escaping () -> Void) {
-        state.value.followSettings(SettingsFollower(owner: owner, changed: changed))
+        state.value.subscribeToSettings(SettingsSubscriber(owner: owner, changed: changed))
     }
 }
 
 /// An object that uses the settings of clients.
-struct SettingsFollower {
+struct SettingsSubscriber {
     weak var owner: AnyObject?
     let changed: () -> Void
 }

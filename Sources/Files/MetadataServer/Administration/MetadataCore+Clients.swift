@@ -75,7 +75,7 @@ extension MetadataCore {
         let titles: [(String, Alignment)] = [
             ("ID", .left), ("KEY", .left), ("HOST", .left), ("ROOT", .left), ("STATE", .left), ("CAPS", .right),
         ]
-        return CephReport(fields, text: Layout.table(titles, rows).split(separator: "\n").joined(separator: "\n"))
+        return CephReport(fields, text: TextFormat.table(titles, rows).split(separator: "\n").joined(separator: "\n"))
     }
 
     /// Evicts the clients that use the key `entity` and have mounted `path` or a directory below it.

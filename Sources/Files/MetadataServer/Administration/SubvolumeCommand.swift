@@ -317,7 +317,7 @@ struct SubvolumeCommand {
         }
         return [
             ("bytes_used", used), ("bytes_quota", quota),
-            ("bytes_pcent", Layout.decimal(min(Double(used) / Double(quota) * 100, 1e12), 2)),
+            ("bytes_pcent", TextFormat.decimal(min(Double(used) / Double(quota) * 100, 1e12), 2)),
         ]
     }
 

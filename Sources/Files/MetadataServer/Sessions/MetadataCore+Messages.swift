@@ -6,7 +6,7 @@ import Wire
 
 /// Passes the events of connections to the `LinkTable`, and dispatches the messages that it delivers.
 extension MetadataCore: LinkDelegate {
-    /// See `CephGatekeeper`.
+    /// See `CephAuthenticator`.
     package func lastReceived(from client: UInt64, cookie: UInt64) -> UInt64? {
         links[client].flatMap { $0.client.cookie == cookie ? $0.received : nil }
     }

@@ -38,7 +38,7 @@ final class MetadataShell: @unchecked Sendable {
         (self.cluster, self.logger, self.ended) = (cluster, logger, ended)
         core = MetadataCore(environment: self, limits: limits)
         listener = CephListener(
-            of: CephDaemon(.metadata, nonce: nonce, seals: true), gatekeeper: self, owner: self, on: cluster.loop,
+            of: CephDaemon(.metadata, nonce: nonce, seals: true), authenticator: self, owner: self, on: cluster.loop,
             logger: logger)
     }
 
@@ -168,7 +168,7 @@ extension MetadataShell: ServerEnvironment {
             $1
         }
         call { [cluster] in
-            try await cluster.command(MetadataBeacon.callWords, arguments: all, timeout: .seconds(55))
+            try await cluster.command(MetadataBeacon.callArguments, arguments: all, timeout: .seconds(55))
         } then: { result in
             switch result {
             case .success(let reply):
@@ -269,7 +269,7 @@ extension MetadataShell: CephListenerOwner {
     func wantsFlush() { handle {} }
 }
 
-extension MetadataShell: CephGatekeeper {
+extension MetadataShell: CephAuthenticator {
     var admitsUnauthenticated: Bool { !beacons.requiresAuth }
 
     /// MDS tickets use the format of OSD tickets. Their `osd` field holds the `mds` capability.

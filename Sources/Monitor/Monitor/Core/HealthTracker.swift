@@ -95,7 +95,7 @@ struct HealthTracker {
 extension MonitorCore {
     /// Writes a line to this monitor's own log, and with the epoch to the cluster log.
     func logEvent(_ text: String, _ level: LogLine.Level, _ draft: inout MapDraft) {
-        process.note(text)
+        process.logNotice(text)
         draft.log(line(text, level), in: .cluster)
     }
 
@@ -123,7 +123,7 @@ extension MonitorCore {
 
     /// Writes a command to the audit log. Secrets are never logged.
     func audit(_ request: CommandRequest, by id: SessionID, _ reply: CommandReply, _ draft: inout MapDraft) {
-        let command = CommandTable.fullWords(request.words)
+        let command = CommandTable.fullCommand(request.words)
         // Changes that programs make automatically are not logged.
         guard !command.hasPrefix("osd pool selfmanaged-snap "), !Self.isReport(request),
             let peer = sessions[id]?.peer
@@ -132,7 +132,7 @@ extension MonitorCore {
         let hasValue = command.hasPrefix("config-key ")
         let arguments = request.arguments.sorted { $0.key < $1.key }
             .filter {
-                !(hasKey && $0.key == "key") && !(hasValue && $0.key == "val") && $0.key != CommandArguments.formName
+                !(hasKey && $0.key == "key") && !(hasValue && $0.key == "val") && $0.key != CommandArguments.formatName
                     && !$0.value.isEmpty
             }
             .map { " \(Text.short($0.key))=\(Text.short($0.value))" }.joined()

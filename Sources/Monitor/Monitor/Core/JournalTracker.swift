@@ -36,7 +36,7 @@ struct JournalTracker {
 /// Detects OSDs whose disks were rolled back to an older copy. `JournalRecords.swift` explains how.
 extension MonitorCore {
     /// Stores the journal position that an OSD reported last.
-    func noteJournal(of osd: OSDID, _ draft: inout MapDraft) {
+    func recordJournalEnd(of osd: OSDID, _ draft: inout MapDraft) {
         guard let end = watch.reports[osd]?.statistics.journalEnd, end > draft.records.journalEnd(of: osd) ?? 0 else {
             return
         }
@@ -44,9 +44,9 @@ extension MonitorCore {
     }
 
     /// Adds the journal positions of all OSDs that are up to an epoch that is created anyway.
-    func noteJournals(_ draft: inout MapDraft) {
+    func recordJournalEnds(_ draft: inout MapDraft) {
         guard journals.shouldPiggybackPositions(watch.reports.count, now: process.nowMilliseconds) else { return }
-        for osd in watch.reports.keys.sorted() where draft.map.isUp(osd) { noteJournal(of: osd, &draft) }
+        for osd in watch.reports.keys.sorted() where draft.map.isUp(osd) { recordJournalEnd(of: osd, &draft) }
     }
 
     /// True if an OSD that is up reports a lower journal position than before. Its machine was then rolled back with

@@ -116,7 +116,7 @@ extension MonitorCore {
     func refuseOld(_ id: SessionID, _ peer: MonitorPeer) -> Bool {
         guard peer.level < map.level else { return false }
         let reason = "this cluster needs \(map.level.release) or newer: install it"
-        process.note("\(peer.name) is refused: \(reason)")
+        process.logNotice("\(peer.name) is refused: \(reason)")
         process.send(peer.osd == nil ? .noQuorum(reason) : .bootRefused(reason), to: id)
         return true
     }

@@ -109,7 +109,7 @@ package final class MapLog {
         } catch {
             throw MapLogError("the monitor's store cannot be read: \(error)")
         }
-        try log.noteRecords()
+        try log.markRecordsPresent()
         return log
     }
 
@@ -146,7 +146,7 @@ package final class MapLog {
 
     /// Earlier releases do not log record changes, and one may have run on this store in between. In that case, logs
     /// all present and all removed records as changes of the newest epoch, so that other monitors learn them.
-    private func noteRecords() throws(MapLogError) {
+    private func markRecordsPresent() throws(MapLogError) {
         if let noted = try Self.value(Key.changes, in: store), (try? Self.epoch(noted)) == last { return }
         var known: Set<Bytes> = [], epochs: [Epoch] = []
         do throws(KeyValueError) {

@@ -15,7 +15,7 @@ extension MonitorCore {
         }
         if monitors.map(\.number) != draft.map.monitors.map(\.number) {
             let names = monitors.map(\.name).joined(separator: ", ")
-            process.note(
+            process.logNotice(
                 "\(names) decide\(monitors.count == 1 ? "s alone" : " together") from epoch \(draft.epoch) on")
         }
         draft.set(monitors)

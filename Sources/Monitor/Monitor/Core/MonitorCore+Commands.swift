@@ -6,7 +6,7 @@ extension MonitorCore {
     func execute(_ request: CommandRequest, from session: SessionID) {
         let reply: CommandReply
         // Every client that may connect may read its own settings.
-        if request.words == Self.followConfigCommand { return followSettings(request, from: session) }
+        if request.words == Self.followConfigCommand { return subscribeToSettings(request, from: session) }
         if let known = sessions.key(of: request.number, from: session).flatMap(sessions.reply) {
             reply = known
         } else if let refusal = sessions[session].flatMap({ denial(to: request, by: $0.peer) }) {
@@ -17,7 +17,7 @@ extension MonitorCore {
             reply = recordDaemonReport(request)
         } else if request.words == MetadataBeacon.words {
             return recordBeacon(request, from: session)
-        } else if (FileSystemCommands.preparedWords + [MetadataBeacon.callWords]).contains(request.words) {
+        } else if (FileSystemCommands.preparedArguments + [MetadataBeacon.callArguments]).contains(request.words) {
             return relay(request, from: session)
         } else {
             if request.words == Self.gatewayReportCommand { recordGatewayReport(request, from: session) }

@@ -15,7 +15,7 @@ extension MonitorCore {
             guard let type = domains.kind == .disk ? crush.diskType : crush.type(named: "host") else { return }
             try crush.spread(domains.rule, over: type)
         } catch {
-            return process.note("copies cannot be spread over \(domains.kind)s: \(error)")
+            return process.logNotice("copies cannot be spread over \(domains.kind)s: \(error)")
         }
         draft.setCRUSH(crush)
         if domains.kind == .host { draft.set(draft.map.flags.union(.domainIsChosen)) }

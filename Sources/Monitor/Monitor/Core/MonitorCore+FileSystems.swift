@@ -42,12 +42,12 @@ extension MonitorCore {
         metadataServers.record(beacon, from: session, now: now)
         for result in beacon.results { finishCommand(result) }
         metadataRelay.beacons[instance] = waiting
-        answerBeacon(of: instance, always: !isKnown || beacon.state == .stopping)
+        replyToBeacon(of: instance, always: !isKnown || beacon.state == .stopping)
         if !isKnown || beacon.state == .stopping { watchMetadataServers() }
     }
 
     /// Answers a waiting beacon if there are changes for its server.
-    private func answerBeacon(of instance: UInt64, always: Bool = false) {
+    private func replyToBeacon(of instance: UInt64, always: Bool = false) {
         guard let waiting = metadataRelay.beacons[instance] else { return }
         let beacon = metadataServers.servers[instance]?.beacon
         var reply = MetadataBeacon.Reply(epoch: map.epoch)
@@ -59,7 +59,7 @@ extension MonitorCore {
             where each.request.fileSystem == fileSystem.name && each.request.rank == rank
                 && !beacon.running.contains(id)
             {
-                let words = each.request.relayedWords
+                let words = each.request.relayedCommand
                 reply.commands.append(MetadataBeacon.Command(id: id, words: words, arguments: each.request.arguments))
             }
         }
@@ -70,15 +70,15 @@ extension MonitorCore {
         respond(waiting, errno: 0, "", output: reply.json())
     }
 
-    func followFileSystems() {
+    func handleFileSystemChanges() {
         metadataRelay.fileSystems = records.fileSystems
-        for instance in metadataRelay.beacons.keys.sorted() { answerBeacon(of: instance) }
+        for instance in metadataRelay.beacons.keys.sorted() { replyToBeacon(of: instance) }
     }
 
     func watchMetadataServers() {
         let now = process.nowMilliseconds, fileSystems = metadataRelay.fileSystems
         for (instance, waiting) in metadataRelay.beacons where waiting.deadline <= now {
-            answerBeacon(of: instance, always: true)
+            replyToBeacon(of: instance, always: true)
         }
         for (id, waiting) in metadataRelay.commands where waiting.deadline <= now {
             metadataRelay.commands[id] = nil
@@ -160,12 +160,12 @@ extension MonitorCore {
         }
         let id = process.unguessable(8).withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) }
         metadataRelay.commands[id] = waiting
-        if let instance = fileSystem.ranks[rank].server?.instance { answerBeacon(of: instance) }
+        if let instance = fileSystem.ranks[rank].server?.instance { replyToBeacon(of: instance) }
     }
 
     private func finishCommand(_ result: MetadataBeacon.CommandResult) {
         guard var waiting = metadataRelay.commands.removeValue(forKey: result.id) else { return }
-        guard result.errno == 0, FileSystemCommands.preparedWords.contains(waiting.request.words) else {
+        guard result.errno == 0, FileSystemCommands.preparedArguments.contains(waiting.request.words) else {
             return respond(waiting, errno: result.errno, result.message, output: result.report?.json() ?? .empty)
         }
         // The server has only looked up the paths and their namespaces.
@@ -183,9 +183,9 @@ extension MonitorCore {
 
 extension CommandRequest {
     fileprivate var fileSystem: Name { Name(arguments["vol_name"] ?? "") }
-    fileprivate var rank: Int? { words == MetadataBeacon.callWords ? Int(arguments["rank"] ?? "") : 0 }
+    fileprivate var rank: Int? { words == MetadataBeacon.callArguments ? Int(arguments["rank"] ?? "") : 0 }
 
-    fileprivate var relayedWords: String {
-        words == MetadataBeacon.callWords ? arguments["words"] ?? "" : words.joined(separator: " ")
+    fileprivate var relayedCommand: String {
+        words == MetadataBeacon.callArguments ? arguments["words"] ?? "" : words.joined(separator: " ")
     }
 }

@@ -53,7 +53,7 @@ extension MonitorCore {
     }
 
     /// Applies a record change, if it concerns a gateway.
-    func followGateway(_ change: RecordChange) {
+    func trackGateway(_ change: RecordChange) {
         guard let name = MonitorRecords.gateway(ofKey: change.key) else { return }
         if let gateway = records.gateway(name) {
             gateways.renew(name, gateway.keyMark)

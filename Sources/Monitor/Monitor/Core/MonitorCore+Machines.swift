@@ -20,7 +20,7 @@ extension MonitorCore {
                 if crush.bucket(named: machine) != nil { try crush.removeBucket(named: machine) }
                 try crush.renameBucket(host.name, to: machine)
                 renamed = crush.osds(in: host)
-                draft.renameKeptIn(host.name, to: machine)
+                draft.renameNoOut(host.name, to: machine)
                 logEvent(
                     "host \(host.name) is called \(machine) from epoch \(draft.epoch) on, as its machine is", &draft)
             case .move(let old, let host):
@@ -31,7 +31,7 @@ extension MonitorCore {
             }
             draft.setCRUSH(crush)
         } catch {
-            process.note("\(incarnation.id) stays where it is in the CRUSH map, though it runs on \(machine): \(error)")
+            process.logNotice("\(incarnation.id) stays where it is in the CRUSH map, though it runs on \(machine): \(error)")
         }
         record.machine = machine
         draft.set(incarnation.id, record)

@@ -40,7 +40,7 @@ extension MonitorCore {
         let now = process.nowMilliseconds
         for pool in map.poolsInOrder {
             guard let quiet = merges.pauseDuration(pool, now: now) else {
-                if merges.mayBegin(pool.id, now: now), nextGroupCount(of: pool) != nil {
+                if merges.mayBegin(pool.id, now: now), nextPGCount(of: pool) != nil {
                     want(.pausedForMerge(pool.id))
                 }
                 continue
@@ -55,7 +55,7 @@ extension MonitorCore {
 
     /// The number of PGs after the next step. Nil when there is nothing to do, or when some PGs are not ready: each
     /// must be clean, and on the same OSDs as its merge target.
-    private func nextGroupCount(of pool: Pool) -> UInt32? {
+    private func nextPGCount(of pool: Pool) -> UInt32? {
         guard let lowering = pool.lowering, lowering.pending == nil else { return nil }
         let count = pool.groupCount
         let next = max(lowering.target, (count + 1) / 2, count - min(count, MonitorBounds.mergesAtATime))
@@ -74,7 +74,7 @@ extension MonitorCore {
     /// True if the PG is on the same OSDs as its merge target. The primaries may differ.
     private func isColocatedWithTarget(_ seed: UInt32, _ count: UInt32, _ table: [PGTable.PG]) -> Bool {
         let (one, other) = (table[Int(seed)].placement, table[Int(Pool.stableModulo(seed, count))].placement)
-        // Shards do not move in a merge, so each position must have the same keeper.
+        // Shards do not move in a merge, so each position must have the same shard holder.
         guard one.copies == nil || one.up == other.up else { return false }
         return Set(one.actingCopies) == Set(other.actingCopies) && Set(one.up) == Set(other.up)
     }
@@ -100,7 +100,7 @@ extension MonitorCore {
 
     func prepareMergePause(_ id: PoolID, _ draft: inout MapDraft) {
         // PGs that move in this epoch would not be ready.
-        guard draft.increment.isEmpty, var pool = draft.map.pools[id], let next = nextGroupCount(of: pool) else {
+        guard draft.increment.isEmpty, var pool = draft.map.pools[id], let next = nextPGCount(of: pool) else {
             return
         }
         pool.lowering?.pending = next
@@ -112,7 +112,7 @@ extension MonitorCore {
         pool.lowering?.pending = nil
         draft.set(pool)
         merges.postpone(id, until: process.nowMilliseconds + times.mergePause)
-        process.note(
+        process.logNotice(
             "PGs of pool '\(pool.name)' are not ready to be merged: they serve again in epoch \(draft.epoch)")
     }
 
@@ -133,7 +133,7 @@ extension MonitorCore {
             }
         }
         if !exceptions.isEmpty { draft.set(exceptions) }
-        process.note(
+        process.logNotice(
             "pool '\(pool.name)' goes from \(pool.groupCount) to \(next) PGs in epoch \(draft.epoch)")
         pool.merge = Pool.Merge(epoch: draft.epoch, versions: versions)
         pool.groupCount = next

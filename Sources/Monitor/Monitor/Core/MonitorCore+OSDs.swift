@@ -14,9 +14,9 @@ extension MonitorCore {
     func hasLost(_ epoch: Epoch, knownBy peer: MonitorPeer, _ session: SessionID) -> Bool {
         guard epoch > map.epoch, epoch <= MonitorBounds.newestEpoch else { return false }
         if isTrusted(peer) {
-            process.noteMissingEpoch(epoch, knownBy: Text.short(peer.osd?.description ?? peer.name))
+            process.recordMissingEpoch(epoch, knownBy: Text.short(peer.osd?.description ?? peer.name))
         } else {
-            process.note("\(Text.short(peer.name)) is refused: it claims to know epoch \(epoch)")
+            process.logNotice("\(Text.short(peer.name)) is refused: it claims to know epoch \(epoch)")
             let reason = "you know epoch \(epoch), and the maps of mon.\(identity.name) end at \(map.epoch)"
             process.send(.noQuorum(reason), to: session)
         }
@@ -65,7 +65,7 @@ extension MonitorCore {
             }
             record.markDown(in: draft.epoch, isDead: hasEnded)
             draft.updateOSD(boot.id, record)
-            noteJournal(of: boot.id, &draft)
+            recordJournalEnd(of: boot.id, &draft)
             return false
         }
         // The OSD will ask again.
@@ -106,7 +106,7 @@ extension MonitorCore {
 
     /// Notifies an OSD that it cannot come up. Otherwise, it would wait forever.
     private func refuse(_ boot: OSDBoot, _ reason: String, _ session: SessionID) {
-        process.note("the boot of \(boot.id) is refused: \(reason)")
+        process.logNotice("the boot of \(boot.id) is refused: \(reason)")
         process.send(.bootRefused(reason), to: session)
     }
 
@@ -163,7 +163,7 @@ extension MonitorCore {
         recordDiskReport(statistics)
         guard statistics.diskFault == nil else { return }
         if statistics.takesKey, sessions.canTakeKey(session) { sendKey(to: session) }
-        followKey(of: statistics.id, in: session, statistics)
+        trackKey(of: statistics.id, in: session, statistics)
         let incarnation = OSDIncarnation(id: statistics.id, incarnation: statistics.incarnation)
         guard map.incarnation(of: incarnation.id) == incarnation else { return }
         sessions.setIncarnation(session, statistics.incarnation)
@@ -177,7 +177,7 @@ extension MonitorCore {
         failureDetector.recordAlive(incarnation, now: process.nowMilliseconds)
         watch.record(statistics, now: process.nowMilliseconds)
         if statistics.groups.contains(where: { $0.state.contains(.premerge) }) { continueMerging() }
-        for pool in Set(statistics.groups.filter { !$0.trimmed.isEmpty }.map(\.group.pool)) { noteTrimmed(pool) }
+        for pool in Set(statistics.groups.filter { !$0.trimmed.isEmpty }.map(\.group.pool)) { recordTrimmed(pool) }
         guard let machine = statistics.machine else { return }
         let isElsewhere = statistics.storeLocation.map { $0 != records.storeLocation(of: incarnation.id) } ?? false
         if isElsewhere || machine != map.osds[incarnation.id]?.machine { want(.machine(incarnation, machine)) }

@@ -18,7 +18,7 @@ extension MonitorCore {
     /// sender.
     func wantAfterInspection(_ request: CommandRequest, from session: SessionID) {
         guard let inspector = process.poolInspector, !map.osds.isEmpty,
-            let name = PoolInspection.pool(CommandTable.fullWords(request.words), request.arguments),
+            let name = PoolInspection.pool(CommandTable.fullCommand(request.words), request.arguments),
             let pool = map.pool(named: name)
         else { return want(request, from: session) }
         // Use an OSD's key: unlike the sender, OSDs may read every pool.

@@ -25,13 +25,13 @@ extension MonitorCore {
         quota.isReached = isReached
         pool.quota = quota == PoolQuota() ? nil : quota
         draft.set(pool)
-        process.note(
+        process.logNotice(
             "pool '\(pool.name)' \(isReached ? "is full" : "has room again") in epoch \(draft.epoch)")
     }
 
     /// Removes the pool's snapshots that all its PGs report as trimmed. PGs report them until the map has removed
     /// them.
-    func noteTrimmed(_ id: PoolID) {
+    func recordTrimmed(_ id: PoolID) {
         guard let pool = map.pools[id], let trimming = pool.snapshots?.trimming, !trimming.isEmpty else { return }
         var everywhere = trimming
         for pg in pool.groups {

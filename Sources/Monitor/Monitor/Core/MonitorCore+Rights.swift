@@ -5,7 +5,7 @@ import Protocol
 import Sites
 import Wire
 
-/// Permission checks. A peer that was admitted without authentication may do everything. `Gatekeeper` decides whom to
+/// Permission checks. A peer that was admitted without authentication may do everything. `Authenticator` decides whom to
 /// admit.
 extension MonitorCore {
     /// True for an OSD's daemon that has authenticated, or does not need to.
@@ -20,14 +20,14 @@ extension MonitorCore {
         guard let authenticatedPeer = peer.authenticatedPeer, let function = CommandTable.find(request.words) else {
             return nil
         }
-        let command = CommandTable.fullWords(request.words)
+        let command = CommandTable.fullCommand(request.words)
         var rights: MonitorRights = .read
         if case .change = function, !Self.isReport(request) { rights.insert(.write) }
         // These commands show keys, which give access to everything, including encrypted disks.
         if ["auth ", "config-key ", "disk key "].contains(where: command.hasPrefix) || HostKeys.commands.contains(command) {
             rights.insert(.execute)
         }
-        if (FileSystemCommands.preparedWords + [MetadataBeacon.words, MetadataBeacon.callWords]).contains(request.words)
+        if (FileSystemCommands.preparedArguments + [MetadataBeacon.words, MetadataBeacon.callArguments]).contains(request.words)
         {
             rights.insert(.execute)
         }

@@ -7,9 +7,9 @@ extension MonitorCore {
     static var followConfigCommand: [String] { ["config", "follow"] }
 
     /// Sends a session its settings, now and after every change.
-    func followSettings(_ request: CommandRequest, from id: SessionID) {
+    func subscribeToSettings(_ request: CommandRequest, from id: SessionID) {
         process.send(.commandReply(CommandReply(number: request.number, errno: 0, message: "")), to: id)
-        sessions.followsSettings(id)
+        sessions.isSubscribedToSettings(id)
         sendSettings(to: id)
     }
 

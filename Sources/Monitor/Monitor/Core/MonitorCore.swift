@@ -252,7 +252,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     }
 
     private func refuse(_ session: SessionTable.Session, _ what: String) {
-        process.note("\(session.peer.name) sent \(what): dropped")
+        process.logNotice("\(session.peer.name) sent \(what): dropped")
     }
 
     /// Advances the time. Must be called about every `MonitorTimes.tick`.
@@ -324,10 +324,10 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         if !proposal.entry.records.isEmpty { handleRecordChanges(recordsBefore) }
         for change in proposal.entry.records {
             sendKey(changedBy: change, recordsBefore)
-            followGateway(change)
+            trackGateway(change)
         }
         if proposal.entry.records.contains(where: { MonitorRecords.isSetting($0.key) }) { sendSettings() }
-        if proposal.entry.records.contains(where: { MonitorRecords.isFileSystem($0.key) }) { followFileSystems() }
+        if proposal.entry.records.contains(where: { MonitorRecords.isFileSystem($0.key) }) { handleFileSystemChanges() }
         for reply in proposal.replies { send(reply) }
         endSessionsOfRemoved(recordsBefore)
         proposeWaiting()
@@ -397,7 +397,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             for reply in replies { send(reply) }
             return nil
         }
-        noteJournals(&draft)
+        recordJournalEnds(&draft)
         draft.recordTime(changesSince: map, at: process.wallSeconds)
         let entry: MapLogEntry
         do throws(WireError) { entry = try draft.finish() } catch { return error }
@@ -410,7 +410,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
     }
 
     private func refuse(_ change: Change, _ fault: WireError) {
-        process.note("a change is refused, because it would make the map unreadable: \(fault)")
+        process.logNotice("a change is refused, because it would make the map unreadable: \(fault)")
         guard case .command(let request, let session, let key) = change else { return }
         let message = "the cluster map would be too large: \(fault)"
         let reply = CommandReply(number: request.number, errno: ENOSPC, message: message)
@@ -433,7 +433,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             }
             record.markDown(in: draft.epoch, isDead: verdict.isCertain)
             draft.updateOSD(osd, record)
-            noteJournal(of: osd, &draft)
+            recordJournalEnd(of: osd, &draft)
             let reason = draft.records.diskProblem(of: osd) ?? verdict.reason
             logEvent("\(osd) is marked down in epoch \(draft.epoch): \(reason)", .warning, &draft)
             return true
@@ -498,7 +498,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             prepareLevel(step, &draft)
             return true
         case .journals:
-            for osd in watch.reports.keys.sorted() { noteJournal(of: osd, &draft) }
+            for osd in watch.reports.keys.sorted() { recordJournalEnd(of: osd, &draft) }
             return true
         case .silent(let gateway):
             prepareSilentGateway(gateway, &draft)

@@ -78,13 +78,13 @@ package protocol MonitorEnvironment: AnyObject {
 
     /// A trusted peer knows an epoch that the map log lacks. The monitor serves no client until it has learned that
     /// epoch.
-    func noteMissingEpoch(_ epoch: Epoch, knownBy peer: String)
+    func recordMissingEpoch(_ epoch: Epoch, knownBy peer: String)
 
     /// Stops the monitor. The process exits with this reason, and stores and sends nothing more.
     func stop(because reason: String)
 
     /// Writes a line to the daemon's log.
-    func note(_ line: String)
+    func logNotice(_ line: String)
 
     /// Nil where no images exist, as in a simulation.
     var poolInspector: PoolInspector? { get }

@@ -22,7 +22,7 @@ struct SessionTable {
         /// The progress of handing a new key to the peer.
         var handover = KeyHandover.none
         /// True once the peer has subscribed to its settings.
-        var followsSettings = false
+        var isSubscribedToSettings = false
         /// The settings last sent to the peer.
         var settings: DaemonSettings?
     }
@@ -120,10 +120,10 @@ struct SessionTable {
     }
 
     /// The sessions that subscribe to their settings, in order.
-    var subscribers: [SessionID] { sessions.filter(\.value.followsSettings).keys.sorted() }
+    var subscribers: [SessionID] { sessions.filter(\.value.isSubscribedToSettings).keys.sorted() }
 
-    mutating func followsSettings(_ id: SessionID) {
-        sessions[id]?.followsSettings = true
+    mutating func isSubscribedToSettings(_ id: SessionID) {
+        sessions[id]?.isSubscribedToSettings = true
         sessions[id]?.settings = nil
     }
 

@@ -33,7 +33,7 @@ package protocol MonitorProcess: AnyObject {
     /// Stops the monitor. The process exits with this reason, and stores and sends nothing more.
     func stop(because reason: String)
     /// Writes a line to the daemon's log.
-    func note(_ line: String)
+    func logNotice(_ line: String)
 }
 
 extension MonitorProcess {

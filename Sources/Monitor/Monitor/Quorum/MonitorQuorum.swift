@@ -229,7 +229,7 @@ final class MonitorQuorum {
         defer { decodedEpochs.forget(allBut: map.epoch.next) }
         // Others learn only epochs that a sole voter has on disk. So a newer epoch reveals a rollback.
         if case .beat(let beat) = message, core.state.members == Members(alone: core.me) {
-            noteMissingEpoch(beat.committed, knownBy: "mon.\(sessions.name(of: session) ?? "")")
+            recordMissingEpoch(beat.committed, knownBy: "mon.\(sessions.name(of: session) ?? "")")
         }
         guard try decodedEpochs.takes(message, after: map) else { return }
         perform(try core.receive(message, from: member, now: process.nowMilliseconds))
@@ -242,11 +242,11 @@ final class MonitorQuorum {
     }
 
     /// Records that a peer knows an epoch that this monitor lacks.
-    func noteMissingEpoch(_ epoch: Epoch, knownBy peer: String) {
+    func recordMissingEpoch(_ epoch: Epoch, knownBy peer: String) {
         guard epoch > max(map.epoch, newer.epoch) else { return }
         let wasKnown = denial != nil
         newer = (epoch, peer)
-        if !wasKnown, let denial { process.note(denial) }
+        if !wasKnown, let denial { process.logNotice(denial) }
         write(QuorumRecords.recordEpoch(newer: epoch)) {}
     }
 
@@ -267,7 +267,7 @@ final class MonitorQuorum {
     private func resetIdentity() {
         let number = process.unguessable(4).array.reduce(0 as UInt32) { $0 << 8 | UInt32($1) }
         let other = MemberID(max(1, number))
-        process.note(
+        process.logNotice(
             "this disk is an older copy: the monitor has no vote until the others accept it again"
         )
         write(QuorumRecords.resetIdentity(as: other)) { [self] in

@@ -107,7 +107,7 @@ package final class QuorumMonitor {
         if let proposed {
             do throws(ConsensusRefusal) { try quorum.propose(proposed) } catch {
                 // This epoch can never be accepted as it is. All its changes are evaluated again.
-                process.note("epoch \(proposed.epoch) is given up: \(error)")
+                process.logNotice("epoch \(proposed.epoch) is given up: \(error)")
                 lead(to: .nowhere)
             }
         }
@@ -156,7 +156,7 @@ package final class QuorumMonitor {
             if route == .here {
                 core = MonitorCore(
                     identity: identity, map: quorum.map, records: quorum.records, times: times, environment: self)
-                if !quorum.map.monitors.isEmpty { process.note("leads from epoch \(quorum.map.epoch) on") }
+                if !quorum.map.monitors.isEmpty { process.logNotice("leads from epoch \(quorum.map.epoch) on") }
             }
         }
         guard clients.isAnyWaiting, isServing else { return }
@@ -237,7 +237,7 @@ package final class QuorumMonitor {
         do throws(WireError) { try handle(try QuorumMessage(decoding: bytes), on: session) } catch {
             guard sessionsWithBadInput.insert(session).inserted else { return }
             let name = quorum.name(of: session).map { "mon.\(Text.short($0))" } ?? "a monitor without a name"
-            process.note("\(name) sent an invalid message, which is dropped, as further ones will be: \(error)")
+            process.logNotice("\(name) sent an invalid message, which is dropped, as further ones will be: \(error)")
         }
     }
 
@@ -317,7 +317,7 @@ extension QuorumMonitor {
     package func opened(_ session: SessionID, peer: MonitorPeer, resumed: Bool) {
         guard peer.isMonitor else {
             if quorum.hasDialed(session) {
-                return process.note("\(peer.name) is not a monitor, but listens at a monitor's address")
+                return process.logNotice("\(peer.name) is not a monitor, but listens at a monitor's address")
             }
             return handleClientEvent(resumed ? .resumed(peer) : .opened(peer), to: session)
         }
@@ -325,7 +325,7 @@ extension QuorumMonitor {
         if !resumed { ended(session) }
         quorum.opened(session, peer)
         if peer.level < map.level {
-            process.note("\(peer.name) is refused: this cluster needs \(map.level.release) or newer: install it")
+            process.logNotice("\(peer.name) is refused: this cluster needs \(map.level.release) or newer: install it")
         }
     }
 
@@ -407,9 +407,9 @@ extension QuorumMonitor: MonitorEnvironment {
         }
     }
 
-    package func noteMissingEpoch(_ epoch: Epoch, knownBy peer: String) {
-        quorum.noteMissingEpoch(epoch, knownBy: peer)
+    package func recordMissingEpoch(_ epoch: Epoch, knownBy peer: String) {
+        quorum.recordMissingEpoch(epoch, knownBy: peer)
     }
     package func stop(because reason: String) { process.stop(because: reason) }
-    package func note(_ line: String) { process.note(line) }
+    package func logNotice(_ line: String) { process.logNotice(line) }
 }

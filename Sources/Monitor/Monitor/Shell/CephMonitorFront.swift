@@ -14,7 +14,7 @@ import Wire
 final class CephMonitorFront {
     private unowned let monitor: QuorumMonitor
     private unowned let messenger: Messenger<MonitorShell>
-    private let gatekeeper: MonitorGatekeeper
+    private let authenticator: MonitorAuthenticator
     private let logger: Logger
     private var listener: CephListener!
     private var peers: CephPeers
@@ -44,15 +44,15 @@ final class CephMonitorFront {
 
     /// Starts to accept Ceph's clients.
     init(
-        _ monitor: QuorumMonitor, _ messenger: Messenger<MonitorShell>, on host: String, gatekeeper: MonitorGatekeeper,
+        _ monitor: QuorumMonitor, _ messenger: Messenger<MonitorShell>, on host: String, authenticator: MonitorAuthenticator,
         logger: Logger
     ) {
-        (self.monitor, self.messenger, self.gatekeeper, self.logger) = (monitor, messenger, gatekeeper, logger)
+        (self.monitor, self.messenger, self.authenticator, self.logger) = (monitor, messenger, authenticator, logger)
         self.host = host
         lastNumber = UInt64(UInt32.random(in: 1 ... .max)) << 20
         peers = CephPeers(monitor.identity, monitor.map, records: monitor.records)
         listener = CephListener(
-            of: CephDaemon(.monitor, number: peers.rank, seals: messenger.encryptsFrames), gatekeeper: self,
+            of: CephDaemon(.monitor, number: peers.rank, seals: messenger.encryptsFrames), authenticator: self,
             owner: self,
             on: messenger.loop, logger: logger)
         messenger.guest = ForeignProtocol(firstByte: CephListener.firstByte) { [unowned listener] in
@@ -103,7 +103,7 @@ final class CephMonitorFront {
 
     /// To be called several times a second.
     func tick() {
-        followQuorum()
+        trackQuorum()
         updateDefaultPort()
         for session in listener.sessions where !sessionsKnownToMonitor.contains(session) {
             for request in peers.pendingCommands(session) { forward(request, session) }
@@ -114,7 +114,7 @@ final class CephMonitorFront {
     func flush() { listener.flush() }
 
     /// Ceph's clients switch to another monitor only when their connection closes. They keep their connections to OSDs.
-    private func followQuorum() {
+    private func trackQuorum() {
         let outage = monitor.outage, wasAdmitting = listener.admitsClients
         listener.admitsClients = outage == nil
         guard let outage, wasAdmitting else { return }
@@ -203,22 +203,22 @@ extension CephMonitorFront: CephListenerOwner {
     func wantsFlush() { messenger.requestTurnEnd() }
 }
 
-extension CephMonitorFront: CephMonitorGatekeeper {
-    var admitsUnauthenticated: Bool { gatekeeper.admitsUnauthenticated }
+extension CephMonitorFront: CephMonitorAuthenticator {
+    var admitsUnauthenticated: Bool { authenticator.admitsUnauthenticated }
 
     /// Clients authenticate to the manager with the kind of ticket that they have for OSDs.
     func admission(for label: Bytes) -> Admission? {
-        gatekeeper.serviceKeys.flatMap { Ticket(opening: label, for: .osd, $0) }?.admission(to: .osd)
+        authenticator.serviceKeys.flatMap { Ticket(opening: label, for: .osd, $0) }?.admission(to: .osd)
     }
 
-    func admission(ofEntity name: Bytes) -> Admission? { gatekeeper.admission(for: name) }
+    func admission(ofEntity name: Bytes) -> Admission? { authenticator.admission(for: name) }
 
-    func isStillValid(_ peer: AuthenticatedPeer) -> Bool { gatekeeper.isStillValid(peer) }
+    func isStillValid(_ peer: AuthenticatedPeer) -> Bool { authenticator.isStillValid(peer) }
 
-    var hasTickets: Bool { gatekeeper.serviceKeys != nil }
+    var hasTickets: Bool { authenticator.serviceKeys != nil }
 
     func ticket(for peer: AuthenticatedPeer, at service: CephService, number: UInt64, secret: Secret) -> Bytes? {
-        guard var keys = gatekeeper.serviceKeys, let entity = EntityName(peer.entity) else { return nil }
+        guard var keys = authenticator.serviceKeys, let entity = EntityName(peer.entity) else { return nil }
         var ticket = Ticket(entity: entity, capability: peer.capabilities.texts[.osd] ?? "", secret: secret)
         if service == .metadata {
             (keys, ticket.capability) = (keys.ofMetadataServers, monitor.records.metadataCapability(of: entity))

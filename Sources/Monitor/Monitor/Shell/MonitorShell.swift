@@ -24,7 +24,7 @@ final class MonitorShell {
     private var messenger: Messenger<MonitorShell>?
     private var disk: MonitorDisk?
     private var monitor: QuorumMonitor?
-    private var gatekeeper: MonitorGatekeeper?
+    private var authenticator: MonitorAuthenticator?
     /// Nil while Ceph's clients are not admitted.
     private var ceph: CephMonitorFront?
     /// The addresses of the monitors to which this one has opened sessions.
@@ -56,15 +56,15 @@ final class MonitorShell {
         let identity = Identity(cluster: log.cluster, entity: .monitor(log.name), incarnation: incarnation)
         // A monitor that joins others does not know yet whom to admit.
         let initial = !configuration.join.isEmpty && log.last == Epoch(1) ? nil : found.records
-        let gatekeeper = MonitorGatekeeper(
+        let authenticator = MonitorAuthenticator(
             monitor: log.name, key: configuration.key, peerMonitor: { [unowned self] in monitor?.peerMonitor(at: $0) }
         ) { [unowned self] in
             guard let monitor else { return initial }
             return monitor.hasCurrentRecords ? monitor.records : nil
         }
-        self.gatekeeper = gatekeeper
+        self.authenticator = authenticator
         let messenger = Messenger(
-            identity: identity, gatekeeper: gatekeeper, handler: self, on: loop, logger: logger)
+            identity: identity, authenticator: authenticator, handler: self, on: loop, logger: logger)
         self.messenger = messenger
         let bound = NIOLoopBound(self, eventLoop: loop)
         disk = MonitorDisk(found.store, found.newest, loop) { bound.value.handleWriteResult($0) }
@@ -108,13 +108,13 @@ final class MonitorShell {
         let ended = [messenger?.shutdown(), disk?.finish()].compactMap { $0 }
         return EventLoopFuture.andAllComplete(ended, on: loop).assumeIsolated().map { [self] in
             // These retain the shell and the store, which another daemon may open next.
-            (ceph, monitor, gatekeeper, disk, writeCallbacks) = (nil, nil, nil, nil, [])
+            (ceph, monitor, authenticator, disk, writeCallbacks) = (nil, nil, nil, nil, [])
         }.nonisolated()
     }
 
     private func tick(every period: TimeAmount) {
         guard !isStopped else { return }
-        if gatekeeper?.takeRefusedMonitor() == true { monitor?.expectMonitors() }
+        if authenticator?.takeRefusedMonitor() == true { monitor?.expectMonitors() }
         monitor?.tick()
         keepKey()
         updateCephListener()
@@ -125,11 +125,11 @@ final class MonitorShell {
     /// Starts or stops the listener for Ceph's clients, according to the same setting that the OSDs use. Also resends
     /// the clients' commands after a change of the leader.
     private func updateCephListener() {
-        guard let monitor, let messenger, let gatekeeper else { return }
+        guard let monitor, let messenger, let authenticator else { return }
         let isWanted = monitor.records.admitsCephClients
         if isWanted, ceph == nil {
             ceph = CephMonitorFront(
-                monitor, messenger, on: configuration.listen.host, gatekeeper: gatekeeper, logger: logger)
+                monitor, messenger, on: configuration.listen.host, authenticator: authenticator, logger: logger)
         } else if !isWanted {
             ceph?.close()
             ceph = nil
@@ -225,7 +225,7 @@ extension MonitorShell: MonitorProcess {
     }
 
     func stop(because reason: String) { fail(reason) }
-    func note(_ line: String) { logger.notice("\(line)") }
+    func logNotice(_ line: String) { logger.notice("\(line)") }
 }
 
 extension MonitorShell: MessengerHandler {
@@ -239,12 +239,12 @@ extension MonitorShell: MessengerHandler {
     func opened(_ session: SessionID, peer: PeerIdentity, resumed: Bool) {
         // The messenger listens shortly before the monitor exists. Peers that connect in between will connect again.
         guard let monitor else { messenger?.close(session); return }
-        if let address = dialed[session] { gatekeeper?.recordReply(at: address, isRefusal: false) }
+        if let address = dialed[session] { authenticator?.recordReply(at: address, isRefusal: false) }
         monitor.opened(session, peer: MonitorPeer(peer), resumed: resumed)
     }
 
     func interrupted(_ session: SessionID, why: Interruption) {
-        if why.isRefusal, let address = dialed[session] { gatekeeper?.recordReply(at: address, isRefusal: true) }
+        if why.isRefusal, let address = dialed[session] { authenticator?.recordReply(at: address, isRefusal: true) }
         // Only sessions that this monitor has opened to other monitors can be refused.
         if why.isRefusal, "\(why)" != lastRefusal {
             lastRefusal = "\(why)"

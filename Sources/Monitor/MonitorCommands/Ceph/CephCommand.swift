@@ -15,7 +15,7 @@ package struct CephCommand {
     private var command: (any ClusterCommand)?
     private let format: String
     /// True if the reply contains all of Ceph's output formats.
-    private var hasForms = false
+    private var hasFormats = false
 
     private static let formats = ["plain", "json", "json-pretty", "xml", "xml-pretty", "yaml"]
 
@@ -45,11 +45,11 @@ package struct CephCommand {
         let parts = try Self.parts(of: json)
         var (prefix, values) = (parts.prefix, parts.values)
         format = parts.format
-        if ["osd blocklist", "osd blacklist"].contains(prefix) { prefix = try Self.blocklistWords(&values) }
+        if ["osd blocklist", "osd blacklist"].contains(prefix) { prefix = try Self.blocklistCommand(&values) }
         words = prefix.split(separator: " ").map(String.init)
         guard let (signature, rest) = CephSignature.find(words) else {
             // These commands are unknown to Ceph, or share their words with a Ceph command but take other arguments.
-            guard ClusterCommands.others[CommandTable.fullWords(words)] == nil else {
+            guard ClusterCommands.others[CommandTable.fullCommand(words)] == nil else {
                 throw CephCommandError(description: "'\(Text.short(prefix))' is only for Nacre's programs: use `nacre`")
             }
             // The leader may run a newer release that knows the command.
@@ -69,7 +69,7 @@ package struct CephCommand {
         }
         words = entry.wireCommand.split(separator: " ").map(String.init)
         if entry.group == "osd blocklist" { nameClient() }
-        hasForms = Self.hasForms(signature.command)
+        hasFormats = Self.hasFormats(signature.command)
         arguments["form"] = entry.outputFormat(for: "ceph", isOfCeph: true, isForPeople: format == "plain")
     }
 
@@ -105,14 +105,14 @@ package struct CephCommand {
         words = ["tell"]
         arguments = ["who": daemon, "args": asked, "form": "ceph"]
         self.format = format
-        hasForms = true
+        hasFormats = true
     }
 
     /// Whether the manager serves this command. Clients authenticate to it with a ticket that any OSD could forge.
     /// So it changes only the contents of file systems, which OSDs can change anyway, and shows only keys for those.
     package static func isForManager(_ json: String) -> Bool {
         let words = words(of: json).split(separator: " ").map(String.init)
-        if words == SubvolumeKeyCommands.authorizeWords || words == SubvolumeKeyCommands.deauthorizeWords {
+        if words == SubvolumeKeyCommands.authorizeCommand || words == SubvolumeKeyCommands.deauthorizeCommand {
             return (try? parts(of: json))?.values["allow_existing_id"] == nil
         }
         guard let entry = CephSignature.find(words)?.signature.command.entry else { return false }
@@ -129,7 +129,7 @@ package struct CephCommand {
     /// The output and the status message that the tool prints for a reply.
     package func answer(to reply: CommandReply) -> (message: String, output: Bytes) {
         guard !reply.output.isEmpty else { return (reply.message, reply.output) }
-        if hasForms, let response = try? CephReport(json: reply.output) {
+        if hasFormats, let response = try? CephReport(json: reply.output) {
             // Ceph prints a path or a single value without quotes, in every format.
             let isValue = words.first == "fs" && response.json.hasPrefix("\"")
             let text = format == "plain" || isValue ? Bytes(response.text) : formatted(Bytes(response.json))
@@ -138,12 +138,12 @@ package struct CephCommand {
         return (reply.message, command.map { output($0, reply.output) } ?? reply.output)
     }
 
-    private static func hasForms<Command: ClusterCommand>(_ type: Command.Type) -> Bool {
-        type.entry.script != nil || Command.Answer.self == CephReport.self
+    private static func hasFormats<Command: ClusterCommand>(_ type: Command.Type) -> Bool {
+        type.entry.script != nil || Command.Reply.self == CephReport.self
     }
 
     private func output<Command: ClusterCommand>(_ command: Command, _ output: Bytes) -> Bytes {
-        guard Command.Answer.self != NoReport.self, let reply = try? Command.Answer(json: output) else {
+        guard Command.Reply.self != NoReport.self, let reply = try? Command.Reply(json: output) else {
             return output
         }
         return format == "plain" ? Bytes(command.text(reply)) : formatted(reply.json())
@@ -165,7 +165,7 @@ package struct CephCommand {
 
     /// Translates Ceph's single blocklist command, whose operation is an argument. Returns the native command's words,
     /// and removes the operation from `values`.
-    private static func blocklistWords(_ values: inout [String: [String]]) throws(CephCommandError) -> String {
+    private static func blocklistCommand(_ values: inout [String: [String]]) throws(CephCommandError) -> String {
         let actions = ["blocklistop", "blacklistop"].compactMap { values.removeValue(forKey: $0)?.first }
         let range = values.removeValue(forKey: "range") ?? []
         guard let action = actions.first, action == "add" || action == "rm", range.isEmpty || range == ["range"] else {

@@ -27,7 +27,7 @@ struct EntityWithCapabilities: ParsableArguments {
 }
 
 /// The type of the key that an `auth` command creates.
-struct ChosenKeyType: ParsableArguments {
+struct KeyTypeOption: ParsableArguments {
     @Option(
         name: [.long, .customLong("key_type")],
         help: "The type of a new key: aes, which all clients know, or aes256k, which needs Ceph 20.2.4 or Nacre.")

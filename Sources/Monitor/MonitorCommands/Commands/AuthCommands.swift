@@ -8,7 +8,7 @@ enum AuthCommands {
     // MARK: Queries
 
     struct List: ClusterCommand {
-        typealias Answer = EntityList
+        typealias Reply = EntityList
         static let entry = CommandEntry(
             "auth ls", "Show all entities with their keys and what they may do.", aliases: ["list"], .read(list))
     }
@@ -18,7 +18,7 @@ enum AuthCommands {
     }
 
     struct Get: ClusterCommand {
-        typealias Answer = [EntityReport]
+        typealias Reply = [EntityReport]
         static let entry = CommandEntry("auth get", "Show an entity in the form of a keyring.", .read(get))
         @Argument(help: "Such as client.vms.") var entity: String
         var arguments: [String: String] { ["entity": entity] }
@@ -31,7 +31,7 @@ enum AuthCommands {
     }
 
     struct Export: ClusterCommand {
-        typealias Answer = [EntityReport]
+        typealias Reply = [EntityReport]
         static let entry = CommandEntry(
             "auth export", "Show all entities, or one, in the form of a keyring.", .read(export))
         @Argument(help: "Such as client.vms. Default: all.") var entity: String?
@@ -46,7 +46,7 @@ enum AuthCommands {
     }
 
     struct PrintKey: ClusterCommand {
-        typealias Answer = KeyReport
+        typealias Reply = KeyReport
         static let entry = CommandEntry(
             "auth get-key", "Show only the key of an entity.", aliases: ["print-key", "print_key"], .read(printKey))
         @Argument(help: "Such as client.vms.") var entity: String
@@ -65,7 +65,7 @@ enum AuthCommands {
         static let entry = CommandEntry(
             "auth add", "Create an entity, with the key of a keyring or a new one.", .change(add))
         @OptionGroup var entity: EntityWithCapabilities
-        @OptionGroup var key: ChosenKeyType
+        @OptionGroup var key: KeyTypeOption
         var arguments: [String: String] { get throws { key.added(to: try entity.arguments) } }
         static var inputKind: String? { "a keyring" }
     }
@@ -100,13 +100,13 @@ enum AuthCommands {
     }
 
     struct GetOrCreate: ClusterCommand {
-        typealias Answer = [EntityReport]
+        typealias Reply = [EntityReport]
         static let entry = CommandEntry(
             "auth get-or-create",
             "Show the key of an entity in the form of a keyring. Creates the entity if it does not exist.",
-            script: CephForm(.programsOfCeph), .change(getOrCreate))
+            script: CephFormat(.programsOfCeph), .change(getOrCreate))
         @OptionGroup var entity: EntityWithCapabilities
-        @OptionGroup var key: ChosenKeyType
+        @OptionGroup var key: KeyTypeOption
         var arguments: [String: String] { get throws { key.added(to: try entity.arguments) } }
         var isSecret: Bool { true }
         func text(_ entities: [EntityReport]) -> String { entities.keyring }
@@ -123,12 +123,12 @@ enum AuthCommands {
     }
 
     struct GetOrCreateKey: ClusterCommand {
-        typealias Answer = KeyReport
+        typealias Reply = KeyReport
         static let entry = CommandEntry(
             "auth get-or-create-key", "Show only the key of an entity. Creates the entity if it does not exist.",
             .change(getOrCreateKey))
         @OptionGroup var entity: EntityWithCapabilities
-        @OptionGroup var key: ChosenKeyType
+        @OptionGroup var key: KeyTypeOption
         var arguments: [String: String] { get throws { key.added(to: try entity.arguments) } }
         var isSecret: Bool { true }
     }
@@ -194,13 +194,13 @@ enum AuthCommands {
     }
 
     struct Rotate: ClusterCommand {
-        typealias Answer = [EntityReport]
+        typealias Reply = [EntityReport]
         static let entry = CommandEntry(
             "auth rotate",
             "Give an entity a new key. The old one stops working. Running OSDs receive theirs.",
             .change(rotate))
         @Argument(help: "Such as client.vms.") var entity: String
-        @OptionGroup var key: ChosenKeyType
+        @OptionGroup var key: KeyTypeOption
         var arguments: [String: String] { key.added(to: ["entity": entity]) }
         var isSecret: Bool { true }
         func text(_ entities: [EntityReport]) -> String { entities.keyring }

@@ -6,7 +6,7 @@ import Wire
 /// `balancer …`: the monitors do the work of `osd balance` in small steps.
 enum BalancerCommands {
     struct Status: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "balancer status", "Show whether the balancer works, or why it waits.", .read(status))
     }

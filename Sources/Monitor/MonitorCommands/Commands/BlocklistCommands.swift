@@ -83,7 +83,7 @@ enum BlocklistCommands {
         static let entry = CommandEntry(
             "osd blocklist rm",
             "Remove a client or an address from the list. A client that has noticed its entry must be restarted.",
-            script: CephForm(.allOfCeph), .change(remove))
+            script: CephFormat(.allOfCeph), .change(remove))
         @Argument(help: "An IP address, or client.HEX.") var client: String
         var arguments: [String: String] { ["client": client] }
     }
@@ -96,7 +96,7 @@ enum BlocklistCommands {
 
     struct RemoveRange: ClusterCommand {
         static let entry = CommandEntry(
-            "osd blocklist range rm", "Remove a range of addresses from the list.", script: CephForm(.allOfCeph),
+            "osd blocklist range rm", "Remove a range of addresses from the list.", script: CephFormat(.allOfCeph),
             .change(removeRange))
         @Argument(help: "The range as it was added.") var range: String
         var arguments: [String: String] { ["range": range] }
@@ -132,10 +132,10 @@ enum BlocklistCommands {
     }
 
     struct List: ClusterCommand {
-        typealias Answer = [BlocklistReport]
+        typealias Reply = [BlocklistReport]
         static let entry = CommandEntry(
             "osd blocklist ls", "Show which clients are refused, and until when.",
-            script: CephForm(.allOfCeph, listForScripts),
+            script: CephFormat(.allOfCeph, listForScripts),
             .read(list))
         func text(_ entries: [BlocklistReport]) -> String {
             entries.map { "\($0.addr) \($0.until)\n" }.joined() + "listed \(entries.count) entries"

@@ -173,7 +173,7 @@ enum CRUSHCommands {
         static let entry = CommandEntry(
             "osd crush set-device-class", "Give OSDs a class, such as ssd.", .change(setClass))
         @Argument(help: "The class.") var name: String
-        @OptionGroup var osds: ChosenOSDs
+        @OptionGroup var osds: OSDSelector
         var arguments: [String: String] { osds.arguments.merging(["class": name]) { $1 } }
     }
 
@@ -204,7 +204,7 @@ enum CRUSHCommands {
     struct RemoveClass: ClusterCommand {
         static let entry = CommandEntry(
             "osd crush rm-device-class", "Remove the device class of OSDs.", .change(removeClass))
-        @OptionGroup var osds: ChosenOSDs
+        @OptionGroup var osds: OSDSelector
         var arguments: [String: String] { osds.arguments }
     }
 
@@ -222,10 +222,10 @@ enum CRUSHCommands {
     }
 
     struct Classes: ClusterCommand {
-        typealias Answer = [String]
+        typealias Reply = [String]
         static let entry = CommandEntry(
             "osd crush class ls", "Show the classes.",
-            script: CephForm(.allOfCeph) { view, _ in
+            script: CephFormat(.allOfCeph) { view, _ in
                 CommandResult(CephReport(Set(view.map.crush.devices.compactMap(\.deviceClass)).sorted()))
             }, .read(classes))
     }
@@ -235,7 +235,7 @@ enum CRUSHCommands {
     }
 
     struct ClassMembers: ClusterCommand {
-        typealias Answer = [Int32]
+        typealias Reply = [Int32]
         static let entry = CommandEntry("osd crush class ls-osd", "Show the OSDs of a class.", .read(classMembers))
         @Argument(help: "The class.") var name: String
         var arguments: [String: String] { ["class": name] }
@@ -276,9 +276,9 @@ enum CRUSHCommands {
     }
 
     struct ShowTunables: ClusterCommand {
-        typealias Answer = TunablesReport
+        typealias Reply = TunablesReport
         static let entry = CommandEntry(
-            "osd crush show-tunables", "Show the tunables of CRUSH.", script: CephForm(.all, CephMapReports.tunables),
+            "osd crush show-tunables", "Show the tunables of CRUSH.", script: CephFormat(.all, CephMapReports.tunables),
             .read(tunables))
     }
 

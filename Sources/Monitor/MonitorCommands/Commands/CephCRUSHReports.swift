@@ -7,7 +7,7 @@ import Wire
 /// More commands on the CRUSH map, for scripts written for Ceph.
 enum CephCRUSHReports {
     struct List: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("osd crush ls", "Show the contents of a bucket.", .read(list))
         @Argument(help: "The bucket's name.") var name: String
         var arguments: [String: String] { ["name": name] }
@@ -21,9 +21,9 @@ enum CephCRUSHReports {
     }
 
     struct ShowClass: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("osd crush get-device-class", "Show the class of OSDs.", .read(showClass))
-        @OptionGroup var osds: ChosenOSDs
+        @OptionGroup var osds: OSDSelector
         var arguments: [String: String] { osds.arguments }
     }
 
@@ -38,7 +38,7 @@ enum CephCRUSHReports {
     }
 
     struct ShowTunable: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd crush get-tunable", "Show how straws are computed.", isShown: false, .read(showTunable))
         @Argument(help: "straw_calc_version.") var name: String
@@ -77,7 +77,7 @@ enum CephCRUSHReports {
         }
         try CRUSHCommands.edit(&crush) { crush throws(CRUSHError) in try crush.renameBucket(name, to: other) }
         draft.setCRUSH(crush)
-        draft.renameKeptIn(name, to: other)
+        draft.renameNoOut(name, to: other)
         return CommandResult("renamed bucket \(name) into \(other)")
     }
 
@@ -101,11 +101,11 @@ enum CephCRUSHReports {
         if crush != draft.map.crush { draft.setCRUSH(crush) }
         return CommandResult(
             "reweighted subtree id \(crush.item(named: name).map { "\($0)" } ?? "") name '\(name)' to "
-                + "\(Layout.short(CRUSHCommands.share(weight.rawValue))) in crush map")
+                + "\(TextFormat.short(CRUSHCommands.share(weight.rawValue))) in crush map")
     }
 
     struct WeightSets: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd crush weight-set", "Show weight sets, which only maps from files have.", isShown: false,
             .read(weightSets))

@@ -15,48 +15,48 @@ enum CephConstantReports {
     private static let emptyObject: JSONFields = [:]
 
     struct Devices: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "device ls", "`disk ls` shows the disks of OSDs.", isShown: false,
             reply(none, "DEVICE  HOST:DEV  DAEMONS  WEAR  LIFE EXPECTANCY"))
     }
 
     struct Services: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "service dump", "For scripts written for Ceph: see `service ls`.", isShown: false,
             reply(["epoch": 1, "modified": CephFields.never, "services": emptyObject] as JSONFields, nil))
     }
 
     struct ServiceStatus: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "service status", "For scripts written for Ceph: see `service ls`.", isShown: false,
             reply(emptyObject, nil))
     }
 
     struct ManagerServices: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "mgr services", "There is no manager.", isShown: false, reply(emptyObject, nil))
     }
 
     struct Progress: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "progress", "For scripts written for Ceph: `status` shows the progress of recovery.", isShown: false,
             reply(["completed": none, "events": none] as JSONFields, note: "Nothing in progress"))
     }
 
     struct ProgressData: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "progress json", "For scripts written for Ceph: `status` shows the progress of recovery.", isShown: false,
             reply(["completed": none, "events": none] as JSONFields, nil))
     }
 
     struct Telemetry: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "telemetry status", "Nothing is reported to anybody.", aliases: ["off"], isShown: false,
             reply(["enabled": false] as JSONFields, nil))

@@ -11,9 +11,9 @@ package enum CephDaemonReports {
     // MARK: Monitors
 
     struct MonitorMetadata: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
-            "mon metadata", "Show the metadata of monitors.", isShown: false, script: CephForm(.allOfCeph),
+            "mon metadata", "Show the metadata of monitors.", isShown: false, script: CephFormat(.allOfCeph),
             .read(monitors))
         @Argument(help: "Its name. Default: all.") var name: String?
         var arguments: [String: String] { name.map { ["id": $0] } ?? [:] }
@@ -24,7 +24,7 @@ package enum CephDaemonReports {
         let wanted = given.map { name in
             ["mon.", "mgr."].contains { name.hasPrefix($0) } ? String(name.dropFirst(4)) : name
         }
-        let machines = machines(view), format = AddressForm(view, arguments)
+        let machines = machines(view), format = AddressFormat(view, arguments)
         let all = view.monitors.mons.filter { wanted == nil || $0.name == wanted }.map { monitor in
             let release = view.quorum.first { $0.monitor.name == monitor.name }?.release ?? Release.name
             let address = format.monitor(monitor.addr)
@@ -60,7 +60,7 @@ package enum CephDaemonReports {
     }
 
     struct MonitorVersions: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "mon versions", "Show which versions of monitors run.", isShown: false, .read(CephStatusReports.versions))
         var arguments: [String: String] { ["sort": "mon"] }
@@ -107,7 +107,7 @@ package enum CephDaemonReports {
     }
 
     struct MonitorFeatures: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "mon feature", "Show the features of monitors that scripts for Ceph ask for.", isShown: false,
             .read(monitorFeatures))
@@ -135,7 +135,7 @@ package enum CephDaemonReports {
     }
 
     struct TimeSync: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "time-sync-status", "Show the differences between the clocks of monitors.", .read(clocks))
     }
@@ -162,7 +162,7 @@ package enum CephDaemonReports {
     // MARK: Monitors as managers
 
     /// The managers as `status` shows them.
-    static func managers(_ view: ClusterView, _ format: AddressForm) -> JSONFields {
+    static func managers(_ view: ClusterView, _ format: AddressFormat) -> JSONFields {
         let all = view.monitors.mons
         let leader = all.first { $0.leads == true } ?? all.first
         let others = all.filter { $0.isHere == true && $0.name != leader?.name }
@@ -176,22 +176,22 @@ package enum CephDaemonReports {
     }
 
     struct ManagerMetadata: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
-            "mgr metadata", "Show the metadata of monitors.", isShown: false, script: CephForm(.allOfCeph),
+            "mgr metadata", "Show the metadata of monitors.", isShown: false, script: CephFormat(.allOfCeph),
             .read(monitors))
         @Argument(help: "Its name. Default: all.") var who: String?
         var arguments: [String: String] { who.map { ["who": $0] } ?? [:] }
     }
 
     struct ManagerStat: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("mgr stat", "Show the leading monitor.", isShown: false, .read(managerStat))
     }
 
     static func managerStat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
     {
-        let managers = managers(view, AddressForm(view, arguments))
+        let managers = managers(view, AddressFormat(view, arguments))
         return CommandResult(
             CephReport(
                 [
@@ -201,9 +201,9 @@ package enum CephDaemonReports {
     }
 
     struct ManagerDump: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
-            "mgr dump", "Show the leading monitor and its address.", isShown: false, script: CephForm(.allOfCeph),
+            "mgr dump", "Show the leading monitor and its address.", isShown: false, script: CephFormat(.allOfCeph),
             .read(managerDump)
         )
     }
@@ -216,7 +216,7 @@ package enum CephDaemonReports {
             "always_on_modules": [CephRelease.name: alwaysOn] as JSONFields, "last_failure_osd_epoch": 0,
             "active_clients": [JSONFields](),
         ]
-        return CommandResult(CephReport(managers(view, AddressForm(view, arguments)).with(more)))
+        return CommandResult(CephReport(managers(view, AddressFormat(view, arguments)).with(more)))
     }
 
     /// The modules of Ceph's manager whose work the monitors do: those that always run there, and those that
@@ -228,7 +228,7 @@ package enum CephDaemonReports {
     }
 
     struct Modules: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "mgr module ls", "Show the manager modules whose work the monitors do.", isShown: false, .read(showModules))
     }
@@ -276,7 +276,7 @@ package enum CephDaemonReports {
     }
 
     struct ManagerVersions: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "mgr versions", "Show which versions of monitors run.", isShown: false, .read(CephStatusReports.versions))
         var arguments: [String: String] { ["sort": "mgr"] }
@@ -285,7 +285,7 @@ package enum CephDaemonReports {
     // MARK: All daemons
 
     struct Nodes: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("node ls", "Show which daemons run on which host.", .read(nodes))
         enum DaemonType: String, ExpressibleByArgument, CaseIterable { case all, osd, mon, mds, mgr }
         @Argument(help: "Only one type of daemons.") var sort: DaemonType?
@@ -309,7 +309,7 @@ package enum CephDaemonReports {
     }
 
     struct Features: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "features", "Show how many daemons and clients are connected.", isShown: false, .read(features))
     }
@@ -330,21 +330,21 @@ package enum CephDaemonReports {
     package struct WholeReport: ClusterCommand {
         package init() {}
         package var arguments: [String: String] { [:] }
-        package typealias Answer = CephReport
+        package typealias Reply = CephReport
         package static let entry = CommandEntry(
-            "report", "Show everything about the cluster as JSON.", script: CephForm(.allOfCeph), .read(report))
+            "report", "Show everything about the cluster as JSON.", script: CephFormat(.allOfCeph), .read(report))
     }
 
     static func report(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         func part(_ function: CommandTable.Read) throws(CommandFailure) -> JSONText {
             JSONText(json: String(try function(view, arguments).output))
         }
-        let format = AddressForm(view, arguments)
+        let format = AddressFormat(view, arguments)
         let fields: JSONFields = [
             "version": CephRelease.number, "release": Release.name, "timestamp": Text.time(view.wallSeconds),
             "health": JSONText(view.health), "monmap": CephStatusReports.monitorMap(view, format),
             "quorum": view.quorumReport.quorum, "osdmap": CephMapReports.fields(view, arguments),
-            "pgmap": JSONText(view.groupCounts),
+            "pgmap": JSONText(view.pgCounts),
             "df": try part(SpaceCommands.free), "osd_metadata": try part(InventoryCommands.metadata),
             "config": try part(SettingCommands.dump), "crushmap": try part(HierarchyCommands.tree),
         ]
@@ -352,9 +352,9 @@ package enum CephDaemonReports {
     }
 
     struct Version: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
-            "version", "Show the version of the monitor that answers.", script: CephForm(.all), .read(version))
+            "version", "Show the version of the monitor that answers.", script: CephFormat(.all), .read(version))
     }
 
     static func version(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {

@@ -13,7 +13,7 @@ enum CephMapReports {
 
     /// The map. In the native format, the fields of earlier releases keep their meaning.
     static func fields(_ view: ClusterView, _ arguments: CommandArguments) -> JSONFields {
-        let map = view.map, isForCeph = arguments.isOfCeph, format = AddressForm(view, arguments)
+        let map = view.map, isForCeph = arguments.isOfCeph, format = AddressFormat(view, arguments)
         var fields = JSONFields(OSDCommands.report(view))
         let ids = map.osds.keys.map(\.rawValue)
         let osds = map.osdsInOrder.map { Self.fields(of: $0.id, $0.record, format) }
@@ -82,16 +82,16 @@ enum CephMapReports {
     // MARK: OSDs
 
     struct Info: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
-            "osd info", "Show the entries of OSDs in the map.", isShown: false, script: CephForm(.allOfCeph),
+            "osd info", "Show the entries of OSDs in the map.", isShown: false, script: CephFormat(.allOfCeph),
             .read(info))
         @Argument(help: "A number, or osd.N. Default: all.") var osd: String?
         var arguments: [String: String] { osd.map { ["ids": $0] } ?? [:] }
     }
 
     static func info(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let format = AddressForm(view, arguments)
+        let format = AddressFormat(view, arguments)
         guard arguments.optional("ids") != nil else {
             let all = view.map.osdsInOrder
             return CommandResult(
@@ -103,7 +103,7 @@ enum CephMapReports {
         return CommandResult(CephReport(fields(of: id, record, format), text: line(of: id, record, format)))
     }
 
-    private static func fields(of id: OSDID, _ record: OSDRecord, _ format: AddressForm) -> JSONFields {
+    private static func fields(of id: OSDID, _ record: OSDRecord, _ format: AddressFormat) -> JSONFields {
         let address = record.endpoint?.description ?? ""
         let back = (record.clusterEndpoint ?? record.endpoint)?.description ?? ""
         let nonce = record.nonce
@@ -123,10 +123,10 @@ enum CephMapReports {
         ]
     }
 
-    private static func line(of id: OSDID, _ record: OSDRecord, _ format: AddressForm) -> String {
+    private static func line(of id: OSDID, _ record: OSDRecord, _ format: AddressFormat) -> String {
         let address = record.endpoint.map { format.withProtocol($0.description, nonce: record.nonce) } ?? "-"
         return "\(id) \(record.isUp ? "up  " : "down") \(record.isIn ? "in " : "out") weight "
-            + "\(Layout.short(CRUSHCommands.share(record.reweight))) up_from \(record.upFrom) up_thru \(record.upThru) down_at "
+            + "\(TextFormat.short(CRUSHCommands.share(record.reweight))) up_from \(record.upFrom) up_thru \(record.upThru) down_at "
             + "\(record.downAt) \(address) exists\(record.isUp ? ",up" : "") "
             + "\(record.uuid)\n"
     }
@@ -134,7 +134,7 @@ enum CephMapReports {
     /// The metadata of one OSD, or a list for all OSDs.
     static func metadata(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let wanted = arguments.optional("ids") == nil ? nil : try arguments.osds()
-        let format = AddressForm(view, arguments)
+        let format = AddressFormat(view, arguments)
         var found: [JSONFields] = []
         for id in wanted ?? Array(view.map.osds.keys) {
             let metadata = try InventoryCommands.metadata(of: id, view)
@@ -191,7 +191,7 @@ enum CephMapReports {
     }
 
     struct CRUSHDump: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("osd crush dump", "Show the whole CRUSH map as JSON.", .read(crush))
     }
 

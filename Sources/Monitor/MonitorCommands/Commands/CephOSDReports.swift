@@ -9,7 +9,7 @@ import Wire
 /// Queries about OSDs from scripts for Ceph. `osd tree`, `osd df` and `osd dump` answer them, too.
 enum CephOSDReports {
     struct Status: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd status", "Show the data and the I/O of each OSD.", .read(status))
     }
@@ -28,8 +28,8 @@ enum CephOSDReports {
                 "read ops rate": rounded(reads.items), "read byte rate": rounded(reads.bytes), "state": state,
             ])
             rows.append([
-                "\(id.rawValue)", host, Layout.bytes(used), Layout.bytes(size - used), "\(rounded(writes.items))",
-                Layout.bytes(rounded(writes.bytes)), "\(rounded(reads.items))", Layout.bytes(rounded(reads.bytes)),
+                "\(id.rawValue)", host, TextFormat.bytes(used), TextFormat.bytes(size - used), "\(rounded(writes.items))",
+                TextFormat.bytes(rounded(writes.bytes)), "\(rounded(reads.items))", TextFormat.bytes(rounded(reads.bytes)),
                 state.joined(separator: ","),
             ])
         }
@@ -38,20 +38,20 @@ enum CephOSDReports {
             ("WR DATA", .right),
             ("RD OPS", .right), ("RD DATA", .right), ("STATE", .left),
         ]
-        return CommandResult(CephReport(["OSDs": fields] as JSONFields, text: Layout.table(titles, rows)))
+        return CommandResult(CephReport(["OSDs": fields] as JSONFields, text: TextFormat.table(titles, rows)))
     }
 
     // MARK: Counts
 
     struct Utilization: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd utilization", "Show how evenly PGs are spread over OSDs.", isShown: false, .read(utilization))
     }
 
     static func utilization(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
     {
-        let held = view.heldGroups
+        let held = view.heldPGs
         let counts = view.map.osdsInOrder.filter(\.record.isIn).map { (id: $0.id, pgs: held[$0.id, default: 0]) }
         guard let least = counts.min(by: { $0.pgs < $1.pgs }), let most = counts.max(by: { $0.pgs < $1.pgs }) else {
             throw CommandFailure(ENOENT, "no OSD is in")
@@ -60,7 +60,7 @@ enum CephOSDReports {
         let variance = counts.reduce(0) { $0 + (Double($1.pgs) - average) * (Double($1.pgs) - average) }
         let deviation = (variance / Double(counts.count)).squareRoot()
         let expected = (average * (1 - 1 / Double(counts.count))).squareRoot()
-        func share(_ pgs: Int) -> String { Layout.short(average == 0 ? 0 : Double(pgs) / average) }
+        func share(_ pgs: Int) -> String { TextFormat.short(average == 0 ? 0 : Double(pgs) / average) }
         return CommandResult(
             CephReport(
                 [
@@ -69,8 +69,8 @@ enum CephOSDReports {
                     "max_osd_pgs": most.pgs,
                 ] as JSONFields,
                 text: """
-                    avg \(Layout.short(average))
-                    stddev \(Layout.short(deviation)) (expected baseline \(Layout.short(expected)))
+                    avg \(TextFormat.short(average))
+                    stddev \(TextFormat.short(deviation)) (expected baseline \(TextFormat.short(expected)))
                     min \(least.id) with \(least.pgs) pgs (\(share(least.pgs)) * mean)
                     max \(most.id) with \(most.pgs) pgs (\(share(most.pgs)) * mean)
 
@@ -78,7 +78,7 @@ enum CephOSDReports {
     }
 
     struct Level: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd reweight-by-utilization", "For scripts written for Ceph: `osd balance` balances PGs.",
             aliases: ["test-reweight-by-utilization", "reweight-by-pg", "test-reweight-by-pg"], isShown: false,
@@ -93,7 +93,7 @@ enum CephOSDReports {
     }
 
     struct GetMaxOSD: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd getmaxosd", "Show the highest OSD number plus one.", isShown: false, .read(maxOSD))
     }
@@ -106,7 +106,7 @@ enum CephOSDReports {
     }
 
     struct ListSubtree: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("osd ls-tree", "Show the numbers of the OSDs in a bucket.", .read(listSubtree))
         @Argument(help: "The bucket's name.") var name: String
         var arguments: [String: String] { ["name": name] }
@@ -119,7 +119,7 @@ enum CephOSDReports {
     }
 
     struct Count: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd count-metadata", "Count OSDs by a field of their metadata.", isShown: false, .read(count))
         @Argument(help: "A field of `osd metadata`.") var property: String
@@ -145,14 +145,14 @@ enum CephOSDReports {
     }
 
     struct Versions: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd versions", "Show which versions of OSDs run.", isShown: false, .read(CephStatusReports.versions))
         var arguments: [String: String] { ["sort": "osd"] }
     }
 
     struct Processors: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd numa-status", "Show that OSDs are bound to no processors.", isShown: false, .read(processors))
     }
@@ -166,11 +166,11 @@ enum CephOSDReports {
         return CommandResult(
             CephReport(
                 osds.map { ["osd": $0.0, "host": $0.1] as JSONFields },
-                text: Layout.table(titles, osds.map { ["\($0.0)", $0.1, "-", "-", "-", "-"] })))
+                text: TextFormat.table(titles, osds.map { ["\($0.0)", $0.1, "-", "-", "-", "-"] })))
     }
 
     struct BlockedBy: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd blocked-by", "Show the OSDs that PGs are waiting for.", isShown: false, .read(blockedBy))
     }
@@ -224,7 +224,7 @@ enum CephOSDReports {
                 "the \(name) ratio stays \(usual): OSDs need the rest to free space and to start again"
             )
         }
-        return CommandResult("osd set-\(name)-ratio \(Layout.short(ratio))")
+        return CommandResult("osd set-\(name)-ratio \(TextFormat.short(ratio))")
     }
 
     struct RequireRelease: ClusterCommand {
@@ -258,7 +258,7 @@ enum CephOSDReports {
     }
 
     struct ShowClients: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd get-require-min-compat-client", "Show the oldest clients that may connect.", isShown: false,
             .read { _, _ in CommandResult(CephReport(CephRelease.clients, text: CephRelease.clients)) })

@@ -97,7 +97,7 @@ extension CephPGReports {
     // MARK: OSDs
 
     static func osds(_ view: ClusterView) -> [JSONFields] {
-        let held = view.heldGroups
+        let held = view.heldPGs
         return view.map.osdsInOrder.compactMap { id, record in
             guard let reported = view.watch.reports[id]?.statistics else { return nil }
             let late = UInt64(reported.performance?.commitMilliseconds ?? 0)
@@ -129,7 +129,7 @@ extension CephPGReports {
     // MARK: Sums
 
     static func sums(_ view: ClusterView) -> [(String, any JSONPart)] {
-        let (states, data, space) = (view.allStates, view.dataCounts, view.groupCounts)
+        let (states, data, space) = (view.allStates, view.dataCounts, view.pgCounts)
         let reports = view.watch.reports.values.map(\.statistics)
         let traffic = reports.reduce(into: OSDPerformance.ClientTraffic()) {
             if let more = $1.performance?.traffic { $0.add(more) }

@@ -13,7 +13,7 @@ enum CephPGReports {
     }
 
     static func stat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let counts = view.groupCounts
+        let counts = view.pgCounts
         let states = counts.pgsByState.map { ["name": $0.stateName, "num": $0.count] as JSONFields }
         let summary: JSONFields = [
             "num_pg_by_state": states, "num_pgs": counts.numPgs, "num_bytes": counts.data.dataBytes,
@@ -59,7 +59,7 @@ enum CephPGReports {
         if wants(.pools), parts != [.brief] { texts.append(table(pools: view)) }
         if wants(.osds), parts != [.brief] { texts.append(table(osds: view)) }
         if wants(.summary) || wants(.sum), parts != [.brief] {
-            texts.append("\(view.groupCounts.text)\n")
+            texts.append("\(view.pgCounts.text)\n")
         }
         let isPlain = !arguments.isOfCeph && hasAll
         let name = parts.isEmpty ? "all" : parts.map(\.rawValue).joined(separator: ",")
@@ -81,12 +81,12 @@ enum CephPGReports {
             ("PG_STAT", .left), ("STATE", .left), ("UP", .left), ("UP_PRIMARY", .right), ("ACTING", .left),
             ("ACTING_PRIMARY", .right),
         ]
-        return Layout.table(
+        return TextFormat.table(
             titles,
             pgs.map { pg in
                 [
-                    pg.pgid, pg.state, Layout.osds(pg.up), "\(pg.upPrimary ?? -1)",
-                    Layout.osds(pg.acting),
+                    pg.pgid, pg.state, TextFormat.osds(pg.up), "\(pg.upPrimary ?? -1)",
+                    TextFormat.osds(pg.acting),
                     "\(pg.actingPrimary)",
                 ]
             })
@@ -95,18 +95,18 @@ enum CephPGReports {
     // MARK: OSDs and pools
 
     private static func table(osds view: ClusterView) -> String {
-        let (held, titles) = (view.heldGroups, ["USED", "AVAIL", "USED_RAW", "TOTAL", "PG_SUM", "PRIMARY_PG_SUM"])
+        let (held, titles) = (view.heldPGs, ["USED", "AVAIL", "USED_RAW", "TOTAL", "PG_SUM", "PRIMARY_PG_SUM"])
         var leading: [OSDID: Int] = [:]
         for primary in view.allStates.compactMap(\.pg.placement.primary) { leading[primary, default: 0] += 1 }
         let rows = view.map.osdsInOrder.compactMap { id, _ -> [String]? in
             guard let reported = view.watch.reports[id]?.statistics else { return nil }
             let (size, used) = (reported.capacity, min(reported.used, reported.capacity))
-            return ["\(id.rawValue)"] + [used, size - used, used, size].map(Layout.bytes)
+            return ["\(id.rawValue)"] + [used, size - used, used, size].map(TextFormat.bytes)
                 + ["\(held[id, default: 0])", "\(leading[id, default: 0])"]
         }
-        let counts = view.groupCounts
-        let sum = [counts.bytesUsed, counts.bytesAvail, counts.bytesUsed, counts.bytesTotal].map(Layout.bytes)
-        return Layout.table([("OSD_STAT", .left)] + titles.map { ($0, .right) }, rows + [["sum"] + sum + ["", ""]])
+        let counts = view.pgCounts
+        let sum = [counts.bytesUsed, counts.bytesAvail, counts.bytesUsed, counts.bytesTotal].map(TextFormat.bytes)
+        return TextFormat.table([("OSD_STAT", .left)] + titles.map { ($0, .right) }, rows + [["sum"] + sum + ["", ""]])
     }
 
     private static func table(pools view: ClusterView) -> String {
@@ -114,7 +114,7 @@ enum CephPGReports {
             let contents = view.contents(of: pool)
             return ["\(pool.id)", "\(contents.objects)", "\(contents.bytes)"]
         }
-        return Layout.table([("POOLID", .left), ("OBJECTS", .right), ("BYTES", .right)], rows)
+        return TextFormat.table([("POOLID", .left), ("OBJECTS", .right), ("BYTES", .right)], rows)
     }
 
     // MARK: PG lists
@@ -145,14 +145,14 @@ enum CephPGReports {
     }
 
     struct List: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("pg ls", "Show PGs with their objects.", .read(list))
         @Argument(help: "The number of a pool, and states.") var states: [String] = []
         var arguments: [String: String] { ["states": states.joined(separator: " ")] }
     }
 
     struct ListByPool: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("pg ls-by-pool", "Show the PGs of a pool.", .read(list))
         @Argument(help: "The pool's name.") var poolstr: String
         @Argument(help: "States.") var states: [String] = []
@@ -160,7 +160,7 @@ enum CephPGReports {
     }
 
     struct ListByOSD: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("pg ls-by-osd", "Show the PGs that an OSD has copies of.", .read(list))
         @Argument(help: "A number, or osd.N.") var osd: String
         @Argument(help: "The number of a pool, and states.") var states: [String] = []
@@ -168,7 +168,7 @@ enum CephPGReports {
     }
 
     struct ListByPrimary: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("pg ls-by-primary", "Show the PGs whose primary is an OSD.", .read(list))
         @Argument(help: "A number, or osd.N.") var osd: String
         @Argument(help: "The number of a pool, and states.") var states: [String] = []
@@ -180,7 +180,7 @@ enum CephPGReports {
     // MARK: Single PGs
 
     struct Map: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("pg map", "Show which OSDs a PG is on.", .read(map))
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         var arguments: [String: String] { ["pgid": pgid] }
@@ -198,13 +198,13 @@ enum CephPGReports {
                     "acting": acting,
                 ] as JSONFields,
                 text:
-                    "osdmap e\(view.map.epoch) pg \(pg) (\(pg)) -> up \(Layout.osds(up)) "
-                    + "acting \(Layout.osds(acting))"
+                    "osdmap e\(view.map.epoch) pg \(pg) (\(pg)) -> up \(TextFormat.osds(up)) "
+                    + "acting \(TextFormat.osds(acting))"
             ))
     }
 
     struct Stuck: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "pg dump_stuck", "Show PGs that are inactive, unclean, undersized or degraded.", aliases: ["dump-stuck"],
             .read(stuck))
@@ -240,7 +240,7 @@ enum CephPGReports {
     }
 
     struct Prioritize: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "pg force-recovery", "For scripts written for Ceph: PGs with the fewest copies always come first.",
             aliases: ["force-backfill", "cancel-force-recovery", "cancel-force-backfill"], isShown: false,
@@ -260,7 +260,7 @@ enum CephPGReports {
     }
 
     struct Debug: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "pg debug", "Check whether there are unfound objects, or degraded PGs.", isShown: false, .read(debug))
         @Argument(help: "unfound_objects_exist or degraded_pgs_exist.") var question: String
@@ -298,7 +298,7 @@ extension CommandArguments {
 
 extension ClusterView {
     /// The number of PGs of which each OSD has a copy or a shard.
-    var heldGroups: [OSDID: Int] {
+    var heldPGs: [OSDID: Int] {
         allStates.reduce(into: [:]) { held, state in
             for osd in state.pg.placement.members { held[osd, default: 0] += 1 }
         }

@@ -8,7 +8,7 @@ import Wire
 enum CephStatusReports {
     static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let quorum = view.quorumReport
-        let format = AddressForm(view, arguments)
+        let format = AddressFormat(view, arguments)
         var summary = view.monitors
         for index in summary.mons.indices { summary.mons[index].addr = format.plainAddress(format.monitor(summary.mons[index].addr)) }
         var monitors = JSONFields(summary)
@@ -44,7 +44,7 @@ enum CephStatusReports {
     }
 
     private static func pgs(_ view: ClusterView, _ arguments: CommandArguments) -> JSONFields {
-        let counts = view.groupCounts, data = counts.data
+        let counts = view.pgCounts, data = counts.data
         guard arguments.isOfCeph else { return JSONFields(counts) }
         // Fields that are 0 are omitted, so that tools show nothing for them.
         func nonZero(_ value: UInt64?) -> UInt64? { value == 0 ? nil : value }
@@ -85,7 +85,7 @@ enum CephStatusReports {
     static func monitorStat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
     {
         let report = view.quorumReport
-        let format = AddressForm(view, arguments), present = report.mons.filter(\.isHere)
+        let format = AddressFormat(view, arguments), present = report.mons.filter(\.isHere)
         let here = present.map { ["rank": $0.rank, "name": $0.name] as JSONFields }
         let fields: JSONFields = [
             "epoch": view.map.epoch.rawValue, "min_mon_release_name": CephRelease.name, "num_mons": report.mons.count,
@@ -101,7 +101,7 @@ enum CephStatusReports {
         return CommandResult(CephReport(fields, text: text))
     }
 
-    static func monitorMap(_ view: ClusterView, _ format: AddressForm) -> JSONFields {
+    static func monitorMap(_ view: ClusterView, _ format: AddressFormat) -> JSONFields {
         let report = view.quorumReport
         func fields(_ members: [QuorumReport.Member]) -> [JSONFields] {
             members.map { member in
@@ -126,7 +126,7 @@ enum CephStatusReports {
         _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         try MonCommands.checkEpoch(view, arguments)
-        let format = AddressForm(view, arguments), report = view.quorumReport
+        let format = AddressFormat(view, arguments), report = view.quorumReport
         var lines = [
             "epoch \(report.epoch)", "fsid \(report.fsid)", "last_changed \(CephFields.never)",
             "created \(CephFields.never)", "min_mon_release \(CephRelease.major) (\(CephRelease.name))",
@@ -145,7 +145,7 @@ enum CephStatusReports {
                     "quorum_leader_name": report.quorumLeaderName, "quorum_age": view.quorumAge,
                     "features": [
                         "quorum_con": "\(CephFields.features)", "quorum_mon": CephFields.monitorFeatures,
-                    ] as JSONFields, "monmap": monitorMap(view, AddressForm(view, arguments)),
+                    ] as JSONFields, "monmap": monitorMap(view, AddressFormat(view, arguments)),
                 ] as JSONFields))
     }
 

@@ -11,7 +11,7 @@ enum CephTellReports {
         let words = try arguments.required("args").split(separator: " ").map(String.init)
         let names = try daemons(who, view)
         var replies: [(name: String, value: any JSONPart)] = []
-        let format = AddressForm(view, arguments)
+        let format = AddressFormat(view, arguments)
         for name in names { replies.append((name, try reply(words, of: name, view, format))) }
         if names.count == 1, !who.hasSuffix("*"), let only = replies.first {
             return CommandResult(CephReport(JSONText(json: only.value.json)))
@@ -32,7 +32,7 @@ enum CephTellReports {
     }
 
     private static func reply(
-        _ words: [String], of name: String, _ view: ClusterView, _ format: AddressForm
+        _ words: [String], of name: String, _ view: ClusterView, _ format: AddressFormat
     ) throws(CommandFailure) -> any JSONPart {
         let osd = try? CommandArguments.osd(name)
         switch words.joined(separator: " ") {
@@ -78,7 +78,7 @@ enum CephTellReports {
             // No map is ever removed.
             "oldest_map": 1, "cluster_osdmap_trim_lower_bound": 1,
             "newest_map": view.watch.reports[osd]?.statistics.epoch.rawValue ?? 0,
-            "num_pgs": view.heldGroups[osd, default: 0],
+            "num_pgs": view.heldPGs[osd, default: 0],
         ]
     }
 
@@ -88,7 +88,7 @@ enum CephTellReports {
         let traffic = reported?.performance?.traffic ?? .init()
         let (size, used) = (reported?.capacity ?? 0, min(reported?.used ?? 0, reported?.capacity ?? 0))
         let leading = view.allStates.count { $0.pg.placement.primary == osd }
-        let held = view.heldGroups[osd, default: 0]
+        let held = view.heldPGs[osd, default: 0]
         let (reads, writes) = (reported?.reads ?? OperationTimes(), reported?.writes ?? OperationTimes())
         return [
             "osd": [
@@ -122,7 +122,7 @@ enum CephTellReports {
         return ["ops": list, "num_ops": list.count]
     }
 
-    private static func monitor(_ name: String, _ view: ClusterView, _ format: AddressForm) -> JSONFields {
+    private static func monitor(_ name: String, _ view: ClusterView, _ format: AddressFormat) -> JSONFields {
         let report = view.quorumReport, short = String(name.dropFirst(4))
         let member = report.mons.first { $0.name == short }
         return [

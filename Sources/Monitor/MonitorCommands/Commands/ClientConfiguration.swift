@@ -8,7 +8,7 @@ import Wire
 /// `config generate-minimal-conf`: the configuration that Ceph's clients need for this cluster.
 enum ClientConfiguration {
     struct Show: ClusterCommand {
-        typealias Answer = ClientConfigurationReport
+        typealias Reply = ClientConfigurationReport
         static let entry = CommandEntry(
             "config generate-minimal-conf", "Print a file /etc/ceph/ceph.conf for the hosts of Ceph's clients.",
             discussion: "They are admitted if `ceph_clients` is true: see `nacre config help ceph_clients`.",

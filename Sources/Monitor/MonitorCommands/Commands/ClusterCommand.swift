@@ -6,7 +6,7 @@ import Wire
 /// types, so a new command only has to be added to `ClusterCommands`.
 package protocol ClusterCommand: ParsableArguments, SendableMetatype {
     /// The report that is returned in addition to the message.
-    associatedtype Answer: Report = NoReport
+    associatedtype Reply: Report = NoReport
     /// The command's words, help and handler.
     static var entry: CommandEntry { get }
     /// The parsed arguments, under the names that the handler uses.
@@ -18,7 +18,7 @@ package protocol ClusterCommand: ParsableArguments, SendableMetatype {
     /// False if programs use the text verbatim, so no newline may follow it.
     var endsLine: Bool { get }
     /// Formats the reply as human-readable text.
-    func text(_ reply: Answer) -> String
+    func text(_ reply: Reply) -> String
 }
 
 extension ClusterCommand {
@@ -28,8 +28,8 @@ extension ClusterCommand {
     package var endsLine: Bool { true }
 }
 
-extension ClusterCommand where Answer: ReadableReport {
-    package func text(_ reply: Answer) -> String { reply.text }
+extension ClusterCommand where Reply: ReadableReport {
+    package func text(_ reply: Reply) -> String { reply.text }
 }
 
 /// The words, the help and the handler of a command.
@@ -54,12 +54,12 @@ package struct CommandEntry: Sendable {
     package let isShown: Bool
     let function: CommandTable.Function
     /// The command's output form for scripts written for Ceph, if it has a separate one.
-    let script: CephForm?
+    let script: CephFormat?
 
     /// `wireCommand` is for a command that is an alias of an existing one, which all monitors know.
     init(
         _ words: String, _ help: String, discussion: String = "", aliases: [String] = [], wireCommand: String? = nil,
-        root: String = "report", isShown: Bool = true, script: CephForm? = nil, _ function: CommandTable.Function
+        root: String = "report", isShown: Bool = true, script: CephFormat? = nil, _ function: CommandTable.Function
     ) {
         let parts = words.split(separator: " ")
         self.words = words

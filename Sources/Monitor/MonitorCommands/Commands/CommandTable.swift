@@ -73,11 +73,11 @@ package enum CommandTable {
 
     /// The handler for these words; `pool …` is short for `osd pool …`.
     package static func find(_ words: [String]) -> Function? {
-        functions[fullWords(words)]
+        functions[fullCommand(words)]
     }
 
     /// The full words under which a handler is registered.
-    package static func fullWords(_ words: [String]) -> String {
+    package static func fullCommand(_ words: [String]) -> String {
         (words.first == "pool" ? "osd " : "") + words.joined(separator: " ")
     }
 
@@ -91,7 +91,7 @@ package enum CommandTable {
     package static func read(_ request: CommandRequest, _ read: Read, _ view: ClusterView) -> CommandReply {
         do throws(CommandFailure) {
             let arguments = CommandArguments(request)
-            if arguments.format != nil, let other = formats[fullWords(request.words)] {
+            if arguments.format != nil, let other = formats[fullCommand(request.words)] {
                 return reply(request, try other(view, arguments))
             }
             return reply(request, try read(view, arguments))
@@ -141,8 +141,8 @@ package struct CommandArguments {
     var input: Bytes { request.input }
 
     /// The name of the calling program, if the output format depends on it.
-    var format: String? { request.arguments[Self.formName] }
-    package static let formName = "form"
+    var format: String? { request.arguments[Self.formatName] }
+    package static let formatName = "form"
 
     /// Appended to the program's name if the output must be machine-readable.
     static let programSuffix = " data"

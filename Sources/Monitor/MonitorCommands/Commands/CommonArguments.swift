@@ -4,7 +4,7 @@ import ArgumentParser
 enum Detail: String, ExpressibleByArgument, CaseIterable { case detail }
 
 /// The OSDs that a command is about.
-struct ChosenOSDs: ParsableArguments {
+struct OSDSelector: ParsableArguments {
     @Argument(help: "Numbers, or osd.N.") var osds: [String]
 
     var arguments: [String: String] { ["ids": osds.joined(separator: " ")] }

@@ -5,27 +5,27 @@ import Wire
 /// `crash`: the reports of daemons that have crashed.
 package enum CrashCommands {
     struct List: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "crash ls", "Show the crashes of daemons.", .read { view, _ in list(view.records.crashes) })
     }
 
     struct ListNew: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "crash ls-new", "Show the crashes that are not archived.",
             .read { view, _ in list(view.records.crashes.filter { $0.archived == nil }) })
     }
 
     private static func list(_ crashes: [CrashReport]) -> CommandResult {
-        let table = Layout.table(
+        let table = TextFormat.table(
             [("ID", .left), ("ENTITY", .left), ("NEW", .left)],
             crashes.map { [$0.crashId, $0.entityName, $0.archived == nil ? "*" : ""] })
         return CommandResult(CephReport(crashes.map { JSONText($0) }, text: crashes.isEmpty ? "" : table))
     }
 
     package struct Info: ClusterCommand {
-        package typealias Answer = CephReport
+        package typealias Reply = CephReport
         package static let entry = CommandEntry(
             "crash info", "Show the report of a crash.",
             discussion: "The backtrace has names and lines if this host has the symbols of the build that crashed.",
@@ -38,7 +38,7 @@ package enum CrashCommands {
     }
 
     struct Count: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "crash stat", "Show the number of crashes.",
             .read { view, _ in

@@ -3,14 +3,14 @@ import Wire
 /// `service ls`: the gateways and services that report to the monitors.
 enum DaemonCommands {
     struct List: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "service ls", "Show the running gateways and services, their oldest requests and their jobs.", .read(list))
     }
 
     static func list(_ view: ClusterView, _ arguments: CommandArguments) -> CommandResult {
         let reports = view.daemonReports
-        let table = Layout.table(
+        let table = TextFormat.table(
             [("KIND", .left), ("NAME", .left), ("WAITS", .right), ("JOBS", .left)],
             reports.map { report in
                 // Each mirrored pool has several jobs.

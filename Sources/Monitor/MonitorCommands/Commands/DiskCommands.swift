@@ -7,7 +7,7 @@ import Wire
 /// The monitors' part of `nacre disk …`.
 enum DiskCommands {
     struct List: ClusterCommand {
-        typealias Answer = [DiskLine]
+        typealias Reply = [DiskLine]
         static let entry = CommandEntry(
             "disk ls", "Show the disks of all OSDs, with their space, model, serial number and health.",
             aliases: ["list"],

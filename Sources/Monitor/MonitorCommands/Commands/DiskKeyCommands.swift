@@ -42,19 +42,19 @@ enum DiskKeyCommands {
     }
 
     struct List: ClusterCommand {
-        typealias Answer = [DiskKey]
+        typealias Reply = [DiskKey]
         static let entry = CommandEntry(
             "disk key ls", "Show the disks for which the monitors have a key.", aliases: ["list"],
             .read { view, _ in
                 CommandResult(view.records.diskKeys.map { DiskKey(id: $0.id, key: nil, origin: $0.origin) })
             })
         func text(_ keys: [DiskKey]) -> String {
-            Layout.table([("ID", .left), ("CREATED FOR", .left)], keys.map { [$0.id, $0.origin] })
+            TextFormat.table([("ID", .left), ("CREATED FOR", .left)], keys.map { [$0.id, $0.origin] })
         }
     }
 
     struct Export: ClusterCommand {
-        typealias Answer = [DiskKey]
+        typealias Reply = [DiskKey]
         static let entry = CommandEntry(
             "disk key export", "Show the keys of all encrypted disks. Keep a copy outside the cluster.",
             .read { view, _ in CommandResult(view.records.diskKeys) })

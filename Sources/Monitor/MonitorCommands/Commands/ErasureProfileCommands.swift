@@ -7,7 +7,7 @@ import Wire
 /// `osd erasure-code-profile …`: the codes and placements that new erasure-coded pools can have.
 enum ErasureProfileCommands {
     struct CommandGroup: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         // Programs of earlier releases send these words for `ls`, and with a name for `get`.
         static let entry = CommandEntry(
             "osd erasure-code-profile", "Show, set and remove the profiles of erasure-coded pools.",
@@ -67,7 +67,7 @@ enum ErasureProfileCommands {
     }
 
     struct Get: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("osd erasure-code-profile get", "Show the values of a profile.", .read(get))
         @Argument(help: "Its name.") var name: String
         var arguments: [String: String] { ["name": name] }
@@ -79,7 +79,7 @@ enum ErasureProfileCommands {
     }
 
     struct List: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("osd erasure-code-profile ls", "Show the names of the profiles.", .read(list))
     }
 

@@ -48,7 +48,7 @@ enum GatewayCommands {
     }
 
     struct List: ClusterCommand {
-        typealias Answer = [GatewayLine]
+        typealias Reply = [GatewayLine]
         static let entry = CommandEntry(
             "gateway ls", "Show the gateways, and who uses which image through them.", .read(list))
         func text(_ gateways: [GatewayLine]) -> String { gateways.table }

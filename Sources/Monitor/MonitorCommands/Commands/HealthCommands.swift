@@ -6,14 +6,14 @@ import Wire
 /// `health`, and the checks that administrators have muted.
 enum HealthCommands {
     struct Health: ClusterCommand {
-        typealias Answer = HealthReport
+        typealias Reply = HealthReport
         static let entry = CommandEntry(
             "health", "Show the health in one line; `health detail` names each problem.", .read(health))
         func text(_ health: HealthReport) -> String { health.line }
     }
 
     struct InDetail: ClusterCommand {
-        typealias Answer = HealthReport
+        typealias Reply = HealthReport
         static let entry = CommandEntry(
             "health detail", "Show each problem with its details.", wireCommand: "health", .read(health))
     }

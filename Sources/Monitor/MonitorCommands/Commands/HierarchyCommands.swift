@@ -7,14 +7,14 @@ import Wire
 /// `osd tree` and `osd df`: the hierarchy with the state and the contents of the OSDs.
 enum HierarchyCommands {
     struct Tree: ClusterCommand {
-        typealias Answer = OSDTree
+        typealias Reply = OSDTree
         static let entry = CommandEntry("osd tree", "Show the hierarchy with every OSD's state.", .read(tree))
         @Argument(help: "Only OSDs that are up, down, in or out, with their buckets.") var states: [OSDState] = []
         var arguments: [String: String] { OSDState.arguments(states) }
     }
 
     struct Subtree: ClusterCommand {
-        typealias Answer = OSDTree
+        typealias Reply = OSDTree
         static let entry = CommandEntry(
             "osd tree-from", "Show the hierarchy below a bucket.", wireCommand: "osd tree", .read(tree))
         @Argument(help: "The bucket's name.") var name: String
@@ -42,7 +42,7 @@ enum HierarchyCommands {
     }
 
     struct CRUSHTree: ClusterCommand {
-        typealias Answer = OSDTree
+        typealias Reply = OSDTree
         static let entry = CommandEntry("osd crush tree", "Show the hierarchy, as `osd tree` does.", .read(tree))
         @Flag(help: "Also show the hierarchy of each device class.") var showShadow = false
         var arguments: [String: String] { [:].adding("shadow", if: showShadow) }
@@ -98,7 +98,7 @@ enum HierarchyCommands {
     // MARK: Usage
 
     struct Usage: ClusterCommand {
-        typealias Answer = OSDUsage
+        typealias Reply = OSDUsage
         static let entry = CommandEntry(
             "osd df",
             "Show how full OSDs are, and how many PGs they have and should have; `df tree` also shows the buckets.",

@@ -6,7 +6,7 @@ import Wire
 /// `host …`: machines, and everything that the cluster has on them.
 enum HostCommands {
     struct List: ClusterCommand {
-        typealias Answer = [HostReport]
+        typealias Reply = [HostReport]
         static let entry = CommandEntry(
             "host ls", "Show the hosts with their OSDs, monitors, gateways and data.", .read(list))
         func text(_ hosts: [HostReport]) -> String { hosts.table }
@@ -85,7 +85,7 @@ extension ClusterView {
 
     /// How many PGs need each host: those that its OSDs serve or should hold. While one of its OSDs is down, also
     /// those that may lack data of this OSD.
-    func groupsNeeding(_ hosts: [HostTable.Host]) -> [Int] {
+    func pgsNeeding(_ hosts: [HostTable.Host]) -> [Int] {
         var locations: [OSDID: Int] = [:]
         for (index, host) in hosts.enumerated() { for osd in host.osds { locations[osd] = index } }
         let broken = Set(locations.filter { !map.isUp($0.key) && map.osds[$0.key]?.upFrom != Epoch.none }.values)
@@ -102,6 +102,6 @@ extension ClusterView {
     /// All hosts, with what is on them.
     var hostReports: [HostReport] {
         let hosts = HostTable(self).hosts
-        return zip(hosts, groupsNeeding(hosts)).map(report)
+        return zip(hosts, pgsNeeding(hosts)).map(report)
     }
 }

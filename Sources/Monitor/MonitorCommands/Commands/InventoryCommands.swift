@@ -6,9 +6,9 @@ import Wire
 /// `osd find`, `osd metadata`, `versions` and `fsid`: which daemons run, and where.
 enum InventoryCommands {
     struct Find: ClusterCommand {
-        typealias Answer = OSDLocation
+        typealias Reply = OSDLocation
         static let entry = CommandEntry(
-            "osd find", "Show where an OSD is.", script: CephForm(.all, CephMapReports.find), .read(find))
+            "osd find", "Show where an OSD is.", script: CephFormat(.all, CephMapReports.find), .read(find))
         @Argument(help: "A number, or osd.N.") var osd: String
         var arguments: [String: String] { ["ids": osd] }
     }
@@ -33,10 +33,10 @@ enum InventoryCommands {
     }
 
     struct Metadata: ClusterCommand {
-        typealias Answer = [OSDMetadata]
+        typealias Reply = [OSDMetadata]
         static let entry = CommandEntry(
             "osd metadata", "Show the hosts, directories, devices and versions of OSDs.",
-            script: CephForm(.allOfCeph, CephMapReports.metadata),
+            script: CephFormat(.allOfCeph, CephMapReports.metadata),
             .read(metadata))
         @Argument(help: "Numbers, or osd.N. Default: all.") var osds: [String] = []
         var arguments: [String: String] { osds.isEmpty ? [:] : ["ids": osds.joined(separator: " ")] }
@@ -61,10 +61,10 @@ enum InventoryCommands {
     }
 
     struct Versions: ClusterCommand {
-        typealias Answer = VersionCounts
+        typealias Reply = VersionCounts
         static let entry = CommandEntry(
             "versions", "Show which versions of the daemons run.",
-            script: CephForm(.allOfCeph, CephStatusReports.versions), .read(versions))
+            script: CephFormat(.allOfCeph, CephStatusReports.versions), .read(versions))
     }
 
     static func versions(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
@@ -72,7 +72,7 @@ enum InventoryCommands {
     }
 
     struct ClusterID: ClusterCommand {
-        typealias Answer = ClusterName
+        typealias Reply = ClusterName
         static let entry = CommandEntry("fsid", "Show the cluster's id.", .read(fsid))
     }
 

@@ -8,7 +8,7 @@ import Wire
 /// A host that has joined removes the invitation. A host whose attempt failed can try again.
 enum InvitationCommands {
     struct Invite: ClusterCommand {
-        typealias Answer = InvitationReport
+        typealias Reply = InvitationReport
         static let entry = CommandEntry(
             "auth invite", "Show the command with which another host joins the cluster, within an hour.",
             .change(invite))

@@ -85,7 +85,7 @@ enum KeyValueCommands {
     }
 
     struct List: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("config-key ls", "Show the keys.", aliases: ["list"], .read(list))
     }
 
@@ -94,7 +94,7 @@ enum KeyValueCommands {
     }
 
     struct Dump: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("config-key dump", "Show the keys with their values.", .read(dump))
         @Argument(help: "What the keys begin with.") var start: String?
         var arguments: [String: String] { start.map { ["key": $0] } ?? [:] }

@@ -28,7 +28,7 @@ enum LogCommands {
     }
 
     struct Last: ClusterCommand {
-        typealias Answer = [LogReport]
+        typealias Reply = [LogReport]
         static let entry = CommandEntry(
             "log last", "Show the newest lines of the cluster's log: OSDs that come and go, and health changes.",
             discussion: "The channel `audit` shows who changed what.", .read(last))

@@ -6,7 +6,7 @@ import Wire
 /// `turn …`: hosts stop their daemons one host at a time, for upgrades and reboots.
 enum MaintenanceLockCommands {
     struct Show: ClusterCommand {
-        typealias Answer = [MaintenanceLock]
+        typealias Reply = [MaintenanceLock]
         static let entry = CommandEntry("turn show", "Show which host may stop its daemons now.", .read(show))
         func text(_ turns: [MaintenanceLock]) -> String { turns.text }
     }

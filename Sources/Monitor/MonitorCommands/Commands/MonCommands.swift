@@ -9,19 +9,19 @@ import Wire
 /// `mon dump`, `mon add`, `mon rm`, `quorum_status`: the voting monitors.
 enum MonCommands {
     struct Dump: ClusterCommand {
-        typealias Answer = QuorumReport
+        typealias Reply = QuorumReport
         static let entry = CommandEntry(
             "mon dump", "Show the voting monitors, and those that could get a vote.",
-            script: CephForm(.programsAndCeph, CephStatusReports.monitorDump), .read(dump))
+            script: CephFormat(.programsAndCeph, CephStatusReports.monitorDump), .read(dump))
         @Argument(help: "The epoch to show. Only the newest is available.") var epoch: UInt64?
         var arguments: [String: String] { epoch.map { ["epoch": "\($0)"] } ?? [:] }
     }
 
     struct ShowQuorum: ClusterCommand {
-        typealias Answer = QuorumStatus
+        typealias Reply = QuorumStatus
         static let entry = CommandEntry(
             "quorum_status", "Show the monitors of the quorum, and the leader.",
-            script: CephForm(.all, CephStatusReports.quorum), .read(status))
+            script: CephFormat(.all, CephStatusReports.quorum), .read(status))
     }
 
     static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {

@@ -8,14 +8,14 @@ enum NoOutCommands {
     struct Add: ClusterCommand {
         static let entry = CommandEntry(
             "osd add-noout", "Keep OSDs in while they are down, as `osd set noout` does for all.", .change(change))
-        @OptionGroup var osds: ChosenOSDs
+        @OptionGroup var osds: OSDSelector
         var arguments: [String: String] { osds.arguments.adding("set", if: true) }
     }
 
     struct Remove: ClusterCommand {
         static let entry = CommandEntry(
             "osd rm-noout", "End `osd add-noout`: OSDs that are down for long are marked out again.", .change(change))
-        @OptionGroup var osds: ChosenOSDs
+        @OptionGroup var osds: OSDSelector
         var arguments: [String: String] { osds.arguments }
     }
 
@@ -51,7 +51,7 @@ enum NoOutCommands {
                 throw CommandFailure(
                     ENOENT, "'\(Text.short(argument))' is not an OSD, bucket or class: `osd tree` lists them")
             }
-            let key = MonitorRecords.keptInKey(name)
+            let key = MonitorRecords.noOutKey(name)
             try draft.guardCapacity(for: key, isSet ? "" : nil)
             if (draft.records[key] != nil) != isSet { draft.setRecord(key, to: isSet ? .empty : nil) }
         }

@@ -82,14 +82,14 @@ enum OSDCommands {
     struct Remove: ClusterCommand {
         static let entry = CommandEntry(
             "osd rm", "Remove OSDs that are down from the map, if no PG may need them.", .change(remove))
-        @OptionGroup var osds: ChosenOSDs
+        @OptionGroup var osds: OSDSelector
         @Flag(help: "Give up the data that only they have.") var yesIReallyMeanIt = false
         var arguments: [String: String] { osds.arguments.adding("yes-i-really-mean-it", if: yesIReallyMeanIt) }
     }
 
     struct Purge: ClusterCommand {
         static let entry = CommandEntry("osd purge", "The same as 'osd rm'.", .change(remove))
-        @OptionGroup var osds: ChosenOSDs
+        @OptionGroup var osds: OSDSelector
         @Flag(help: "Give up the data that only they have.") var yesIReallyMeanIt = false
         @Flag(help: ArgumentHelp("Accepted for scripts, without effect.", visibility: .hidden))
         var force = false
@@ -130,8 +130,8 @@ enum OSDCommands {
     struct In: ClusterCommand {
         static let entry = CommandEntry(
             "osd in", "Mark OSDs in, so that they get data again; `all` for all of them.",
-            script: CephForm(.allOfCeph), .change(markIn))
-        @OptionGroup var osds: ChosenOSDs
+            script: CephFormat(.allOfCeph), .change(markIn))
+        @OptionGroup var osds: OSDSelector
         var arguments: [String: String] { osds.arguments }
     }
 
@@ -143,9 +143,9 @@ enum OSDCommands {
 
     struct Out: ClusterCommand {
         static let entry = CommandEntry(
-            "osd out", "Mark OSDs out, so that their data moves to others.", script: CephForm(.allOfCeph),
+            "osd out", "Mark OSDs out, so that their data moves to others.", script: CephFormat(.allOfCeph),
             .change(markOut))
-        @OptionGroup var osds: ChosenOSDs
+        @OptionGroup var osds: OSDSelector
         var arguments: [String: String] { osds.arguments }
     }
 
@@ -184,7 +184,7 @@ enum OSDCommands {
         static let entry = CommandEntry(
             "osd clear-repairs", "Forget the damaged copies that OSDs had, which ends OSD_TOO_MANY_REPAIRS.",
             .change(clearRepairs))
-        @OptionGroup var osds: ChosenOSDs
+        @OptionGroup var osds: OSDSelector
         var arguments: [String: String] { osds.arguments }
     }
 
@@ -204,7 +204,7 @@ enum OSDCommands {
     struct Down: ClusterCommand {
         static let entry = CommandEntry(
             "osd down", "Mark OSDs down. One that is alive comes up again.", .change(markDown))
-        @OptionGroup var osds: ChosenOSDs
+        @OptionGroup var osds: OSDSelector
         var arguments: [String: String] { osds.arguments }
     }
 
@@ -230,7 +230,7 @@ enum OSDCommands {
     // MARK: Reports
 
     struct List: ClusterCommand {
-        typealias Answer = [Int32]
+        typealias Reply = [Int32]
         static let entry = CommandEntry("osd ls", "Show the numbers of all OSDs.", .read(list))
     }
 
@@ -239,9 +239,9 @@ enum OSDCommands {
     }
 
     struct Stat: ClusterCommand {
-        typealias Answer = OSDCounts
+        typealias Reply = OSDCounts
         static let entry = CommandEntry(
-            "osd stat", "Show how many OSDs there are.", script: CephForm(.programs, CephStatusReports.osdStat),
+            "osd stat", "Show how many OSDs there are.", script: CephFormat(.programs, CephStatusReports.osdStat),
             .read(stat))
         func text(_ counts: OSDCounts) -> String { "\(counts.text); epoch: e\(counts.epoch)" }
     }
@@ -251,9 +251,9 @@ enum OSDCommands {
     }
 
     struct Dump: ClusterCommand {
-        typealias Answer = MapDump
+        typealias Reply = MapDump
         static let entry = CommandEntry(
-            "osd dump", "Show the map.", script: CephForm(.programs, CephMapReports.dump), .read(dump))
+            "osd dump", "Show the map.", script: CephFormat(.programs, CephMapReports.dump), .read(dump))
     }
 
     static func dump(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {

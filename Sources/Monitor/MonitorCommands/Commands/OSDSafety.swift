@@ -10,8 +10,8 @@ enum OSDSafety {
     struct OkToStop: ClusterCommand {
         static let entry = CommandEntry(
             "osd ok-to-stop", "Check whether all data stays available if OSDs are stopped.",
-            script: CephForm(.programsAndCeph, okToStopForScripts), .read(okToStop))
-        @OptionGroup var osds: ChosenOSDs
+            script: CephFormat(.programsAndCeph, okToStopForScripts), .read(okToStop))
+        @OptionGroup var osds: OSDSelector
         @Option(help: ArgumentHelp("For scripts written for Ceph: no further OSDs are suggested.", visibility: .hidden))
         var max: Int?
         var arguments: [String: String] { osds.arguments }
@@ -46,7 +46,7 @@ enum OSDSafety {
             CommandFailure(EBUSY, "pg \(state.id) is \(state.name)\(reason)")
         }
         let placement = state.pg.placement
-        let shards = placement.keepers.count { !osds.contains($0) }
+        let shards = placement.shardHolders.count { !osds.contains($0) }
         guard pool.erasure == nil || shards >= Int(pool.minSize) else {
             return busy(" and would have \(shards) shards, it needs \(pool.minSize)")
         }
@@ -66,8 +66,8 @@ enum OSDSafety {
     struct SafeToDestroy: ClusterCommand {
         static let entry = CommandEntry(
             "osd safe-to-destroy", "Check whether all data of OSDs is complete elsewhere.",
-            script: CephForm(.programsAndCeph, safeToDestroyForScripts), .read(safeToDestroy))
-        @OptionGroup var osds: ChosenOSDs
+            script: CephFormat(.programsAndCeph, safeToDestroyForScripts), .read(safeToDestroy))
+        @OptionGroup var osds: OSDSelector
         var arguments: [String: String] { osds.arguments }
     }
 
@@ -139,7 +139,7 @@ enum OSDSafety {
         static let entry = CommandEntry(
             "osd lost", "Declare that OSDs will never come back, and give up the data that only they have.",
             .change(lost))
-        @OptionGroup var osds: ChosenOSDs
+        @OptionGroup var osds: OSDSelector
         @Flag(help: "Yes.") var yesIReallyMeanIt = false
         var arguments: [String: String] { osds.arguments.adding("yes-i-really-mean-it", if: yesIReallyMeanIt) }
     }

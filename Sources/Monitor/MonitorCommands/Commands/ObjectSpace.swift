@@ -6,10 +6,10 @@ import Wire
 /// `rados df`: what each pool holds, and how clients have used it.
 enum ObjectSpace {
     struct Free: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "rados df", "Show what pools hold, and what was read and written.", wireCommand: "df", root: "stats",
-            script: CephForm(.all), .read(SpaceCommands.free))
+            script: CephFormat(.all), .read(SpaceCommands.free))
         @Option(name: .shortAndLong, help: "Only this pool.") var pool: Name?
         var arguments: [String: String] {
             var arguments = ["what": "objects"]
@@ -39,27 +39,27 @@ enum ObjectSpace {
             ])
             let numbers = [sum.objects, 0, sum.copies, 0, sum.unfound, sum.degraded, traffic.reads].map { "\($0)" }
             rows.append(
-                [pool.name.text, Layout.bytes(used)] + numbers + [
-                    Layout.bytes(traffic.readBytes), "\(traffic.writes)", Layout.bytes(traffic.writtenBytes), "0 B",
+                [pool.name.text, TextFormat.bytes(used)] + numbers + [
+                    TextFormat.bytes(traffic.readBytes), "\(traffic.writes)", TextFormat.bytes(traffic.writtenBytes), "0 B",
                     "0 B",
                 ])
         }
-        let counts = view.groupCounts
+        let counts = view.pgCounts
         let titles = [
             "USED", "OBJECTS", "CLONES", "COPIES", "MISSING_ON_PRIMARY", "UNFOUND", "DEGRADED", "RD_OPS", "RD",
             "WR_OPS",
             "WR", "USED COMPR", "UNDER COMPR",
         ]
-        let table = Layout.table([("POOL_NAME", .left)] + titles.map { ($0, .right) }, rows)
+        let table = TextFormat.table([("POOL_NAME", .left)] + titles.map { ($0, .right) }, rows)
         return CommandResult(
             CephReport(
                 [
                     "pools": fields, "total_objects": total, "total_used": counts.bytesUsed >> 10,
                     "total_avail": counts.bytesAvail >> 10, "total_space": counts.bytesTotal >> 10,
                 ] as JSONFields,
-                text: table + "\ntotal_objects    \(total)\ntotal_used       \(Layout.bytes(counts.bytesUsed))\n"
-                    + "total_avail      \(Layout.bytes(counts.bytesAvail))\n"
-                    + "total_space      \(Layout.bytes(counts.bytesTotal))\n"))
+                text: table + "\ntotal_objects    \(total)\ntotal_used       \(TextFormat.bytes(counts.bytesUsed))\n"
+                    + "total_avail      \(TextFormat.bytes(counts.bytesAvail))\n"
+                    + "total_space      \(TextFormat.bytes(counts.bytesTotal))\n"))
     }
 
     /// Sums of the numbers that primaries report.

@@ -5,7 +5,7 @@ import Wire
 /// `overview`: health, hosts and disks, the images in use, and the log, in one answer.
 enum OverviewCommands {
     struct Show: ClusterCommand {
-        typealias Answer = Overview
+        typealias Reply = Overview
         static let entry = CommandEntry(
             "overview", "Show health, disks, the images in use and the log; `nacre top` refreshes it.",
             .read(show))
@@ -15,7 +15,7 @@ enum OverviewCommands {
         CommandResult(
             Overview(
                 time: view.wallSeconds, fsid: view.map.cluster.description, health: view.health,
-                monitors: view.monitors.mons, osdmap: view.osdCounts, pgmap: view.groupCounts,
+                monitors: view.monitors.mons, osdmap: view.osdCounts, pgmap: view.pgCounts,
                 gateways: view.gatewayCounts, hosts: view.hostsWithDisks, images: view.imagesInUse,
                 log: view.newestLines(MonitorBounds.overviewLines), details: view.details))
     }

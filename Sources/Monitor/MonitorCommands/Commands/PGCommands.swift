@@ -8,20 +8,20 @@ import Wire
 /// `pg …` and `osd map`: where PGs and objects are, and their state.
 enum PGCommands {
     struct Stat: ClusterCommand {
-        typealias Answer = PGCounts
+        typealias Reply = PGCounts
         static let entry = CommandEntry(
-            "pg stat", "Show how many PGs are in which state.", script: CephForm(.programs, CephPGReports.stat),
+            "pg stat", "Show how many PGs are in which state.", script: CephFormat(.programs, CephPGReports.stat),
             .read(stat))
     }
 
     static func stat(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(view.groupCounts)
+        CommandResult(view.pgCounts)
     }
 
     struct Dump: ClusterCommand {
-        typealias Answer = PGDump
+        typealias Reply = PGDump
         static let entry = CommandEntry(
-            "pg dump", "Show every PG.", script: CephForm(.all, CephPGReports.dump), .read(dump))
+            "pg dump", "Show every PG.", script: CephFormat(.all, CephPGReports.dump), .read(dump))
         @Argument(help: "Only a part: pgs, pgs_brief, pools, osds or summary. Default: all.")
         var parts: [CephPGReports.Part] = []
         var arguments: [String: String] {
@@ -44,14 +44,14 @@ enum PGCommands {
             up: state.pg.placement.up.map(\.rawValue), acting: state.pg.placement.acting.map(\.rawValue),
             actingPrimary: state.pg.placement.primary?.rawValue ?? -1,
             waitingFor: state.waitingFor.map(\.rawValue), reason: state.reason,
-            statSum: state.statistics.map(PGDump.GroupData.init),
+            statSum: state.statistics.map(PGDump.PGData.init),
             upPrimary: state.pg.placement.upPrimary?.rawValue ?? -1,
             lastScrubStamp: state.statistics.map { Text.time($0.lastScrub) },
             lastDeepScrubStamp: state.statistics.map { Text.time($0.lastDeepScrub) })
     }
 
     struct MapObject: ClusterCommand {
-        typealias Answer = ObjectMapping
+        typealias Reply = ObjectMapping
         static let entry = CommandEntry("osd map", "Show where an object is, or would be.", .read(mapObject))
         @Argument(help: "The pool's name.") var pool: Name
         @Argument(help: "The object's name.") var object: String
@@ -89,7 +89,7 @@ enum PGCommands {
 
 extension ClusterView {
     /// Numbers of pools and PGs, and the space they use.
-    var groupCounts: PGCounts {
+    var pgCounts: PGCounts {
         let states = allStates
         var byState: [String: Int] = [:]
         for state in states { byState[state.name, default: 0] += 1 }

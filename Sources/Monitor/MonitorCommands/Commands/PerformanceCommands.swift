@@ -6,7 +6,7 @@ import Wire
 /// `osd perf`: how fast each OSD is.
 enum PerformanceCommands {
     struct Show: ClusterCommand {
-        typealias Answer = PerformanceReport
+        typealias Reply = PerformanceReport
         static let entry = CommandEntry(
             "osd perf", "Show how long writes take on the disk of each OSD.",
             discussion: "The two columns are equal, because writes are committed and applied in one step.", .read(show))
@@ -32,7 +32,7 @@ enum PerformanceCommands {
         guard gateway == nil || view.watch.awaited.isEmpty else {
             throw CommandFailure(EAGAIN, "some OSDs have not reported yet")
         }
-        let isAnswered = gateway == nil || gateway == view.gateways.followerOfCephClients
+        let isAnswered = gateway == nil || gateway == view.gateways.cephClientTracker
         let reports = isAnswered ? view.watch.reports.values.map(\.statistics.images).filter { !$0.isEmpty } : []
         var result = CommandResult("")
         result.output = .encoding { $0.writeArray(reports) { $0.writeBytes($1) } }

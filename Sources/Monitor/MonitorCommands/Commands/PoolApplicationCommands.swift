@@ -107,7 +107,7 @@ enum PoolApplicationCommands {
     }
 
     struct Get: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd pool application get", "Show the applications of pools, with their notes.", .read(get))
         @Argument(help: "A pool's name. Default: all.") var name: String?

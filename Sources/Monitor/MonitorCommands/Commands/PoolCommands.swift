@@ -77,7 +77,7 @@ enum PoolCommands {
         try checkSingleCopy(size, arguments, view)
         let givenMinSize = try arguments.number("min_size", in: UInt8(erasure?.dataShards ?? 1)...size)
         let pgs =
-            try arguments.number("pg_num", in: 1...MapLimits.groupsPerPool)
+            try arguments.number("pg_num", in: 1...MapLimits.pgsPerPool)
             ?? UInt32(clamping: view.setting(.poolGroups))
         let rule =
             if let erasure, arguments.optional("rule") == nil {
@@ -196,12 +196,12 @@ enum PoolCommands {
             }
         case "pg_num":
             try PoolOptions.checkAllowed("nopgchange", "its pg_num can be changed", pool, draft.records)
-            let count = try CommandArguments.number(value, "pg_num", in: 1...MapLimits.groupsPerPool)
+            let count = try CommandArguments.number(value, "pg_num", in: 1...MapLimits.pgsPerPool)
             if count > before.groupCount {
                 try checkPGCount(copies: UInt64(pool.size) * UInt64(count - before.groupCount), draft.map, view)
             }
             pool.setGroupCount(count)
-            also = try PoolScaling.keepGroupCount(of: pool, &draft)
+            also = try PoolScaling.keepPGCount(of: pool, &draft)
         case "pgp_num":
             let count = try CommandArguments.number(value, "pgp_num", in: 1...pool.wantedPlacementGroupCount)
             guard count >= pool.placementGroupCount else {
@@ -305,10 +305,10 @@ enum PoolCommands {
     }
 
     struct List: ClusterCommand {
-        typealias Answer = [PoolReport]
+        typealias Reply = [PoolReport]
         static let entry = CommandEntry(
             "osd pool ls", "Show the pools; `ls detail` shows everything of each.",
-            script: CephForm(.programsOfCeph, listForScripts), .read(list))
+            script: CephFormat(.programsOfCeph, listForScripts), .read(list))
         @Argument(help: "`detail` for everything.") var detail: Detail?
         var arguments: [String: String] { detail == nil ? [:] : ["detail": "detail"] }
         func text(_ pools: [PoolReport]) -> String {
@@ -330,9 +330,9 @@ enum PoolCommands {
     }
 
     struct Get: ClusterCommand {
-        typealias Answer = PoolReport
+        typealias Reply = PoolReport
         static let entry = CommandEntry(
-            "osd pool get", "Show a variable of a pool.", script: CephForm(.all, PoolOptions.get), .read(get))
+            "osd pool get", "Show a variable of a pool.", script: CephFormat(.all, PoolOptions.get), .read(get))
         @Argument(help: "Its name; or only noautoscale, for the flag of that name.") var name: String
         @Argument(
             help: """

@@ -42,7 +42,7 @@ enum PoolScaling {
     }
 
     /// Switches automatic `pg_num` off, because the user has set it.
-    static func keepGroupCount(of pool: Pool, _ draft: inout MapDraft) throws(CommandFailure) -> String {
+    static func keepPGCount(of pool: Pool, _ draft: inout MapDraft) throws(CommandFailure) -> String {
         guard Autoscaler.mode(of: pool.id, draft.records, draft.map.flags) == .on else { return "" }
         try draft.setOption(Autoscaler.modeOption, of: pool.id, to: "off")
         try draft.setOption(Autoscaler.targetOption, of: pool.id, to: nil)
@@ -90,7 +90,7 @@ enum PoolScaling {
     }
 
     struct Status: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd pool autoscale-status", "Show the shares of pools, and the pg_num that suits each.", .read(status))
     }
@@ -120,9 +120,9 @@ enum PoolScaling {
         ]
         let rows = estimates.map { estimate -> [String] in
             [
-                estimate.pool.name.text, Layout.bytes(estimate.stored),
+                estimate.pool.name.text, TextFormat.bytes(estimate.stored),
                 "\((estimate.pool.rawRate * 100).rounded() / 100)",
-                Layout.bytes(estimate.capacity), Layout.decimal(estimate.share, 4), "\(estimate.pool.groupCount)",
+                TextFormat.bytes(estimate.capacity), TextFormat.decimal(estimate.share, 4), "\(estimate.pool.groupCount)",
                 estimate.target.map { "\($0)" } ?? "", estimate.mode.rawValue,
             ]
         }
@@ -134,6 +134,6 @@ enum PoolScaling {
             return reason.map { "pool '\(estimate.pool.name)' waits, because \($0)" }
         }
         let note = autoscaler.isPaused && !automatic.isEmpty ? pausedText : obstacles.first
-        return CommandResult(CephReport(found, text: Layout.table(titles, rows), note: note))
+        return CommandResult(CephReport(found, text: TextFormat.table(titles, rows), note: note))
     }
 }

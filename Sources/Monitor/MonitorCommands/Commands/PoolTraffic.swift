@@ -5,7 +5,7 @@ import Wire
 /// `osd pool stats` and similar: the client traffic of pools, and their numbers of PGs.
 enum PoolTraffic {
     struct Names: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("osd lspools", "Show the pools with their numbers.", .read(names))
     }
 
@@ -18,7 +18,7 @@ enum PoolTraffic {
     }
 
     struct Stats: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd pool stats", "Show the I/O of clients and the recovery in each pool.", .read(stats))
         @Argument(help: "The pool. Default: all.") var name: Name?
@@ -56,7 +56,7 @@ enum PoolTraffic {
             if misplaced > 0 { lines.append("\(misplaced)/\(copies) objects misplaced") }
             if rounded(reads.items) + rounded(writes.items) > 0 {
                 lines.append(
-                    "client io \(Layout.bytes(rounded(reads.bytes)))/s rd, \(Layout.bytes(rounded(writes.bytes)))/s wr, "
+                    "client io \(TextFormat.bytes(rounded(reads.bytes)))/s rd, \(TextFormat.bytes(rounded(writes.bytes)))/s wr, "
                         + "\(rounded(reads.items)) op/s rd, \(rounded(writes.items)) op/s wr")
             }
             if lines.isEmpty { lines = ["nothing is going on"] }

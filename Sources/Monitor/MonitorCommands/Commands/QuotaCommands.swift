@@ -47,7 +47,7 @@ enum QuotaCommands {
     }
 
     struct Show: ClusterCommand {
-        typealias Answer = QuotaReport
+        typealias Reply = QuotaReport
         static let entry = CommandEntry(
             "osd pool get-quota", "Show the quota of a pool, and how much it has stored.", .read(get))
         @Argument(help: "The pool's name.") var name: String

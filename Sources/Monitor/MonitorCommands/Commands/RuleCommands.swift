@@ -82,7 +82,7 @@ enum RuleCommands {
     }
 
     struct List: ClusterCommand {
-        typealias Answer = [String]
+        typealias Reply = [String]
         static let entry = CommandEntry(
             "osd crush rule ls", "Show the names of the rules.", aliases: ["list"], .read(list))
     }
@@ -92,7 +92,7 @@ enum RuleCommands {
     }
 
     struct Dump: ClusterCommand {
-        typealias Answer = RuleReports
+        typealias Reply = RuleReports
         static let entry = CommandEntry("osd crush rule dump", "Show the steps of rules.", .read(dump))
         @Argument(help: "The rule. Default: all.") var name: String?
         var arguments: [String: String] { name.map { ["name": $0] } ?? [:] }

@@ -43,7 +43,7 @@ extension OSDSafety {
     ) throws(CommandFailure) -> CommandResult {
         let osds = try arguments.osds()
         let there = osds.filter { view.map.osds[$0] != nil }
-        let held = view.heldGroups
+        let held = view.heldPGs
         let active = there.filter { held[$0, default: 0] > 0 }
         // A PG that is not clean may have data on any of these OSDs.
         let isClean = view.allStates.allSatisfy { $0.reported?.isActiveClean == true }

@@ -14,7 +14,7 @@ enum SettingCommands {
         static let entry = CommandEntry(
             "config set", "Set an option of daemons or clients, also for later starts.",
             discussion: "`nacre config ls` lists the options, `nacre config help OPTION` says what they do.",
-            script: CephForm(.allOfCeph), .change(set))
+            script: CephFormat(.allOfCeph), .change(set))
         @Argument(help: targetHelp) var who: String
         @Argument(help: "The option.") var name: String
         @Argument(help: "Its value.") var value: String
@@ -82,7 +82,7 @@ enum SettingCommands {
 
     struct Remove: ClusterCommand {
         static let entry = CommandEntry(
-            "config rm", "Remove a setting.", aliases: ["remove"], script: CephForm(.allOfCeph), .change(remove)
+            "config rm", "Remove a setting.", aliases: ["remove"], script: CephFormat(.allOfCeph), .change(remove)
         )
         @Argument(help: targetHelp) var who: String
         @Argument(help: "The option.") var name: String
@@ -108,7 +108,7 @@ enum SettingCommands {
     }
 
     struct Get: ClusterCommand {
-        typealias Answer = SettingAnswer
+        typealias Reply = SettingReply
         static let entry = CommandEntry(
             "config get", "Show the settings of a daemon or client, or the value of one option.", .read(get))
         @Argument(help: targetHelp) var who: String
@@ -119,21 +119,21 @@ enum SettingCommands {
     static func get(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let target = try arguments.settingTarget()
         if arguments.optional("key") != nil {
-            return CommandResult(SettingAnswer.value(view.value(try arguments.option("key"), for: target).value))
+            return CommandResult(SettingReply.value(view.value(try arguments.option("key"), for: target).value))
         }
         let known = DaemonOption.all.filter { target.owner == nil || $0.owner == target.owner }
         let unused = Set(view.records.settings.map(\.name)).sorted().compactMap(DaemonOption.named).filter {
             !$0.isUsed
         }
         return CommandResult(
-            SettingAnswer.all(
+            SettingReply.all(
                 (known + unused).compactMap { view.records.setting($0, for: target) }.map {
                     SettingReport(section: $0.target, name: $0.name, value: $0.value)
                 }))
     }
 
     struct Dump: ClusterCommand {
-        typealias Answer = [SettingReport]
+        typealias Reply = [SettingReport]
         static let entry = CommandEntry("config dump", "Show all settings.", .read(dump))
         func text(_ settings: [SettingReport]) -> String { settings.table }
     }
@@ -148,7 +148,7 @@ enum SettingCommands {
     }
 
     struct Show: ClusterCommand {
-        typealias Answer = [HeldSetting]
+        typealias Reply = [HeldSetting]
         static let entry = CommandEntry(
             "config show", "Show the values that apply to a daemon or client.", aliases: ["show-with-defaults"],
             .read(show))
@@ -158,7 +158,7 @@ enum SettingCommands {
         func text(_ settings: [HeldSetting]) -> String {
             if key != nil, let only = settings.first { return only.value }
             let titles: [(String, Alignment)] = [("NAME", .left), ("VALUE", .left), ("SOURCE", .left)]
-            return Layout.table(titles, settings.map { [$0.name, $0.value, $0.source] })
+            return TextFormat.table(titles, settings.map { [$0.name, $0.value, $0.source] })
         }
     }
 
@@ -177,7 +177,7 @@ enum SettingCommands {
     }
 
     struct History: ClusterCommand {
-        typealias Answer = [LogReport]
+        typealias Reply = [LogReport]
         static let entry = CommandEntry(
             "config log", "Show who has changed which setting, newest first.", .read(history))
         @Argument(help: "How many changes. Default: 10.") var number: Int?
@@ -194,7 +194,7 @@ enum SettingCommands {
     }
 
     struct List: ClusterCommand {
-        typealias Answer = [String]
+        typealias Reply = [String]
         static let entry = CommandEntry("config ls", "List all options.", .read(list))
     }
 
@@ -206,7 +206,7 @@ enum SettingCommands {
     private static var names: [String] { DaemonOption.all.map(\.name) + DaemonOption.ofCeph.keys.sorted() }
 
     struct Help: ClusterCommand {
-        typealias Answer = OptionReport
+        typealias Reply = OptionReport
         static let entry = CommandEntry(
             "config help", "Show what an option does, and what values it takes.", .read(help))
         @Argument(help: "The option.") var key: String

@@ -5,10 +5,10 @@ import Wire
 /// `df`: how full the cluster and its pools are.
 enum SpaceCommands {
     struct Free: ClusterCommand {
-        typealias Answer = SpaceReport
+        typealias Reply = SpaceReport
         static let entry = CommandEntry(
             "df", "Show how full the cluster and its pools are.", root: "stats",
-            script: CephForm(.programsOfCeph, freeForScripts), .read(free))
+            script: CephFormat(.programsOfCeph, freeForScripts), .read(free))
         @Argument(help: "`detail` for the quotas, and the data that is not encoded yet.") var detail: Detail?
         func text(_ report: SpaceReport) -> String { report.text(withQuotas: detail != nil) }
     }

@@ -4,24 +4,24 @@ import ClusterMap
 /// `status`, `mon stat`: the cluster as a whole.
 enum StatusCommands {
     struct Status: ClusterCommand {
-        typealias Answer = ClusterStatus
+        typealias Reply = ClusterStatus
         static let entry = CommandEntry(
             "status", "Show the state of the cluster, and why data is unavailable.", aliases: ["-s"],
-            root: "status", script: CephForm(.programs, CephStatusReports.status), .read(status))
+            root: "status", script: CephFormat(.programs, CephStatusReports.status), .read(status))
     }
 
     static func status(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         CommandResult(
             ClusterStatus(
                 fsid: view.map.cluster.description, health: view.health, monmap: view.monitors,
-                osdmap: view.osdCounts, pgmap: view.groupCounts, gateways: view.gatewayCounts,
+                osdmap: view.osdCounts, pgmap: view.pgCounts, gateways: view.gatewayCounts,
                 services: view.runningServices))
     }
 
     struct Monitors: ClusterCommand {
-        typealias Answer = [MonitorReport]
+        typealias Reply = [MonitorReport]
         static let entry = CommandEntry(
-            "mon stat", "Show the monitors.", script: CephForm(.allOfCeph, CephStatusReports.monitorStat),
+            "mon stat", "Show the monitors.", script: CephFormat(.allOfCeph, CephStatusReports.monitorStat),
             .read(monitors))
         func text(_ monitors: [MonitorReport]) -> String { monitors.line }
     }

@@ -133,14 +133,14 @@ package enum FileSystemCommands {
 
     // MARK: Keys
 
-    package static let authorizeWords = ["fs", "authorize"]
+    package static let authorizeCommand = ["fs", "authorize"]
     /// The commands that go to a metadata server first. Its reply becomes their input.
-    package static let preparedWords = [
-        authorizeWords, SubvolumeKeyCommands.authorizeWords, SubvolumeKeyCommands.listWords,
+    package static let preparedArguments = [
+        authorizeCommand, SubvolumeKeyCommands.authorizeCommand, SubvolumeKeyCommands.listCommand,
     ]
 
     struct Authorize: ClusterCommand {
-        typealias Answer = [EntityReport]
+        typealias Reply = [EntityReport]
         static let entry = CommandEntry(
             "fs authorize", "Create a key for paths of a file system, and show it in the form of a keyring.",
             discussion: """

@@ -18,7 +18,7 @@ enum FileSystemReports {
     }
 
     struct List: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("fs ls", "Show the file systems and their pools.", report(list))
     }
 
@@ -37,14 +37,14 @@ enum FileSystemReports {
     }
 
     struct Volumes: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "fs volume ls", "Show the names of the file systems.",
             report { CephReport($0.records.fileSystems.map { ["name": $0.name] as JSONFields }) })
     }
 
     struct VolumeInfo: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("fs volume info", "Show the size and the pools of a file system.", .read(info))
         @Argument(help: FileSystemArgument.help) var volName: String
         var arguments: [String: String] { ["vol_name": volName] }
@@ -70,7 +70,7 @@ enum FileSystemReports {
     }
 
     struct Status: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "fs status", "Show the servers, the clients, and who waits for whom.", .read(status))
         @Argument(help: ArgumentHelp("The file system. Default: all.", valueName: "fs")) var volName: String?
@@ -94,7 +94,7 @@ enum FileSystemReports {
                 ])
                 rows.append([
                     each.name.text, "\(number)", name, state, "\(metrics.clients)", "\(metrics.files)",
-                    Layout.bytes(metrics.bytes), "\(metrics.waitingRequests)",
+                    TextFormat.bytes(metrics.bytes), "\(metrics.waitingRequests)",
                 ])
                 waits += metrics.waits.map(Text.clean)
             }
@@ -115,19 +115,19 @@ enum FileSystemReports {
             "clients": clients, "mdsmap": servers, "pools": pools, "filesystems": selected.map { describe($0, view) },
             "mds_version": CephRelease.line("nacre"),
         ]
-        let text = (Layout.table(titles, rows).split(separator: "\n").map(String.init) + waits).joined(separator: "\n")
+        let text = (TextFormat.table(titles, rows).split(separator: "\n").map(String.init) + waits).joined(separator: "\n")
         return CommandResult(CephReport(fields, text: text))
     }
 
     struct Dump: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "fs dump", "Show all that the monitors know of file systems and their servers.",
             report { CephReport(dump($0)) })
     }
 
     struct Get: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "fs get", "Show all that the monitors know of one file system.",
             .read { view, arguments throws(CommandFailure) in
@@ -185,7 +185,7 @@ enum FileSystemReports {
     // MARK: Servers
 
     struct Stat: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry("mds stat", "Show the metadata servers in one line.", report(stat))
     }
 
@@ -204,7 +204,7 @@ enum FileSystemReports {
     }
 
     struct Metadata: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "mds metadata", "Show the names and addresses of the metadata servers.", isShown: false,
             report { view in
@@ -214,7 +214,7 @@ enum FileSystemReports {
     }
 
     struct Versions: ClusterCommand {
-        typealias Answer = CephReport
+        typealias Reply = CephReport
         static let entry = CommandEntry(
             "mds versions", "Count the metadata servers.", isShown: false,
             report { view in

@@ -3,7 +3,7 @@ import Wire
 
 /// A subvolume command that the monitors may forward to a metadata server. Each property becomes an argument with the
 /// same name in snake case.
-protocol RelayedCommand: ClusterCommand where Answer == CephReport {}
+protocol RelayedCommand: ClusterCommand where Reply == CephReport {}
 
 extension RelayedCommand {
     var arguments: [String: String] { Self.values(of: self) }

@@ -7,9 +7,9 @@ import Wire
 /// The commands with which Manila gives keys access to subvolumes.
 package enum SubvolumeKeyCommands {
     static let all: [any ClusterCommand.Type] = [Authorize.self, Deauthorize.self, List.self]
-    package static let authorizeWords = ["fs", "subvolume", "authorize"]
-    static let deauthorizeWords = ["fs", "subvolume", "deauthorize"]
-    static let listWords = ["fs", "subvolume", "authorized_list"]
+    package static let authorizeCommand = ["fs", "subvolume", "authorize"]
+    static let deauthorizeCommand = ["fs", "subvolume", "deauthorize"]
+    static let listCommand = ["fs", "subvolume", "authorized_list"]
     static var idHelp: ArgumentHelp { ArgumentHelp("The name of the key, without client.", valueName: "id") }
 
     private static let monitorCapability = "allow r"

@@ -10,11 +10,11 @@ struct ClusterMetric: Sendable {
     let kind: MetricsText.Kind
     let help: String
     /// Writes the metric's samples.
-    let write: @Sendable (ClusterFigures, inout MetricsText) -> Void
+    let write: @Sendable (MetricInputs, inout MetricsText) -> Void
 
     init(
         _ name: String, _ kind: MetricsText.Kind, _ help: String,
-        _ write: @escaping @Sendable (ClusterFigures, inout MetricsText) -> Void
+        _ write: @escaping @Sendable (MetricInputs, inout MetricsText) -> Void
     ) {
         (self.name, self.kind, self.help, self.write) = (name, kind, help, write)
     }
@@ -22,7 +22,7 @@ struct ClusterMetric: Sendable {
     /// A metric with a single value and no labels.
     init(
         _ name: String, _ kind: MetricsText.Kind, _ help: String,
-        of value: @escaping @Sendable (ClusterFigures) -> Double
+        of value: @escaping @Sendable (MetricInputs) -> Double
     ) {
         (self.name, self.kind, self.help) = (name, kind, help)
         write = { metrics, text in text.add([], value(metrics)) }
@@ -32,7 +32,7 @@ struct ClusterMetric: Sendable {
 }
 
 /// The state of the cluster at one moment, computed once for all metrics that use it.
-struct ClusterFigures {
+struct MetricInputs {
     let view: ClusterView
     let health: HealthReport
     let space: SpaceReport
@@ -56,11 +56,11 @@ struct ClusterFigures {
 extension ClusterView {
     /// The text for Prometheus.
     package var metrics: Bytes {
-        let figures = ClusterFigures(self)
+        let inputs = MetricInputs(self)
         var text = MetricsText()
         for metric in ClusterMetric.all {
             text.begin(metric.name, metric.kind, metric.help)
-            metric.write(figures, &text)
+            metric.write(inputs, &text)
         }
         return text.text
     }

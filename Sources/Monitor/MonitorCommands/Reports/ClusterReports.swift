@@ -107,7 +107,7 @@ package struct PGDump: Report, Hashable, Sendable {
         /// Why the PG is inactive; absent if it is active.
         package var reason: String?
         /// The primary's statistics; absent without a report.
-        package var statSum: GroupData?
+        package var statSum: PGData?
         /// The first of the up set, -1 for none. Earlier releases do not send this field and those that follow.
         package var upPrimary: Int32?
         /// When the latest scrubs ended, in ISO 8601.

@@ -94,7 +94,7 @@ extension PGCounts {
 
 extension PGDump {
     /// The contents of a PG, and when they were scrubbed.
-    package struct GroupData: Codable, Hashable, Sendable {
+    package struct PGData: Codable, Hashable, Sendable {
         /// Objects.
         package var numObjects: UInt64
         /// The bytes in the PG's objects, not counting replication.

@@ -29,14 +29,14 @@ extension [DiskLine] {
             ("USED", .right), ("ENCRYPTED", .left), ("MODEL", .left), ("SERIAL", .left), ("WEAR", .right),
             ("ERRORS", .right),
         ]
-        return Layout.table(titles, map { $0.cells.map { Text.short($0 ?? "-") } })
+        return TextFormat.table(titles, map { $0.cells.map { Text.short($0 ?? "-") } })
     }
 }
 
 extension DiskLine {
     fileprivate var cells: [String?] {
         [
-            host, "\(osd)", device, state, deviceClass, bytes.map(Layout.bytes), bytesUsed.map(Layout.bytes),
+            host, "\(osd)", device, state, deviceClass, bytes.map(TextFormat.bytes), bytesUsed.map(TextFormat.bytes),
             encrypted.map { $0 ? "yes" : "no" }, model, serial, wearPercent.map { "\($0) %" },
             mediaErrors.map { "\($0)" },
         ]

@@ -62,7 +62,7 @@ extension [GatewayLine] {
         let titles: [(String, Alignment)] = [
             ("NAME", .left), ("STATE", .left), ("ADDRESS", .left), ("CLIENTS", .right), ("IMAGES", .left),
         ]
-        return Layout.table(
+        return TextFormat.table(
             titles,
             map { gateway in
                 let exports = gateway.exports ?? [], more = Int(gateway.numImages ?? 0) - exports.prefix(3).count

@@ -32,7 +32,7 @@ package struct HostReport: Report, Hashable, Sendable {
 
 extension [HostReport] {
     package var table: String {
-        Layout.table(
+        TextFormat.table(
             [
                 ("HOST", .left), ("STATE", .left), ("OSDS", .left), ("MONITOR", .left), ("GATEWAY", .left),
                 ("PGS", .right), ("USED", .right), ("SIZE", .right),
@@ -41,7 +41,7 @@ extension [HostReport] {
                 [
                     host.host, host.state.rawValue, host.osds.isEmpty ? "-" : host.osdsText,
                     host.monitors.isEmpty ? "-" : host.monitors.joined(separator: ","), host.gateway ?? "-",
-                    "\(host.pgs)", Layout.bytes(host.bytesUsed), Layout.bytes(host.bytes),
+                    "\(host.pgs)", TextFormat.bytes(host.bytesUsed), TextFormat.bytes(host.bytes),
                 ]
             })
     }

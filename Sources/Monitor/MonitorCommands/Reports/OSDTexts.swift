@@ -7,21 +7,21 @@ extension OSDTree: ReadableReport {
         let rows = (nodes + stray).map { node in
             let isOSD = node.exists != nil
             return [
-                "\(node.id)", node.deviceClass ?? "", node.crushWeight == 0 ? "0" : Layout.decimal(node.crushWeight, 5),
-                Layout.indented(node.name, node.type, node.depth), node.exists == 0 ? "DNE" : node.status ?? "",
-                isOSD ? Layout.decimal(node.reweight ?? 0, 5) : "",
-                isOSD && node.exists == 1 ? Layout.decimal(node.primaryAffinity ?? 1, 5) : "",
+                "\(node.id)", node.deviceClass ?? "", node.crushWeight == 0 ? "0" : TextFormat.decimal(node.crushWeight, 5),
+                TextFormat.indented(node.name, node.type, node.depth), node.exists == 0 ? "DNE" : node.status ?? "",
+                isOSD ? TextFormat.decimal(node.reweight ?? 0, 5) : "",
+                isOSD && node.exists == 1 ? TextFormat.decimal(node.primaryAffinity ?? 1, 5) : "",
             ]
         }
         let titles: [(String, Alignment)] = [
             ("ID", .right), ("CLASS", .right), ("WEIGHT", .right), ("TYPE NAME", .left), ("STATUS", .right),
             ("REWEIGHT", .right), ("PRI-AFF", .right),
         ]
-        return Layout.table(titles, rows)
+        return TextFormat.table(titles, rows)
     }
 }
 
-extension Layout {
+extension TextFormat {
     /// An up set or an acting set, with `NONE` for each hole.
     package static func osds(_ osds: [Int32]) -> String {
         "[\(osds.map { $0 == Int32.max ? "NONE" : "\($0)" }.joined(separator: ","))]"
@@ -41,7 +41,7 @@ extension MapDump: ReadableReport {
         for osd in osds {
             text +=
                 "osd.\(osd.osd) \(osd.up == 1 ? "up" : "down") \(osd.in == 1 ? "in" : "out") weight "
-                + "\(Layout.decimal(osd.weight, 5)) primary_affinity \(Layout.decimal(osd.primaryAffinity, 5)) "
+                + "\(TextFormat.decimal(osd.weight, 5)) primary_affinity \(TextFormat.decimal(osd.primaryAffinity, 5)) "
                 + "up_from \(osd.upFrom) up_thru \(osd.upThru) down_at \(osd.downAt) "
                 + "\(osd.publicAddr.isEmpty ? "-" : osd.publicAddr) \(osd.uuid)\n"
         }
@@ -61,33 +61,33 @@ extension OSDUsage: ReadableReport {
         let isTree = nodes.contains { $0.children != nil }
         let rows = (nodes + stray).map { node in
             [
-                "\(node.id)", node.deviceClass ?? "", Layout.decimal(node.crushWeight, 5),
-                node.children == nil ? Layout.decimal(node.reweight, 5) : "-", Layout.bytes(node.kb << 10),
-                Layout.bytes(node.kbUsed << 10), Layout.bytes(node.kbAvail << 10), Layout.decimal(node.utilization, 2),
-                Layout.decimal(node.var, 2), "\(node.pgs)", Layout.decimal(node.idealPgs, 2), node.status,
-                isTree ? Layout.indented(node.name, node.type, node.depth) : "",
+                "\(node.id)", node.deviceClass ?? "", TextFormat.decimal(node.crushWeight, 5),
+                node.children == nil ? TextFormat.decimal(node.reweight, 5) : "-", TextFormat.bytes(node.kb << 10),
+                TextFormat.bytes(node.kbUsed << 10), TextFormat.bytes(node.kbAvail << 10), TextFormat.decimal(node.utilization, 2),
+                TextFormat.decimal(node.var, 2), "\(node.pgs)", TextFormat.decimal(node.idealPgs, 2), node.status,
+                isTree ? TextFormat.indented(node.name, node.type, node.depth) : "",
             ]
         }
         let total = [
-            "", "", "", "TOTAL", Layout.bytes(summary.totalKb << 10), Layout.bytes(summary.totalKbUsed << 10),
-            Layout.bytes(summary.totalKbAvail << 10), Layout.decimal(summary.averageUtilization, 2), "", "", "", "", "",
+            "", "", "", "TOTAL", TextFormat.bytes(summary.totalKb << 10), TextFormat.bytes(summary.totalKbUsed << 10),
+            TextFormat.bytes(summary.totalKbAvail << 10), TextFormat.decimal(summary.averageUtilization, 2), "", "", "", "", "",
         ]
         let titles: [(String, Alignment)] = [
             ("ID", .right), ("CLASS", .right), ("WEIGHT", .right), ("REWEIGHT", .right), ("SIZE", .right),
             ("RAW USE", .right), ("AVAIL", .right), ("%USE", .right), ("VAR", .right), ("PGS", .right),
             ("IDEAL", .right), ("STATUS", .left), (isTree ? "TYPE NAME" : "", .left),
         ]
-        return Layout.table(titles, rows + [total])
-            + "MIN/MAX VAR: \(Layout.decimal(summary.minVar, 2))/\(Layout.decimal(summary.maxVar, 2))  STDDEV: "
-            + "\(Layout.decimal(summary.dev, 2))  PGS FROM IDEAL: -\(Layout.decimal(-summary.lowestPgs, 2))/"
-            + "+\(Layout.decimal(summary.highestPgs, 2))\n"
+        return TextFormat.table(titles, rows + [total])
+            + "MIN/MAX VAR: \(TextFormat.decimal(summary.minVar, 2))/\(TextFormat.decimal(summary.maxVar, 2))  STDDEV: "
+            + "\(TextFormat.decimal(summary.dev, 2))  PGS FROM IDEAL: -\(TextFormat.decimal(-summary.lowestPgs, 2))/"
+            + "+\(TextFormat.decimal(summary.highestPgs, 2))\n"
     }
 }
 
 extension ObjectMapping: ReadableReport {
     package var text: String {
         func set(_ osds: [Int32], _ primary: Int32) -> String {
-            "(\(Layout.osds(osds)), p\(primary))"
+            "(\(TextFormat.osds(osds)), p\(primary))"
         }
         return "osdmap e\(epoch) pool '\(pool)' (\(poolId)) object '\(objname)' -> pg \(rawPgid) (\(pgid)) -> up "
             + "\(set(up, upPrimary)) acting \(set(acting, actingPrimary))"

@@ -119,7 +119,7 @@ extension Overview {
         lines += hostLines(width).prefix(max(3, height / 3))
         let log = log.suffix(max(3, min(10, height / 4))).map(Self.line)
         let rows = max(1, height - min(height, lines.count + log.count + 3))
-        let table = Layout.table(
+        let table = TextFormat.table(
             [
                 ("IMAGE", .left), ("WR/s", .right), ("RD/s", .right), ("WR ms", .right), ("RD ms", .right),
                 ("SLOWEST", .left),
@@ -137,21 +137,21 @@ extension Overview {
         let data = pgmap.data
         var parts = [
             health.status.rawValue, "mon \(mons.joined(separator: " "))", "osd \(osdmap.numUpOsds)/\(osdmap.numOsds)",
-            "\(Layout.decimal(used, 0)) % of \(Layout.bytes(pgmap.bytesTotal))", "wr \(data.writeOpPerSec ?? 0)/s",
+            "\(TextFormat.decimal(used, 0)) % of \(TextFormat.bytes(pgmap.bytesTotal))", "wr \(data.writeOpPerSec ?? 0)/s",
             "rd \(data.readOpPerSec ?? 0)/s",
         ]
         if data.recoveringBytesPerSec >= 1 {
-            let left = data.recoverySecondsLeft.map { ", \(Layout.duration($0))" } ?? ""
-            parts.append("recovery \(Layout.bytes(UInt64(min(data.recoveringBytesPerSec, 1e18))))/s\(left)")
+            let left = data.recoverySecondsLeft.map { ", \(TextFormat.duration($0))" } ?? ""
+            parts.append("recovery \(TextFormat.bytes(UInt64(min(data.recoveringBytesPerSec, 1e18))))/s\(left)")
         }
         return parts.joined(separator: "   ")
     }
 
     private func hostLines(_ width: Int) -> [ScreenLine] {
-        let column = min(20, hosts.map { Layout.width(of: Text.short($0.name)) }.max() ?? 0)
+        let column = min(20, hosts.map { TextFormat.width(of: Text.short($0.name)) }.max() ?? 0)
         return hosts.flatMap { host -> [ScreenLine] in
             let cells = host.osds.map(\.cell)
-            let cell = (cells.map { Layout.width(of: $0) }.max() ?? 0) + 3
+            let cell = (cells.map { TextFormat.width(of: $0) }.max() ?? 0) + 3
             let each = max(1, (width - column - 2) / max(1, cell))
             return stride(from: 0, to: max(1, cells.count), by: each).map { start in
                 let name = start == 0 ? Text.short(host.name) : ""
@@ -168,11 +168,11 @@ extension Overview {
         let slowest =
             image.slowestMs == 0
             ? ""
-            : "\(Layout.decimal(image.slowestMs, image.slowestMs < 10 ? 1 : 0)) ms, "
+            : "\(TextFormat.decimal(image.slowestMs, image.slowestMs < 10 ? 1 : 0)) ms, "
                 + Text.short(image.slowestCause)
         return [
             Text.short(image.image), "\(image.writeOpPerSec)", "\(image.readOpPerSec)",
-            Layout.decimal(image.writeMs, 1), Layout.decimal(image.readMs, 1), slowest,
+            TextFormat.decimal(image.writeMs, 1), TextFormat.decimal(image.readMs, 1), slowest,
         ]
     }
 
@@ -183,14 +183,14 @@ extension Overview {
     }
 
     private static func padded(_ text: String, _ width: Int) -> String {
-        text + String(repeating: " ", count: max(0, width - Layout.width(of: text)))
+        text + String(repeating: " ", count: max(0, width - TextFormat.width(of: text)))
     }
 
     private static func truncated(_ text: String, to width: Int) -> String {
-        guard Layout.width(of: text) > width else { return text }
+        guard TextFormat.width(of: text) > width else { return text }
         var (cut, taken) = ("", 0)
         for character in text {
-            taken += Layout.width(of: String(character))
+            taken += TextFormat.width(of: String(character))
             if taken >= width { break }
             cut.append(character)
         }
@@ -206,7 +206,7 @@ extension Overview.OSD {
     fileprivate var cell: String {
         guard up else { return "osd.\(id) down" }
         let used = bytes == 0 ? 0 : Double(bytesUsed) / Double(bytes) * 100
-        return "osd.\(id) \(Layout.decimal(used, 0)) % \(commitMs) ms" + (self.in ? "" : " out")
+        return "osd.\(id) \(TextFormat.decimal(used, 0)) % \(commitMs) ms" + (self.in ? "" : " out")
             + (slow == nil ? "" : " !")
     }
 }

@@ -6,7 +6,7 @@ extension PGCounts: ReadableReport {
 
     /// The used, free and total space.
     var usage: String {
-        "\(Layout.bytes(bytesUsed)) used, \(Layout.bytes(bytesAvail)) / \(Layout.bytes(bytesTotal)) avail"
+        "\(TextFormat.bytes(bytesUsed)) used, \(TextFormat.bytes(bytesAvail)) / \(TextFormat.bytes(bytesTotal)) avail"
     }
 }
 
@@ -14,7 +14,7 @@ extension PGDump: ReadableReport {
     package var text: String {
         let rows = pgStats.map { pg in
             [
-                pg.pgid, pg.state, pg.version, Layout.osds(pg.up), Layout.osds(pg.acting),
+                pg.pgid, pg.state, pg.version, TextFormat.osds(pg.up), TextFormat.osds(pg.acting),
                 "\(pg.actingPrimary)", pg.reason ?? "",
             ]
         }
@@ -22,7 +22,7 @@ extension PGDump: ReadableReport {
             ("PG_STAT", .left), ("STATE", .left), ("VERSION", .left), ("UP", .left), ("ACTING", .left),
             ("ACTING_PRIMARY", .right), ("WHY IT DOES NOT SERVE", .left),
         ]
-        return "version e\(epoch)\n" + Layout.table(titles, rows)
+        return "version e\(epoch)\n" + TextFormat.table(titles, rows)
     }
 }
 
@@ -37,16 +37,16 @@ extension PGDump {
                     UInt64(data.numObjectsInconsistent),
                 ]
                 row += numbers.map { "\($0)" }
-                row.append(Layout.bytes(data.numBytes))
+                row.append(TextFormat.bytes(data.numBytes))
             } else {
                 row += Array(repeating: "-", count: 6)
             }
             row += [
-                pg.state, pg.version, Layout.osds(pg.up),
-                "\(Layout.osds(pg.acting))p\(pg.actingPrimary)",
+                pg.state, pg.version, TextFormat.osds(pg.up),
+                "\(TextFormat.osds(pg.acting))p\(pg.actingPrimary)",
             ]
-            row.append(Layout.time(pg.statSum?.lastScrubStamp ?? 0))
-            row.append(Layout.time(pg.statSum?.lastDeepScrubStamp ?? 0))
+            row.append(TextFormat.time(pg.statSum?.lastScrubStamp ?? 0))
+            row.append(TextFormat.time(pg.statSum?.lastDeepScrubStamp ?? 0))
             return row
         }
         let titles: [(String, Alignment)] = [
@@ -54,19 +54,19 @@ extension PGDump {
             ("INCONSISTENT", .right), ("BYTES", .right), ("STATE", .left), ("VERSION", .left), ("UP", .left),
             ("ACTING", .left), ("SCRUB_STAMP", .left), ("DEEP_SCRUB_STAMP", .left),
         ]
-        return Layout.table(titles, rows)
+        return TextFormat.table(titles, rows)
     }
 }
 
 extension DataReport {
     /// Objects and their bytes.
-    var objects: String { "\(numObjects) \(numObjects == 1 ? "object" : "objects"), \(Layout.bytes(dataBytes))" }
+    var objects: String { "\(numObjects) \(numObjects == 1 ? "object" : "objects"), \(TextFormat.bytes(dataBytes))" }
 
     /// Lines about copies that are not where they should be; none when all are.
     var deviations: [String] {
         var lines: [String] = []
         func add(_ count: UInt64, _ total: UInt64, _ ratio: Double, _ word: String) {
-            if count > 0 { lines.append("\(count)/\(total) objects \(word) (\(Layout.decimal(ratio * 100, 3)) %)") }
+            if count > 0 { lines.append("\(count)/\(total) objects \(word) (\(TextFormat.decimal(ratio * 100, 3)) %)") }
         }
         add(degradedObjects, degradedTotal, degradedRatio, "degraded")
         add(misplacedObjects, misplacedTotal, misplacedRatio, "misplaced")
@@ -85,16 +85,16 @@ extension DataReport {
         let (reads, writes) = (readOpPerSec ?? 0, writeOpPerSec ?? 0)
         guard reads > 0 || writes > 0 else { return nil }
         var parts: [String] = []
-        if reads > 0 { parts.append("\(Layout.bytes(readBytesSec ?? 0))/s rd") }
-        if writes > 0 { parts.append("\(Layout.bytes(writeBytesSec ?? 0))/s wr") }
+        if reads > 0 { parts.append("\(TextFormat.bytes(readBytesSec ?? 0))/s rd") }
+        if writes > 0 { parts.append("\(TextFormat.bytes(writeBytesSec ?? 0))/s wr") }
         return "client:   " + (parts + ["\(reads) op/s rd", "\(writes) op/s wr"]).joined(separator: ", ")
     }
 
     private var recovery: String? {
         guard degradedObjects > 0 || misplacedObjects > 0, recoveringObjectsPerSec > 0 else { return nil }
-        var text = "recovery: \(Layout.bytes(UInt64(min(max(0, recoveringBytesPerSec.rounded()), 1e18))))/s, "
-        text += "\(Layout.decimal(recoveringObjectsPerSec, recoveringObjectsPerSec < 10 ? 1 : 0)) objects/s"
-        if let left = recoverySecondsLeft { text += ", about \(Layout.duration(left)) left" }
+        var text = "recovery: \(TextFormat.bytes(UInt64(min(max(0, recoveringBytesPerSec.rounded()), 1e18))))/s, "
+        text += "\(TextFormat.decimal(recoveringObjectsPerSec, recoveringObjectsPerSec < 10 ? 1 : 0)) objects/s"
+        if let left = recoverySecondsLeft { text += ", about \(TextFormat.duration(left)) left" }
         return text
     }
 }

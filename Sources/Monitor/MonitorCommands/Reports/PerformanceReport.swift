@@ -25,7 +25,7 @@ struct PerformanceReport: ReadableReport {
     var pgReady: Bool? = true
 
     var text: String {
-        Layout.table(
+        TextFormat.table(
             [("osd", .right), ("commit_latency(ms)", .right), ("apply_latency(ms)", .right)],
             osdstats.osdPerfInfos.map {
                 ["\($0.id)", "\($0.perfStats.commitLatencyMs)", "\($0.perfStats.applyLatencyMs)"]

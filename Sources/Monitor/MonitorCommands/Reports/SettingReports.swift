@@ -3,12 +3,12 @@ extension [SettingReport] {
         let titles: [(String, Alignment)] = [
             ("WHO", .left), ("MASK", .left), ("LEVEL", .left), ("OPTION", .left), ("VALUE", .left), ("RO", .left),
         ]
-        return Layout.table(titles, map { [$0.section, $0.mask, $0.level, $0.name, $0.value, ""] })
+        return TextFormat.table(titles, map { [$0.section, $0.mask, $0.level, $0.name, $0.value, ""] })
     }
 }
 
 /// The reply to `config get`.
-enum SettingAnswer: ReadableReport {
+enum SettingReply: ReadableReport {
     /// All settings of a target.
     case all([SettingReport])
     case value(String)

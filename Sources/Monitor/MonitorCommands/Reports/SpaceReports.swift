@@ -5,8 +5,8 @@ extension SpaceReport {
     func text(withQuotas: Bool) -> String {
         func row(_ name: String, _ raw: Raw) -> [String] {
             [
-                name, Layout.bytes(raw.totalBytes), Layout.bytes(raw.totalAvailBytes), Layout.bytes(raw.totalUsedBytes),
-                Layout.bytes(raw.totalUsedRawBytes), Layout.decimal(raw.totalUsedRawRatio * 100, 2),
+                name, TextFormat.bytes(raw.totalBytes), TextFormat.bytes(raw.totalAvailBytes), TextFormat.bytes(raw.totalUsedBytes),
+                TextFormat.bytes(raw.totalUsedRawBytes), TextFormat.decimal(raw.totalUsedRawRatio * 100, 2),
             ]
         }
         let rawTitles: [(String, Alignment)] = [
@@ -22,19 +22,19 @@ extension SpaceReport {
         if withQuotas { titles += [("QUOTA OBJECTS", .right), ("QUOTA BYTES", .right)] }
         let rows = pools.map { pool in
             let stats = pool.stats
-            let replicated = hasShards ? [stats.storedReplicated.map(Layout.bytes) ?? "-"] : []
+            let replicated = hasShards ? [stats.storedReplicated.map(TextFormat.bytes) ?? "-"] : []
             let quotas = [
                 stats.quotaObjects == 0 ? "N/A" : "\(stats.quotaObjects)",
-                stats.quotaBytes == 0 ? "N/A" : Layout.bytes(stats.quotaBytes),
+                stats.quotaBytes == 0 ? "N/A" : TextFormat.bytes(stats.quotaBytes),
             ]
             return [
-                pool.name.text, "\(pool.id)", "\(pool.pgNum)", Layout.bytes(stats.stored), "\(stats.objects)",
-                Layout.bytes(stats.bytesUsed), Layout.decimal(stats.percentUsed * 100, 2), Layout.bytes(stats.maxAvail),
+                pool.name.text, "\(pool.id)", "\(pool.pgNum)", TextFormat.bytes(stats.stored), "\(stats.objects)",
+                TextFormat.bytes(stats.bytesUsed), TextFormat.decimal(stats.percentUsed * 100, 2), TextFormat.bytes(stats.maxAvail),
             ] + (withQuotas ? replicated + quotas : [])
         }
         let classes = statsByClass.sorted { $0.key < $1.key }.map { row($0.key, $0.value) }
-        return "--- RAW STORAGE ---\n" + Layout.table(rawTitles, classes + [row("TOTAL", stats)]) + "\n--- POOLS ---\n"
-            + Layout.table(titles, rows)
+        return "--- RAW STORAGE ---\n" + TextFormat.table(rawTitles, classes + [row("TOTAL", stats)]) + "\n--- POOLS ---\n"
+            + TextFormat.table(titles, rows)
     }
 }
 
@@ -54,7 +54,7 @@ package struct QuotaReport: ReadableReport {
             ? "N/A" : "\(quotaMaxObjects) objects  (current num objects: \(currentNumObjects) objects)"
         let bytes =
             quotaMaxBytes == 0
-            ? "N/A" : "\(Layout.bytes(quotaMaxBytes))  (current num bytes: \(Layout.bytes(currentNumBytes)))"
+            ? "N/A" : "\(TextFormat.bytes(quotaMaxBytes))  (current num bytes: \(TextFormat.bytes(currentNumBytes)))"
         return "quotas for pool '\(poolName)':\n  max objects: \(objects)\n  max bytes  : \(bytes)\n"
     }
 }

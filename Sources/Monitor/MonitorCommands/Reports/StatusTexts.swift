@@ -71,7 +71,7 @@ extension HealthReport: ReadableReport {
     /// How a check is muted, as text before its line.
     private func mark(_ code: String) -> String {
         guard let mute = mutes?.first(where: { $0.code == code }) else { return "" }
-        return "(MUTED" + (mute.ttl.map { " ttl \(Layout.duration($0))" } ?? "") + (mute.sticky ? ", STICKY" : "")
+        return "(MUTED" + (mute.ttl.map { " ttl \(TextFormat.duration($0))" } ?? "") + (mute.sticky ? ", STICKY" : "")
             + ") "
     }
 

@@ -12,15 +12,15 @@ extension ClusterView {
         for pool in map.poolsInOrder {
             guard let needed = pool.erasure.map({ $0.dataShards + 1 }) else { continue }
             for state in states(of: pool) where state.isServing {
-                let keepers = state.pg.placement.keepers
-                let full = keepers.first { watch.reports[$0]?.statistics.isFull == true }
+                let shardHolders = state.pg.placement.shardHolders
+                let full = shardHolders.first { watch.reports[$0]?.statistics.isFull == true }
                 let name = "pg \(state.id) of pool '\(pool.name)'"
                 if let full {
                     lines.append("\(name) takes no writes: \(full) is full")
-                } else if keepers.count < needed {
-                    let overlay = Layout.bytes(state.statistics?.counts.replicatedBytes ?? 0)
+                } else if shardHolders.count < needed {
+                    let overlay = TextFormat.bytes(state.statistics?.counts.replicatedBytes ?? 0)
                     let reason =
-                        missingOSDsReason(of: state, in: pool) ?? "\(keepers.count) of its OSDs are up, and it needs \(needed)"
+                        missingOSDsReason(of: state, in: pool) ?? "\(shardHolders.count) of its OSDs are up, and it needs \(needed)"
                     lines.append("\(name) has \(overlay) not encoded: \(reason)")
                 }
             }

@@ -37,20 +37,20 @@ extension ClusterView {
                 "pool '\($0.name)' is full (\($0.hasFileData && hasFullOSD ? "no space" : "running out of quota"))"
             })
         checkQuotas(add)
-        checkKeptIn(add)
+        checkNoOut(add)
         checkMonitors(add)
         checkLevel(add)
         checkOSDs(add)
         checkDiskFaults(add)
         checkDrives(add)
-        checkGroupCounts(add)
+        checkPGCounts(add)
         checkClasses(add)
         checkHistories(add)
         checkDuplicateOSDs(add)
         checkDomains(add)
         checkLock(add)
         checkMachines(add)
-        checkGroups(add)
+        checkPGs(add)
         checkGateways(add)
         checkDaemons(add)
         checkLinks(add)
@@ -121,7 +121,7 @@ extension ClusterView {
         checkPace(add)
     }
 
-    private func checkGroups(_ add: AddCheck) {
+    private func checkPGs(_ add: AddCheck) {
         let states = allStates
         let inactive = states.filter { !$0.isServing && !$0.isAwaited }
         add(

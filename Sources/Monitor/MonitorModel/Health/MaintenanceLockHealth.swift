@@ -62,7 +62,7 @@ extension PGState {
         guard isServing, let reported else { return true }
         guard reported.isDisjoint(with: [.recovering, .backfilling, .backfillWait]) else { return true }
         guard let copies = pg.placement.copies else { return pg.placement.acting.count < pg.wanted.count }
-        return mayLackShards || reported.contains(.inconsistent) || pg.placement.keepers.count < pg.wanted.count
+        return mayLackShards || reported.contains(.inconsistent) || pg.placement.shardHolders.count < pg.wanted.count
             || copies.acting.count < copies.up.count
     }
 }

@@ -93,7 +93,7 @@ extension ClusterView {
             let interval = intervals[osd] ?? deepScrubInterval(of: osd)
             intervals[osd] = interval
             guard wallSeconds - min(wallSeconds, last) > 2 * interval + 60 else { return nil }
-            return "pg \(state.id) was not deep-scrubbed since \(Layout.time(last))"
+            return "pg \(state.id) was not deep-scrubbed since \(TextFormat.time(last))"
         }
         add("PG_NOT_DEEP_SCRUBBED", .warning, "\(lines.count) pgs not deep-scrubbed in time", lines.count, lines)
     }

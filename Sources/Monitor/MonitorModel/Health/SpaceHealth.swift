@@ -37,7 +37,7 @@ extension ClusterView {
     /// An overwrite in an erasure-coded pool needs space.
     private func refusedOverwrites(on full: [OSDID], _ states: [PGState]) -> [String] {
         guard !full.isEmpty else { return [] }
-        let affected = states.filter { $0.pg.placement.keepers.contains(where: full.contains) }
+        let affected = states.filter { $0.pg.placement.shardHolders.contains(where: full.contains) }
         return Dictionary(grouping: affected, by: \.id.pool).sorted { $0.key < $1.key }.compactMap { id, pgs in
             map.pools[id].map {
                 "pool '\($0.name)' is erasure-coded: overwrites fail too, in \(pgs.count) of its \($0.groupCount) pgs"

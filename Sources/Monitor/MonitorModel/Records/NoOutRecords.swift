@@ -4,7 +4,7 @@ import Wire
 
 extension MonitorRecords {
     private static let keptIn = "noout/"
-    package static func keptInKey(_ name: String) -> Bytes { Bytes(keptIn + name) }
+    package static func noOutKey(_ name: String) -> Bytes { Bytes(keptIn + name) }
 
     /// The names that were given to `osd add-noout`.
     package var keptIn: [String] { withPrefix(Bytes(Self.keptIn)).map { String($0.key) } }
@@ -26,16 +26,16 @@ extension OSDMap {
 
 extension MapDraft {
     /// Moves a bucket's `noout` flag to its new name.
-    package mutating func renameKeptIn(_ name: String, to other: String) {
-        guard records[MonitorRecords.keptInKey(name)] != nil else { return }
-        setRecord(MonitorRecords.keptInKey(name), to: nil)
-        setRecord(MonitorRecords.keptInKey(other), to: .empty)
+    package mutating func renameNoOut(_ name: String, to other: String) {
+        guard records[MonitorRecords.noOutKey(name)] != nil else { return }
+        setRecord(MonitorRecords.noOutKey(name), to: nil)
+        setRecord(MonitorRecords.noOutKey(other), to: .empty)
     }
 }
 
 extension ClusterView {
     /// Reminds administrators of a `noout` that they may have forgotten.
-    func checkKeptIn(_ add: AddCheck) {
+    func checkNoOut(_ add: AddCheck) {
         let names = records.keptIn
         add(
             "OSD_FLAGS", .warning, "\(names.count) OSDs or CRUSH nodes or device classes have noout set", names.count,

@@ -141,9 +141,9 @@ extension OperationRequest {
 
     /// True for a valid omap entry that registers the caller as an opener of the image, or registers a clone.
     private func isRegistration(_ entry: KeyValue) -> Bool {
-        if entry.key == ImageNaming.openerKey(id.client) {
+        if entry.key == ImageNaming.openHandleKey(id.client) {
             return entry.value.count <= OperationLimits.sizeWhenFull
-                && (try? OpenerRecord(decoding: entry.value))?.client == id.client
+                && (try? OpenHandleRecord(decoding: entry.value))?.client == id.client
         }
         if entry.key == ImageNaming.childrenChanged { return entry.value.count == 8 }
         guard let child = try? ImageChild(decoding: entry.value) else { return false }
@@ -152,6 +152,6 @@ extension OperationRequest {
 
     /// True for the omap key that registers the caller as an opener, or registers a clone.
     private func isRegistered(_ key: Bytes) -> Bool {
-        key == ImageNaming.openerKey(id.client) || key.array.starts(with: ImageNaming.children(of: nil).array)
+        key == ImageNaming.openHandleKey(id.client) || key.array.starts(with: ImageNaming.children(of: nil).array)
     }
 }

@@ -36,7 +36,7 @@ extension OSDCore {
         while !isPaused, let oldest = early.oldestRequest,
             environment.nowMilliseconds - oldest.since >= OSDLimits.mapWaitTimeoutMilliseconds
         {
-            environment.note("\(id): ended the session of a client that waits for epoch \(oldest.request.epoch)")
+            environment.logNotice("\(id): ended the session of a client that waits for epoch \(oldest.request.epoch)")
             environment.close(oldest.session)
             closed(oldest.session)
         }

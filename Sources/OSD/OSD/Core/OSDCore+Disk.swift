@@ -18,7 +18,7 @@ extension OSDCore {
         if let operation {
             environment.warn("\(id): the disk hangs, and others continue without it: \(operation)")
         } else {
-            environment.note("\(id): the disk works again")
+            environment.logNotice("\(id): the disk works again")
             sendUpThruRequest()
         }
     }

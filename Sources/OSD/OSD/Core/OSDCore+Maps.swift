@@ -99,7 +99,7 @@ extension OSDCore {
 
     private func beginService() {
         isServing = true
-        environment.note("\(id) is up in epoch \(map?.epoch ?? .none)")
+        environment.logNotice("\(id) is up in epoch \(map?.epoch ?? .none)")
         // Usually empty.
         let damaged = environment.store.damagedObjects.map(\.object)
         if !damaged.isEmpty {

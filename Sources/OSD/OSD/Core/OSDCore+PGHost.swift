@@ -162,9 +162,9 @@ extension OSDCore: PGHost {
             ?? ObjectCount()
     }
 
-    public func groupKeys(_ pg: PGID, from: Bytes, to: Bytes, limit: Int) -> [KeyValue] {
+    public func pgKeys(_ pg: PGID, from: Bytes, to: Bytes, limit: Int) -> [KeyValue] {
         readOrStop { () throws(StoreError) in
-            try environment.store.groupKeys(pg, from: from, to: to, limit: limit)
+            try environment.store.pgKeys(pg, from: from, to: to, limit: limit)
         } ?? []
     }
 }

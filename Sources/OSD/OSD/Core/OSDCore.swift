@@ -258,7 +258,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
             guard let osd = sessions.sender(on: session) else { return }
             received(heartbeat, from: osd, on: session)
         case .operationReply, .monitor, .watchEvent:
-            environment.note("\(id): dropped a message that is not for an OSD")
+            environment.logNotice("\(id): dropped a message that is not for an OSD")
         }
     }
 
@@ -320,7 +320,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
                 // cannot repair it.
                 case .failure(let error) where error.code == .failed: stop(after: error)
                 case .failure(let error):
-                    environment.note("\(id): \(error)")
+                    environment.logNotice("\(id): \(error)")
                     readCompleted(token, .failed(error.description))
                 }
             case .loaded(let token):

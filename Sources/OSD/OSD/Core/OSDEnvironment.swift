@@ -54,7 +54,7 @@ public protocol OSDEnvironment: AnyObject {
     /// Ends the process with this reason. The OSD replays its journal at the next startup.
     func stop(because reason: String)
     /// Logs an informational line.
-    func note(_ text: String)
+    func logNotice(_ text: String)
     /// Logs a line about a problem for the administrator.
     func warn(_ text: String)
     /// Schedules a call of the core's `pauseEnded` with these values, after the delay.

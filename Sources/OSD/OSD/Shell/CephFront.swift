@@ -14,7 +14,7 @@ import Wire
 /// OSD's event loop.
 final class CephFront {
     private unowned let messenger: Messenger<OSDShell>
-    private let gatekeeper: TicketGatekeeper
+    private let authenticator: TicketAuthenticator
     private let lookups: (any CephLookups)?
     private let logger: Logger
     private var listener: CephListener!
@@ -22,17 +22,17 @@ final class CephFront {
 
     /// Starts to accept connections.
     init(
-        _ core: OSDCore<OSDShell>, _ messenger: Messenger<OSDShell>, gatekeeper: TicketGatekeeper,
+        _ core: OSDCore<OSDShell>, _ messenger: Messenger<OSDShell>, authenticator: TicketAuthenticator,
         lookups: (any CephLookups)?, logger: Logger
     ) {
         self.lookups = lookups
-        (self.messenger, self.gatekeeper, self.logger) = (messenger, gatekeeper, logger)
+        (self.messenger, self.authenticator, self.logger) = (messenger, authenticator, logger)
         clients = CephClientHandler(core, self)
         listener = CephListener(
             of: CephDaemon(
                 .osd, number: Int64(core.id.rawValue), nonce: CephOSDMap.nonce(of: core.incarnation),
                 seals: messenger.encryptsFrames),
-            gatekeeper: self, owner: self,
+            authenticator: self, owner: self,
             on: messenger.loop, logger: logger)
         messenger.guest = ForeignProtocol(firstByte: CephListener.firstByte) { [unowned listener] in
             try listener!.accept($0)
@@ -91,10 +91,10 @@ extension CephFront: CephListenerOwner {
     func wantsFlush() { messenger.requestTurnEnd() }
 }
 
-extension CephFront: CephGatekeeper {
-    var admitsUnauthenticated: Bool { gatekeeper.admitsUnauthenticated }
+extension CephFront: CephAuthenticator {
+    var admitsUnauthenticated: Bool { authenticator.admitsUnauthenticated }
 
-    func admission(for label: Bytes) -> Admission? { gatekeeper.admission(for: label) }
+    func admission(for label: Bytes) -> Admission? { authenticator.admission(for: label) }
 
-    func isStillValid(_ peer: AuthenticatedPeer) -> Bool { gatekeeper.isStillValid(peer) }
+    func isStillValid(_ peer: AuthenticatedPeer) -> Bool { authenticator.isStillValid(peer) }
 }

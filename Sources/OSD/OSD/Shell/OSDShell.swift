@@ -27,7 +27,7 @@ final class OSDShell {
     private let keyring: OSDKeyring
     /// How many times all monitors have refused this OSD.
     private var refusals = 0
-    private let gatekeeper: TicketGatekeeper
+    private let authenticator: TicketAuthenticator
     private(set) var messenger: Messenger<OSDShell>!
     private(set) var monitor: MonitorClient<OSDShell>!
     private(set) var core: OSDCore<OSDShell>!
@@ -47,7 +47,7 @@ final class OSDShell {
     /// Throws when the OSD's key cannot be read.
     init(loop: any EventLoop, store: DiskStore, directory: StoreDirectory, logger: Logger) throws(OSDError) {
         keyring = OSDKeyring(directory: directory.path)
-        gatekeeper = TicketGatekeeper(try keyring.entry(of: .osd(store.identity.osd.rawValue)))
+        authenticator = TicketAuthenticator(try keyring.entry(of: .osd(store.identity.osd.rawValue)))
         probes = LinkProbes(of: store.identity.osd)
         self.loop = loop
         self.store = store
@@ -72,9 +72,9 @@ final class OSDShell {
         }
         messenger = Messenger(
             identity: Identity(cluster: identity.cluster, entity: .osd(identity.osd), incarnation: incarnation),
-            gatekeeper: gatekeeper, encryption: configuration.encryption, handler: self, on: loop, logger: logger)
+            authenticator: authenticator, encryption: configuration.encryption, handler: self, on: loop, logger: logger)
         monitor = MonitorClient(
-            monitors: configuration.monitors, cluster: identity.cluster, gatekeeper: gatekeeper, environment: self)
+            monitors: configuration.monitors, cluster: identity.cluster, authenticator: authenticator, environment: self)
         return listen(on: configuration.listen, upTo: configuration.lastPort).assumeIsolated().flatMap {
             [self] bound -> EventLoopFuture<(Endpoint, Endpoint?)> in
             guard let address = configuration.clusterListen else { return loop.makeSucceededFuture((bound, nil)) }
@@ -222,7 +222,7 @@ extension OSDShell: OSDEnvironment {
 
     func occurred(_ branch: RareBranch) {}
 
-    func note(_ text: String) { logger.info("\(text)") }
+    func logNotice(_ text: String) { logger.info("\(text)") }
 
     func warn(_ text: String) { logger.warning("\(text)") }
 }
@@ -297,7 +297,7 @@ extension OSDShell: MonitorClientEnvironment {
     func monitorReachable(_ isReachable: Bool) {
         guard isReachable else { return }
         core.monitorFound()
-        monitor.followSettings()
+        monitor.subscribeToSettings()
     }
 
     func settingsChanged(_ settings: DaemonSettings) {
@@ -305,7 +305,7 @@ extension OSDShell: MonitorClientEnvironment {
         core.apply(settings)
         let letsCephIn = settings.given(.cephClients) == "true"
         if letsCephIn, ceph == nil, !isStopped {
-            ceph = CephFront(core, messenger, gatekeeper: gatekeeper, lookups: lookups, logger: logger)
+            ceph = CephFront(core, messenger, authenticator: authenticator, lookups: lookups, logger: logger)
         } else if !letsCephIn {
             ceph?.close()
             ceph = nil

@@ -18,7 +18,7 @@ struct PGExport {
     private static let listed = 1000
     /// Omap entries read at a time. Each may be a megabyte large.
     private static let omapEntries = 64
-    private static let groupKeys = 1024
+    private static let pgKeys = 1024
     private static let baseOmapBytes = 32 << 10
 
     init(owner: TransferOwner, ownership: PGOwnership, hasDeltas: Bool, writer: ExportStream.Writer) {
@@ -45,9 +45,9 @@ struct PGExport {
         var keys: [KeyValue] = []
         while true {
             let from = keys.last.map { Bytes($0.key.array + [0]) } ?? .empty
-            let found = try owner.store.groupKeys(pg, from: from, limit: Self.groupKeys)
+            let found = try owner.store.pgKeys(pg, from: from, limit: Self.pgKeys)
             keys += found
-            if found.count < Self.groupKeys { break }
+            if found.count < Self.pgKeys { break }
         }
         summary.keys += UInt64(keys.count)
         try writer.append(.keys(keys))

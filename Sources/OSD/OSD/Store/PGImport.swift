@@ -62,7 +62,7 @@ struct PGImport {
                 summary.keys += UInt64(entries.count)
             case .keys(let entries):
                 guard let found = pg else { throw Self.changed }
-                try owner.submit(Transaction([.setGroupKeys(found, entries: entries)]))
+                try owner.submit(Transaction([.setPGKeys(found, entries: entries)]))
                 summary.keys += UInt64(entries.count)
                 summary.groups += 1
                 pg = nil

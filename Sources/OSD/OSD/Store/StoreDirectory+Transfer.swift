@@ -61,7 +61,7 @@ extension StoreDirectory {
     /// store already has one of its PGs, or another PG that covers some of its objects (`exists`), or not enough
     /// space. A PG appears in one step, with its last transaction. An import that was cut off leaves objects that
     /// belong to no PG; the next import of that PG replaces them. Each shard appears in one step, too.
-    public func importGroups(
+    public func importPGs(
         progress: (UInt64) -> Void = { _ in },
         from open: () throws(StoreError) -> (Int) throws(StoreError) -> Bytes
     ) throws(StoreError) -> TransferSummary {
@@ -80,7 +80,7 @@ extension StoreDirectory {
 extension DiskStore {
     /// The objects that a PG of the store covers; nil if it does not say.
     func recordedRange(of pg: PGID) throws(StoreError) -> ObjectRange? {
-        guard let value = try groupValue(pg, ObjectRange.groupKey) else { return nil }
+        guard let value = try pgValue(pg, ObjectRange.groupKey) else { return nil }
         return try ImportCheck.range(of: pg, value)
     }
 }

@@ -50,7 +50,7 @@ extension ObjectStore {
     }
 
     /// Up to `limit` keys of the PG in `from ..< to`, in order; without `to`, to the PG's last.
-    public func groupKeys(_ pg: PGID, from: Bytes = .empty, to: Bytes? = nil, limit: Int) throws(StoreError)
+    public func pgKeys(_ pg: PGID, from: Bytes = .empty, to: Bytes? = nil, limit: Int) throws(StoreError)
         -> [KeyValue]
     {
         let end = to.map { StoreKeys.group(pg, $0) } ?? StoreKeys.end(ofPrefix: StoreKeys.group(pg, .empty))
@@ -59,7 +59,7 @@ extension ObjectStore {
     }
 
     /// One value of the PG's keys.
-    public func groupValue(_ pg: PGID, _ key: Bytes) throws(StoreError) -> Bytes? {
+    public func pgValue(_ pg: PGID, _ key: Bytes) throws(StoreError) -> Bytes? {
         try metadata.value(StoreKeys.group(pg, key))
     }
 

@@ -51,9 +51,9 @@ extension ObjectStore {
             try cloneRange(id, to: target, offset: offset, length: length, at: at, batch)
         case .clearOmap(let id):
             try clearOmap(try workingSet.cached(id), batch, &writer)
-        case .setGroupKeys(let pg, let entries):
+        case .setPGKeys(let pg, let entries):
             for entry in entries { set(entry, of: pg, &writer) }
-        case .removeGroupKeys(let pg, let from, let to):
+        case .removePGKeys(let pg, let from, let to):
             let (lower, upper) = (StoreKeys.group(pg, from), StoreKeys.group(pg, to))
             try removeKeys(from: lower, to: upper, isLogged: isLogged, batch, &writer)
         case .removeGroup(let pg):

@@ -21,7 +21,7 @@ extension ObjectStore {
                 bytes += loggedBytes(ofWrite: data.count, at: Int(offset))
             case .setAttribute(_, let name, let value):
                 keys += name.utf8.count + value.count
-            case .setOmap(_, let entries), .setGroupKeys(_, let entries):
+            case .setOmap(_, let entries), .setPGKeys(_, let entries):
                 for entry in entries { keys += entry.key.count + entry.value.count + StoreLimits.keyOverhead }
             case .removeOmap(_, let names):
                 for name in names { keys += name.count + StoreLimits.keyOverhead }
@@ -30,7 +30,7 @@ extension ObjectStore {
                 bytes += largestClone
             case .cloneRange(_, _, _, let length, _):
                 bytes += (Int(length) / StoreLimits.unitSize + 2) * StoreLimits.maxDirectUnitRecordBytes
-            case .touch, .zero, .truncate, .remove, .removeAttribute, .removeOmapRange, .clearOmap, .removeGroupKeys,
+            case .touch, .zero, .truncate, .remove, .removeAttribute, .removeOmapRange, .clearOmap, .removePGKeys,
                 .removeGroup:
                 break
             }

@@ -89,7 +89,7 @@ extension PlacementGroup {
 
     func continueCounting() {
         guard isActivated, !totals.isDone else { return }
-        let hasClones = !host.groupKeys(
+        let hasClones = !host.pgKeys(
             id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd, limit: 1
         ).isEmpty
         if hasClones || isErasureCoded {

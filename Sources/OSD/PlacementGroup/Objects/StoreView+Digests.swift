@@ -93,7 +93,7 @@ extension Transaction.Operation {
     var changesMetadata: Bool {
         switch self {
         case .setAttribute, .removeAttribute, .setOmap, .removeOmap, .removeOmapRange, .clearOmap, .clone, .remove: true
-        case .touch, .write, .zero, .truncate, .cloneRange, .setGroupKeys, .removeGroupKeys, .removeGroup: false
+        case .touch, .write, .zero, .truncate, .cloneRange, .setPGKeys, .removePGKeys, .removeGroup: false
         }
     }
 }

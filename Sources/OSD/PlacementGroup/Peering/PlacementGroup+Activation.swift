@@ -114,7 +114,7 @@ extension PlacementGroup {
         if log.entries.count > tuning.logCut {
             steps += trimLog(to: log.entries.version(at: log.entries.count - tuning.logKept))
         }
-        steps.append(.setGroupKeys(id, entries: [PGKeys.entry(info), PGKeys.entry(range)]))
+        steps.append(.setPGKeys(id, entries: [PGKeys.entry(info), PGKeys.entry(range)]))
         if primary != me { enter(.replica(activated: true)) }
         commit(Transaction(steps), .activation(interval: interval, primary: primary))
     }
@@ -223,7 +223,7 @@ extension PlacementGroup {
     private func removeKeysOfEmptyStray() {
         // The keys under the ID of a PG that was merged away belong to a newer PG.
         guard isEmptyStray, !intervals.isOver,
-            !host.groupKeys(id, from: PGKeys.info, to: PGKeys.logStart, limit: 1).isEmpty
+            !host.pgKeys(id, from: PGKeys.info, to: PGKeys.logStart, limit: 1).isEmpty
         else {
             return
         }

@@ -65,10 +65,10 @@ extension PlacementGroup {
         commit(
             Transaction(
                 [
-                    .removeGroupKeys(id, from: PGKeys.logStart, to: PGKeys.requestsStart),
-                    .removeGroupKeys(id, from: PGKeys.requestsStart, to: older),
-                    .removeGroupKeys(id, from: PGKeys.trimmedStart, to: PGKeys.inconsistentEnd),
-                    .setGroupKeys(id, entries: keys),
+                    .removePGKeys(id, from: PGKeys.logStart, to: PGKeys.requestsStart),
+                    .removePGKeys(id, from: PGKeys.requestsStart, to: older),
+                    .removePGKeys(id, from: PGKeys.trimmedStart, to: PGKeys.inconsistentEnd),
+                    .setPGKeys(id, entries: keys),
                 ] + ended), .unawaited)
     }
 

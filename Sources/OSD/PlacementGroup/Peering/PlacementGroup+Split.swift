@@ -43,9 +43,9 @@ extension PlacementGroup {
         keys += log.trimmed.map { PGKeys.entry($0) } + log.entries.map { PGKeys.entry($0) }
         keys += missing.values.map { PGKeys.entry($0) } + damage.entries
         // What an interrupted attempt left behind must not be mixed with the new keys.
-        commit(Transaction([.removeGroupKeys(id, from: PGKeys.info, to: PGKeys.inconsistentEnd)]), .unawaited)
+        commit(Transaction([.removePGKeys(id, from: PGKeys.info, to: PGKeys.inconsistentEnd)]), .unawaited)
         addToIndex(whole.index.lazy.filter { isOwn($0.clone) }.map(\.key))
-        commit(Transaction([.setGroupKeys(id, entries: keys)]), .unawaited)
+        commit(Transaction([.setPGKeys(id, entries: keys)]), .unawaited)
     }
 
     /// Adds a part of another PG's snapshot index, in pieces that fit a transaction. These keys have no meaning
@@ -54,14 +54,14 @@ extension PlacementGroup {
         var rest = keys.map { KeyValue($0, .empty) }[...]
         while !rest.isEmpty {
             commit(
-                Transaction([.setGroupKeys(id, entries: Array(rest.prefix(PGLimits.keysPerTransaction)))]), .unawaited)
+                Transaction([.setPGKeys(id, entries: Array(rest.prefix(PGLimits.keysPerTransaction)))]), .unawaited)
             rest = rest.dropFirst(PGLimits.keysPerTransaction)
         }
     }
 
     /// The keys of the snapshot index, with their clones.
     var index: [(key: Bytes, clone: ObjectID)] {
-        host.groupKeys(id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd).map {
+        host.pgKeys(id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd).map {
             ($0.key, indexed(by: $0.key).clone)
         }
     }
@@ -70,7 +70,7 @@ extension PlacementGroup {
     /// in hash order. One operation per key might not fit into a transaction.
     private func removals(fromIndex keys: [(key: Bytes, isOwn: Bool)]) -> [Transaction.Operation] {
         keys.split(whereSeparator: \.isOwn).map { run in
-            .removeGroupKeys(id, from: run[run.startIndex].key, to: Bytes(run[run.endIndex - 1].key.array + [0]))
+            .removePGKeys(id, from: run[run.startIndex].key, to: Bytes(run[run.endIndex - 1].key.array + [0]))
         }
     }
 
@@ -87,7 +87,7 @@ extension PlacementGroup {
         scrubber.split(keeping: isOwn)
         var keys = foreign.map { PGKeys.entry($0.asNoOp) }
         keys += [PGKeys.entry(info), PGKeys.entry(ObjectRange(of: id, in: pool))]
-        steps.append(.setGroupKeys(id, entries: keys))
+        steps.append(.setPGKeys(id, entries: keys))
         commit(Transaction(steps), .unawaited)
     }
 }

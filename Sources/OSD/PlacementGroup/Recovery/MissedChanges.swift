@@ -69,7 +69,7 @@ extension BlockSpan {
             case .truncate(_, let size): (start, end) = (min(start, size), StorageLimits.objectSize)
             case .remove, .clone, .cloneRange: return nil
             case .touch, .setAttribute, .removeAttribute, .setOmap, .removeOmap, .removeOmapRange, .clearOmap,
-                .setGroupKeys, .removeGroupKeys, .removeGroup:
+                .setPGKeys, .removePGKeys, .removeGroup:
                 break
             }
         }

@@ -119,7 +119,7 @@ extension PlacementGroup {
 
     private func refuseForSpace(_ object: ObjectID, from osd: OSDID) {
         copy.abortArrival(of: object)
-        isPrimary ? pullRefused(object) : send(.noRoom(object), to: osd)
+        isPrimary ? pullRefused(object) : send(.outOfSpace(object), to: osd)
     }
 
     // MARK: Operations

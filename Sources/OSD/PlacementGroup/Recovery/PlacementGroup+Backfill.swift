@@ -120,11 +120,11 @@ extension PlacementGroup {
         case .running:
             // The list of the target's missing objects may have been lost, and later messages do not repeat it.
             if let cursor = backfill.cursor {
-                send(.backfillProgress(cursor, lacking: missingObjects(by: target)), to: target)
+                send(.backfillProgress(cursor, missing: missingObjects(by: target)), to: target)
             }
             scanForBackfill()
         case .pruning: scanForPruning()
-        case .storing: send(.backfilled(lacking: missingObjects(by: target)), to: target)
+        case .storing: send(.backfilled(missing: missingObjects(by: target)), to: target)
         }
     }
 
@@ -209,10 +209,10 @@ extension PlacementGroup {
         backfills.closeWindow()
         if let boundary = backfill.boundary {
             setPosition(of: target, .upTo(boundary))
-            send(.backfillProgress(boundary, lacking: missingItems), to: target)
+            send(.backfillProgress(boundary, missing: missingItems), to: target)
             scanForBackfill()
         } else {
-            send(.backfilled(lacking: missingItems), to: target)
+            send(.backfilled(missing: missingItems), to: target)
         }
     }
 

@@ -13,7 +13,7 @@ extension PlacementGroup {
         case .partStored(let object): partStored(PushKey(target: from, object: object))
         case .pushed(let object, let version): pushStored(object, version, by: from)
         case .cannotPush(let object, _): pullFailed(object, from: from)
-        case .noRoom(let object): pushRefused(PushKey(target: from, object: object))
+        case .outOfSpace(let object): pushRefused(PushKey(target: from, object: object))
         case .baseRefused(let object, let base): baseRefused(object.at(base), for: object, by: from)
         default: preconditionFailure("\(body) moves no object")
         }

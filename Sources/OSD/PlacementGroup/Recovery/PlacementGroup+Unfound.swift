@@ -136,7 +136,7 @@ extension PlacementGroup {
             unfoundResolution?.repeated(on: client)
             return
         }
-        func tell(_ result: UnfoundAnswer) { self.sendUnfoundReply(result, request.id, client) }
+        func tell(_ result: UnfoundReply) { self.sendUnfoundReply(result, request.id, client) }
         guard phase == .active, !isPausedForMerge else {
             let statistics = statistics
             return tell(.idle(statistics.state, waitingFor: statistics.waitingFor))
@@ -182,7 +182,7 @@ extension PlacementGroup {
         continueRecovery()
     }
 
-    private func sendUnfoundReply(_ result: UnfoundAnswer, _ request: RequestID, _ client: SessionID) {
+    private func sendUnfoundReply(_ result: UnfoundReply, _ request: RequestID, _ client: SessionID) {
         host.reply(
             OperationReply(
                 number: request.number, outcome: .done(errno: 0), version: info.lastUpdate, outputs: [result.encoded]),
@@ -231,7 +231,7 @@ extension PlacementGroup {
 
     /// The clones that this copy has of an object, oldest first.
     private func clones(of head: ObjectID) -> [SnapID] {
-        let index = host.groupKeys(id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd, limit: 1)
+        let index = host.pgKeys(id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd, limit: 1)
         guard !index.isEmpty else { return [] }
         return host.objects(in: range, after: head.at(.none), limit: SnapLimits.clones + 1).prefix {
             $0.isSameObject(as: head) && $0.snap != .head

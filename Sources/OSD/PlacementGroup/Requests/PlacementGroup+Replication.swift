@@ -307,9 +307,9 @@ extension PlacementGroup {
     /// True for operations that a write may contain: changes to objects of the PG, and to its index of snapshots.
     private func mayApply(_ operation: Transaction.Operation) -> Bool {
         switch operation {
-        case .setGroupKeys(id, let entries):
+        case .setPGKeys(id, let entries):
             entries.allSatisfy { $0.key >= PGKeys.snapsStart && $0.key < PGKeys.snapsEnd }
-        case .removeGroupKeys(id, let from, let to):
+        case .removePGKeys(id, let from, let to):
             from >= PGKeys.snapsStart && from < PGKeys.snapsEnd && to <= PGKeys.snapsEnd
         case .clone(let object, let target), .cloneRange(let object, let target, _, _, _):
             range.contains(object) && range.contains(target)

@@ -42,7 +42,7 @@ struct KnownDamage {
         record.serial += 1
         let entries = findings.map { PGKeys.entry($0) } + [PGKeys.entry(record)]
         return gone.map { PGKeys.removal(of: PGKeys.inconsistent($0), in: pg) }
-            + [.setGroupKeys(pg, entries: entries)]
+            + [.setPGKeys(pg, entries: entries)]
     }
 
     /// Adopts the newer record of another member.
@@ -50,8 +50,8 @@ struct KnownDamage {
         self.record = record
         objects = Dictionary(listed.map { ($0.object, $0) }, uniquingKeysWith: { $1 })
         return [
-            .removeGroupKeys(pg, from: PGKeys.inconsistentStart, to: PGKeys.inconsistentEnd),
-            .setGroupKeys(pg, entries: listed.map { PGKeys.entry($0) } + [PGKeys.entry(record)]),
+            .removePGKeys(pg, from: PGKeys.inconsistentStart, to: PGKeys.inconsistentEnd),
+            .setPGKeys(pg, entries: listed.map { PGKeys.entry($0) } + [PGKeys.entry(record)]),
         ]
     }
 
@@ -92,7 +92,7 @@ struct KnownDamage {
 
     private mutating func recordUpdate() -> Transaction.Operation {
         record.serial += 1
-        return .setGroupKeys(pg, entries: [PGKeys.entry(record)])
+        return .setPGKeys(pg, entries: [PGKeys.entry(record)])
     }
 
     // MARK: Splits and merges

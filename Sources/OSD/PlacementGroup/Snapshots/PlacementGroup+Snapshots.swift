@@ -30,7 +30,7 @@ extension PlacementGroup {
     /// any version. Objects that this copy lacks count as existing.
     func existing(_ objects: [ObjectID], at snap: SnapID) -> [ObjectID] {
         if snap == .none { return objects.filter { $0.snap == .head } }
-        let hasClones = !host.groupKeys(
+        let hasClones = !host.pgKeys(
             id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd, limit: 1
         ).isEmpty
         guard hasClones || snap != .head || objects.contains(where: { $0.snap != .head }) else { return objects }
@@ -113,7 +113,7 @@ extension PlacementGroup {
             .clone(head, to: clone),
             .setAttribute(clone, name: Name.snapshotsAttribute, value: made.record.encoded),
             .removeAttribute(clone, name: Name.watchersAttribute),
-            .setGroupKeys(id, entries: made.record.snaps.map { KeyValue(PGKeys.snap($0, clone), .empty) }),
+            .setPGKeys(id, entries: made.record.snaps.map { KeyValue(PGKeys.snap($0, clone), .empty) }),
         ]
         setInfo(of: clone, [.hasSnapshots], &changes, modified: store.objectInfo(of: head).modified)
         changes.entries.append(
@@ -245,7 +245,7 @@ extension PlacementGroup {
             let record = try? CloneRecord(decoding: value), !record.snaps.isEmpty
         else { return [] }
         return [
-            .setGroupKeys(
+            .setPGKeys(
                 id, entries: record.snaps.map { KeyValue(PGKeys.snap($0, part.object), .empty) })
         ]
     }

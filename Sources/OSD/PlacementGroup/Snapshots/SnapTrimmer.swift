@@ -51,7 +51,7 @@ final class SnapTrimmer<Host: PGHost> {
         else { return }
         while inProgress.count < SnapLimits.trimsInFlight, pg.writesInFlight < PGLimits.writesInFlight {
             // Read more entries than are trimmed at once, so that a clone that is being read does not delay the others.
-            let entries = host.groupKeys(
+            let entries = host.pgKeys(
                 pg.id, from: PGKeys.snap(snap.rawValue), to: PGKeys.snap(snap.rawValue + 1),
                 limit: SnapLimits.trimsInFlight * 8)
             guard let clone = entries.lazy.map({ self.pg.indexed(by: $0.key).clone }).first(where: { mayBegin($0) }),
@@ -72,7 +72,7 @@ final class SnapTrimmer<Host: PGHost> {
         var emptied: [ClosedRange<UInt64>] = []
         var next: SnapID?
         for run in left.runs.prefix(SnapLimits.rangesPerCheck) {
-            let rest = host.groupKeys(
+            let rest = host.pgKeys(
                 pg.id, from: PGKeys.snap(run.lowerBound), to: PGKeys.snap(run.upperBound + 1), limit: 1)
             next = rest.first.map { pg.indexed(by: $0.key).snap }
             let end = next?.rawValue ?? run.upperBound + 1
@@ -89,7 +89,7 @@ final class SnapTrimmer<Host: PGHost> {
         // Each range is merged with its neighbours, so a range that followed it loses its own key.
         var steps = emptied.map { PGKeys.removal(of: PGKeys.trimmed($0.upperBound + 1), in: pg.id) }
         let runs = emptied.compactMap { trimmed.run(of: SnapID($0.lowerBound)) }
-        steps.append(.setGroupKeys(pg.id, entries: runs.map { PGKeys.trimmed($0) }))
+        steps.append(.setPGKeys(pg.id, entries: runs.map { PGKeys.trimmed($0) }))
         pg.commit(Transaction(steps))
     }
 

@@ -11,7 +11,7 @@ extension Administration {
     func pgs() async throws(CommandError) -> PGDump { try await report("pg dump") }
 
     /// Lists PGs with their statistics, optionally only those of one pool or in certain states.
-    func groupList(
+    func pgList(
         pool: Name? = nil, states: [String], on osd: String? = nil, isPrimary: Bool = false
     ) async throws(CommandError) {
         let words = states.flatMap { $0.split(separator: "+").map(String.init) }
@@ -19,7 +19,7 @@ extension Administration {
             let all = PGStatistics.State.named.map(\.word).sorted().joined(separator: ", ")
             throw CommandError(errno: EINVAL, "'\(wrong)' is not a state of PGs: there are \(all)", isUsage: true)
         }
-        if Calling.current.program.isOfCeph, output.format != .plain {
+        if Invocation.current.program.isOfCeph, output.format != .plain {
             var arguments = ["states": states.joined(separator: " ")]
             (arguments["poolstr"], arguments["ids"], arguments["primary"]) = (pool?.text, osd, "\(isPrimary)")
             // Monitors of earlier releases do not know this command.
@@ -63,7 +63,7 @@ extension Administration {
 
 extension Administration {
     /// Shows the PGs of a pool that have inconsistent objects, as JSON.
-    func listInconsistentGroups(of rados: RadosAdministration) async throws(CommandError) {
+    func listInconsistentPGs(of rados: RadosAdministration) async throws(CommandError) {
         // This reports a missing pool in the same way as all commands of `rados`.
         let pool = try await rados.openPool().id
         let found = try await pgs().pgStats.filter {

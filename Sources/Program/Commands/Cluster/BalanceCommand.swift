@@ -69,7 +69,7 @@ extension Administration {
     static func text(_ report: BalanceReport) -> String {
         func spread(_ spread: BalanceReport.Spread?) -> String {
             guard let spread else { return "-" }
-            return "-\(Layout.decimal(-spread.lowest, 2)) +\(Layout.decimal(spread.highest, 2))"
+            return "-\(TextFormat.decimal(-spread.lowest, 2)) +\(TextFormat.decimal(spread.highest, 2))"
         }
         var text = ""
         for pool in report.pools {

@@ -6,13 +6,13 @@ protocol CommandPrefix: Sendable {
     static var words: String { get }
     static var help: String { get }
     /// The nested command groups.
-    static var families: [any ParsableCommand.Type] { get }
+    static var commandGroups: [any ParsableCommand.Type] { get }
     /// False if the group is hidden from the help, because only scripts written for Ceph use it.
     static var isShown: Bool { get }
 }
 
 extension CommandPrefix {
-    static var families: [any ParsableCommand.Type] { [] }
+    static var commandGroups: [any ParsableCommand.Type] { [] }
     static var isShown: Bool { false }
 }
 
@@ -21,7 +21,7 @@ struct MonitorCommandGroup<Name: CommandPrefix>: AsyncParsableCommand {
     static var configuration: CommandConfiguration {
         CommandConfiguration(
             commandName: Name.words.split(separator: " ").last.map(String.init), abstract: Name.help,
-            shouldDisplay: Name.isShown, subcommands: ClusterCommands.subcommands(Name.words) + Name.families)
+            shouldDisplay: Name.isShown, subcommands: ClusterCommands.subcommands(Name.words) + Name.commandGroups)
     }
 }
 
@@ -45,7 +45,7 @@ enum CephCommandGroups {
     }
     enum Manager: CommandPrefix {
         static let (words, help) = ("mgr", "For scripts written for Ceph: the monitors do a manager's work.")
-        static var families: [any ParsableCommand.Type] { [MonitorCommandGroup<Modules>.self] }
+        static var commandGroups: [any ParsableCommand.Type] { [MonitorCommandGroup<Modules>.self] }
     }
     enum Modules: CommandPrefix {
         static let (words, help) = ("mgr module", "Show the manager modules whose work the monitors do.")
@@ -55,7 +55,7 @@ enum CephCommandGroups {
     }
     enum Crashes: CommandPrefix {
         static let (words, help, isShown) = ("crash", "Show the reports of daemons that have crashed.", true)
-        static var families: [any ParsableCommand.Type] { [CrashInfoCommand.self] }
+        static var commandGroups: [any ParsableCommand.Type] { [CrashInfoCommand.self] }
     }
     enum Devices: CommandPrefix {
         static let (words, help) = ("device", "For scripts written for Ceph: see `disk ls`.")

@@ -72,7 +72,7 @@ struct HostCommand: AsyncParsableCommand {
         @Flag(help: "Give up the data that only its OSDs have.") var yesIReallyMeanIt = false
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            func key() -> KeyChoice { clientOptions.identity.key(of: clientOptions.cluster.cluster) }
+            func key() -> KeySource { clientOptions.identity.key(of: clientOptions.cluster.cluster) }
             var steps = try HostRemovalSteps(
                 host: host, isForced: yesIReallyMeanIt, key: key(), output: clientOptions.output)
             var isUnfinished = true
@@ -102,7 +102,7 @@ struct HostRemovalSteps: Sendable {
 
     /// Prepares the removal of a host. `isForced` gives up data that only this host has. `key` authenticates the
     /// connection.
-    init(host: String, isForced: Bool, key: KeyChoice, output: Output) throws(CommandError) {
+    init(host: String, isForced: Bool, key: KeySource, output: Output) throws(CommandError) {
         (self.host, self.isForced, self.output) = (host, isForced, output)
         end = .now + Self.timeout
         guard let entry = key.entry, entry.name == .administrator else { return }
@@ -115,7 +115,7 @@ struct HostRemovalSteps: Sendable {
 
     /// Performs the next step, and returns false if none is left. `key` is the key with which the connection has
     /// authenticated.
-    mutating func next(_ asked: Administration, key: KeyChoice) async throws(CommandError) -> Bool {
+    mutating func next(_ asked: Administration, key: KeySource) async throws(CommandError) -> Bool {
         var arguments = ["host": host]
         if isForced { arguments["yes-i-really-mean-it"] = "true" }
         let report: HostRemovalReport = try await asked.report("host rm", arguments)

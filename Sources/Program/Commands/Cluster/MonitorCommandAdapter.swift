@@ -9,7 +9,7 @@ struct MonitorCommandAdapter<Command: ClusterCommand>: AsyncParsableCommand {
         let entry = Command.entry
         return CommandConfiguration(
             commandName: entry.name, abstract: entry.help, discussion: entry.discussion, shouldDisplay: entry.isShown,
-            subcommands: ClusterCommands.families.contains(entry.words) ? ClusterCommands.subcommands(entry.words) : [],
+            subcommands: ClusterCommands.commandGroups.contains(entry.words) ? ClusterCommands.subcommands(entry.words) : [],
             aliases: entry.aliases)
     }
 
@@ -45,7 +45,7 @@ struct MonitorCommandAdapter<Command: ClusterCommand>: AsyncParsableCommand {
 
 extension ClusterCommands {
     /// The word sequences that have subcommands.
-    fileprivate static let families = Set(all.map { $0.entry.group })
+    fileprivate static let commandGroups = Set(all.map { $0.entry.group })
 
     /// The direct subcommands of `group`.
     package static func subcommands(_ group: String) -> [any ParsableCommand.Type] {

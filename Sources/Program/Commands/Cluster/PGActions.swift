@@ -91,7 +91,7 @@ struct PGActions: Sendable {
         let pg = try await resolve(name)
         let reply = try await send(pg, .query)
         do throws(WireError) {
-            let output = Calling.current.program.isOfCeph ? output.asStructured : output
+            let output = Invocation.current.program.isOfCeph ? output.asStructured : output
             output.show(PGQuery(try PGReport(decoding: reply), sets: pg.erasureSets)) { $0.text }
         } catch {
             throw unreadable(pg, error)
@@ -176,14 +176,14 @@ struct PGActions: Sendable {
         var done = UnfoundOutcome(pgid: pg.id.description, decision: remedy.rawValue)
         let objects = try await searchedUnfound(in: pg)
         if remedy == .delete, !isConfirmed { try await refuseToRemoveReadableData(of: objects, in: pg) }
-        done.noteLosses(in: objects)
+        done.recordLosses(in: objects)
         func show() { output.show(done) { $0.text } }
         var attempt = 0
         while true {
             let reply = try await send(pg, .giveUpUnfound(remedy.decision))
             let counts: UnfoundCounts
             do throws(WireError) {
-                counts = try done.add(UnfoundAnswer(decoding: reply))
+                counts = try done.add(UnfoundReply(decoding: reply))
             } catch {
                 throw unreadable(pg, error)
             }
@@ -192,7 +192,7 @@ struct PGActions: Sendable {
                 throw CommandError(errno: EBUSY, refusal)
             }
             guard counts.left > 0 else {
-                done.noteWholeLosses(in: objects, except: done.kept > 0 ? try await unfound(in: pg).objects : [])
+                done.recordWholeLosses(in: objects, except: done.kept > 0 ? try await unfound(in: pg).objects : [])
                 return show()
             }
             attempt = counts.removed + counts.reverted == 0 ? attempt + 1 : 0
@@ -204,7 +204,7 @@ struct PGActions: Sendable {
                     "pg \(pg.id): \(counts.left) unfound objects are in use or being searched for again: try again")
             }
             try await Poller(every: .milliseconds(500)).wait()
-            done.noteLosses(in: try await unfound(in: pg).objects)
+            done.recordLosses(in: try await unfound(in: pg).objects)
         }
     }
 

@@ -20,7 +20,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Option(help: "Only PGs of this pool.") var pool: Name?
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.administrate { try await $0.groupList(pool: pool, states: states) }
+            try await clientOptions.administrate { try await $0.pgList(pool: pool, states: states) }
         }
     }
 
@@ -31,7 +31,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Argument(help: "States; a PG in any of them is shown. Default: all.") var states: [String] = []
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.administrate { try await $0.groupList(pool: pool, states: states) }
+            try await clientOptions.administrate { try await $0.pgList(pool: pool, states: states) }
         }
     }
 
@@ -42,7 +42,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Argument(help: "States; a PG in any of them is shown. Default: all.") var states: [String] = []
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.administrate { try await $0.groupList(states: states, on: osd) }
+            try await clientOptions.administrate { try await $0.pgList(states: states, on: osd) }
         }
     }
 
@@ -53,7 +53,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Argument(help: "States; a PG in any of them is shown. Default: all.") var states: [String] = []
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.administrate { try await $0.groupList(states: states, on: osd, isPrimary: true) }
+            try await clientOptions.administrate { try await $0.pgList(states: states, on: osd, isPrimary: true) }
         }
     }
 
@@ -62,7 +62,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             commandName: "query", abstract: "Show the state of a PG, as its primary knows it.")
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         @OptionGroup var clientOptions: ClientOptions
-        func run() async throws { try await clientOptions.actOnGroups { try await $0.query(pgid) } }
+        func run() async throws { try await clientOptions.actOnPGs { try await $0.query(pgid) } }
     }
 
     struct Scrub: AsyncParsableCommand {
@@ -71,7 +71,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             abstract: "Compare which objects the copies of a PG have, and their metadata.")
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         @OptionGroup var clientOptions: ClientOptions
-        func run() async throws { try await clientOptions.actOnGroups { try await $0.order(.scrub, pgid) } }
+        func run() async throws { try await clientOptions.actOnPGs { try await $0.order(.scrub, pgid) } }
     }
 
     struct DeepScrub: AsyncParsableCommand {
@@ -79,7 +79,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             commandName: "deep-scrub", abstract: "Compare the data of all copies of a PG.")
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         @OptionGroup var clientOptions: ClientOptions
-        func run() async throws { try await clientOptions.actOnGroups { try await $0.order(.deepScrub, pgid) } }
+        func run() async throws { try await clientOptions.actOnPGs { try await $0.order(.deepScrub, pgid) } }
     }
 
     struct Repair: AsyncParsableCommand {
@@ -92,7 +92,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
                 """)
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         @OptionGroup var clientOptions: ClientOptions
-        func run() async throws { try await clientOptions.actOnGroups { try await $0.order(.repair, pgid) } }
+        func run() async throws { try await clientOptions.actOnPGs { try await $0.order(.repair, pgid) } }
     }
 
     struct ListInconsistent: AsyncParsableCommand {
@@ -102,7 +102,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
                 "Show the objects of a PG that have inconsistent copies, and what is wrong with each copy.")
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         @OptionGroup var clientOptions: ClientOptions
-        func run() async throws { try await clientOptions.actOnGroups { try await $0.listInconsistent(pgid) } }
+        func run() async throws { try await clientOptions.actOnPGs { try await $0.listInconsistent(pgid) } }
     }
 
     struct ListUnfound: AsyncParsableCommand {
@@ -112,7 +112,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             aliases: ["list_unfound"])
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         @OptionGroup var clientOptions: ClientOptions
-        func run() async throws { try await clientOptions.actOnGroups { try await $0.listUnfound(pgid) } }
+        func run() async throws { try await clientOptions.actOnPGs { try await $0.listUnfound(pgid) } }
     }
 
     struct GiveUpUnfound: AsyncParsableCommand {
@@ -132,7 +132,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Flag(help: "Also delete objects that have an older version or readable blocks.") var yesIReallyMeanIt = false
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.actOnGroups {
+            try await clientOptions.actOnPGs {
                 try await $0.giveUpUnfound(pgid, remedy, isConfirmed: yesIReallyMeanIt)
             }
         }
@@ -143,7 +143,7 @@ extension PGActions.Remedy: ExpressibleByArgument {}
 
 extension ClientOptions {
     /// Sends requests to the primaries of PGs.
-    func actOnGroups(_ body: (PGActions) async throws -> Void) async throws {
+    func actOnPGs(_ body: (PGActions) async throws -> Void) async throws {
         let output = output
         try await withCluster { try await body(PGActions(connection: $0, output: output)) }
     }
@@ -162,7 +162,7 @@ struct BulkScrubCommand<Kind: ScrubKind, Scope: ScrubScope>: AsyncParsableComman
     @OptionGroup var clientOptions: ClientOptions
 
     func run() async throws {
-        try await clientOptions.actOnGroups { actions in
+        try await clientOptions.actOnPGs { actions in
             for name in names { try await actions.orderAll(Kind.order, of: name, isPool: Scope.isPool) }
         }
     }

@@ -85,7 +85,7 @@ struct InconsistencyReport: Report {
             ("OBJECT", .left), ("SNAP", .left), ("SHOULD BE", .left), ("COPY", .left), ("ERRORS", .left),
             ("SIZE", .right), ("VERSION", .left), ("DATA DIGEST", .left), ("OMAP DIGEST", .left),
         ]
-        return Layout.table(titles, rows)
+        return TextFormat.table(titles, rows)
     }
 }
 
@@ -162,7 +162,7 @@ struct UnfoundReport: Report {
                 object.mightHave.isEmpty ? "-" : object.mightHave.map { "osd.\($0)" }.joined(separator: ","),
             ]
         }
-        return Layout.table(titles, rows) + objects.compactMap(\.loss).map { "Unfound in \($0)\n" }.joined()
+        return TextFormat.table(titles, rows) + objects.compactMap(\.loss).map { "Unfound in \($0)\n" }.joined()
     }
 }
 
@@ -189,21 +189,21 @@ struct UnfoundOutcome: Report {
     init(pgid: String, decision: String) { (self.pgid, self.decision) = (pgid, decision) }
 
     /// Records the partly readable objects of a listing that are not recorded yet.
-    mutating func noteLosses(in objects: [UnfoundReport.Object]) {
+    mutating func recordLosses(in objects: [UnfoundReport.Object]) {
         let known = Set((salvaged ?? []).map { [$0.name, $0.snap] })
         let added = objects.filter { $0.unreadable != nil && !known.contains([$0.name, $0.snap]) }
         if !added.isEmpty { salvaged = (salvaged ?? []) + added }
     }
 
     /// Records the other objects of a listing, without those that are still unfound.
-    mutating func noteWholeLosses(in objects: [UnfoundReport.Object], except remaining: [UnfoundReport.Object]) {
+    mutating func recordWholeLosses(in objects: [UnfoundReport.Object], except remaining: [UnfoundReport.Object]) {
         let known = Set(((salvaged ?? []) + remaining).map { [$0.name, $0.snap] })
         let added = objects.filter { !known.contains([$0.name, $0.snap]) }
         if !added.isEmpty { givenUp = added }
     }
 
     /// Adds the result of one step.
-    mutating func add(_ reply: UnfoundAnswer) -> UnfoundCounts {
+    mutating func add(_ reply: UnfoundReply) -> UnfoundCounts {
         func names(_ osds: [OSDID]) -> String { osds.map(\.description).joined(separator: ", ") }
         switch reply {
         case .done(let counts):
@@ -286,7 +286,7 @@ struct PGQuery: Report {
     var copies: [Int32]?
     var waitingFor: [Int32]
     var info: Info
-    var stats: PGDump.GroupData
+    var stats: PGDump.PGData
     var scrub: Scrubs
     var members: [Peer]
 
@@ -306,7 +306,7 @@ struct PGQuery: Report {
             historyLastEpochStarted: report.info.historyLastEpochStarted.rawValue,
             historyLastEpochClean: report.info.historyLastEpochClean.rawValue,
             sameIntervalSince: report.interval.rawValue)
-        stats = PGDump.GroupData(report.statistics)
+        stats = PGDump.PGData(report.statistics)
         scrub = Scrubs(
             lastScrub: "\(report.scrub.last.version)", lastScrubStamp: report.scrub.last.seconds,
             lastDeepScrub: "\(report.scrub.lastDeep.version)", lastDeepScrubStamp: report.scrub.lastDeep.seconds,
@@ -327,7 +327,7 @@ struct PGQuery: Report {
     }
 
     var text: String {
-        let set = Layout.osds
+        let set = TextFormat.osds
         var lines = ["pg \(pgid) is \(state) (\(recoveryState)), up \(set(up)), acting \(set(acting))"]
         if let copies { lines[0] += ", copies \(set(copies))" }
         lines.append(
@@ -335,10 +335,10 @@ struct PGQuery: Report {
                 + "\(info.sameIntervalSince), started \(info.lastEpochStarted), all since "
                 + "\(info.historyLastEpochStarted), clean \(info.historyLastEpochClean)")
         lines.append(
-            "\(stats.numObjects) objects, \(Layout.bytes(stats.numBytes)); \(stats.numObjectsDegraded) copies degraded, "
+            "\(stats.numObjects) objects, \(TextFormat.bytes(stats.numBytes)); \(stats.numObjectsDegraded) copies degraded, "
                 + "\(stats.numObjectsMisplaced) misplaced, \(stats.numObjectsUnfound) objects unfound, "
                 + "\(stats.numObjectsInconsistent) inconsistent")
-        let (shallow, deep) = (Layout.time(scrub.lastScrubStamp), Layout.time(scrub.lastDeepScrubStamp))
+        let (shallow, deep) = (TextFormat.time(scrub.lastScrubStamp), TextFormat.time(scrub.lastDeepScrubStamp))
         lines.append(
             "scrubbed \(shallow) at \(scrub.lastScrub), deeply \(deep) at \(scrub.lastDeepScrub); "
                 + "\(scrub.numObjectsRepaired) copies repaired")

@@ -50,7 +50,7 @@ struct ReportBundle {
         self.path = path
     }
 
-    mutating func noteMissing(_ what: String, _ reason: String) { missing.append("left out \(what): \(reason)") }
+    mutating func recordMissing(_ what: String, _ reason: String) { missing.append("left out \(what): \(reason)") }
 
     mutating func addCluster(_ administration: Administration) async {
         let logs = ["cluster", "audit"].map { ("log-\($0)", "log last", ["num": "500", "channel": $0]) }
@@ -63,7 +63,7 @@ struct ReportBundle {
                 files["cluster/\(name.split(separator: " ").joined(separator: "-")).json"] = String(
                     Bytes(JSONLayout.pretty(Array(json.utf8))))
             } catch {
-                noteMissing("`\(words)`", error.description)
+                recordMissing("`\(words)`", error.description)
                 // Each further command would wait as long.
                 if error.errno == ETIMEDOUT { return }
             }
@@ -88,7 +88,7 @@ struct ReportBundle {
             // A pool that is not available blocks these commands.
             let end = Subprocess.run(["timeout", "20", program] + words + options, textLimit: Self.textLimit)
             guard let end, end.status != 124 else {
-                return noteMissing("schedules and mirrors", "`\(words.joined(separator: " "))` does not answer")
+                return recordMissing("schedules and mirrors", "`\(words.joined(separator: " "))` does not answer")
             }
             if end.status == 0 { files["cluster/\(name).txt"] = "$ nacre \(words.joined(separator: " "))\n\(end.text)" }
         }
@@ -100,7 +100,7 @@ struct ReportBundle {
             // A disk that hangs can block these programs.
             let end = Subprocess.run(["timeout", "60"] + words, textLimit: Self.textLimit)
             if end?.status != 0 {
-                noteMissing("`\(words[0])` for host/\(name).txt", end?.lastLine ?? "it cannot be started")
+                recordMissing("`\(words[0])` for host/\(name).txt", end?.lastLine ?? "it cannot be started")
             }
             files["host/\(name).txt"] = end?.text
         }
@@ -112,7 +112,7 @@ struct ReportBundle {
                 files["host/\(path.split(separator: "/").joined(separator: "-"))"] = try LocalFile.text(
                     path, atMost: 1 << 20, what: "a file of the host")
             } catch {
-                noteMissing(path, error.description)
+                recordMissing(path, error.description)
             }
         }
     }

@@ -25,11 +25,11 @@ struct ReportCommand: AsyncParsableCommand {
             try await report.clientOptions.withCluster { connection in
                 await collected.addCluster(connection.silent)
                 let pools = try await connection.map().poolsInOrder.map(\.name.text)
-                collected.addPools(pools, options: report.clientOptions.connectionWords)
+                collected.addPools(pools, options: report.clientOptions.connectionArguments)
             }
         } catch {
             // A report is most needed when the monitors do not answer.
-            collected.noteMissing("the state of the cluster", "\(error)")
+            collected.recordMissing("the state of the cluster", "\(error)")
         }
         collected.addHost()
         try collected.write()

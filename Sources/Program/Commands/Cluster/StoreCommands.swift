@@ -13,7 +13,7 @@ struct StoreCommand: AsyncParsableCommand {
         @Argument(help: ArgumentHelp("The directory of the store.", valueName: "dir"))
         var directory: String
         @Option(name: .shortAndLong, help: "The form of the result.")
-        var format = OutputForm.plain
+        var format = OutputFormat.plain
         @Flag(help: "Print JSON on several lines.")
         var prettyFormat = false
 
@@ -77,7 +77,7 @@ struct StoreCommand: AsyncParsableCommand {
         @OptionGroup var format: FormatOptions
         @Option(help: ArgumentHelp("The file to read; - is standard input, which must be a file.", valueName: "path"))
         var file = "-"
-        func run() throws { try format.tools.importGroups(directory: format.directory, from: file) }
+        func run() throws { try format.tools.importPGs(directory: format.directory, from: file) }
     }
 
     struct Stat: ParsableCommand {

@@ -99,10 +99,10 @@ struct StoreTools {
 
     /// Adds the PGs of an export to the store. The export is the file `path`, or standard input (`-`), which must be a
     /// file. Writes nothing unless everything can be added.
-    func importGroups(directory: String, from path: String) throws(CommandError) {
+    func importPGs(directory: String, from path: String) throws(CommandError) {
         let file = try ImportFile(path)
         let summary = try attempt { () throws(StoreError) in
-            try StoreDirectory(directory, holdsStore: true).importGroups { () throws(StoreError) in
+            try StoreDirectory(directory, holdsStore: true).importPGs { () throws(StoreError) in
                 try file.rewind()
                 return file.read
             }
@@ -119,7 +119,7 @@ struct StoreTools {
 
     private static func text(of summary: TransferSummary, _ verb: String) -> String {
         "\(verb) \(summary.groups) PGs, \(summary.objects) objects, "
-            + (summary.shards > 0 ? "\(summary.shards) shards, " : "") + "\(Layout.bytes(summary.dataBytes)) of data\n"
+            + (summary.shards > 0 ? "\(summary.shards) shards, " : "") + "\(TextFormat.bytes(summary.dataBytes)) of data\n"
     }
 
     /// Shows the owner and the contents of a store.
@@ -164,11 +164,11 @@ struct StoreTools {
 
     private static func text(of contents: StoreContents) -> String {
         let unit: UInt64 = UInt64(StoreLimits.unitSize)
-        let used = Layout.bytes(UInt64(contents.units) * unit), all = Layout.bytes(UInt64(contents.allUnits) * unit)
+        let used = TextFormat.bytes(UInt64(contents.units) * unit), all = TextFormat.bytes(UInt64(contents.allUnits) * unit)
         let shards = contents.shards > 0 ? "\(contents.shards) shards, " : ""
         var text = "\(contents.objects) objects, \(shards)\(contents.groups) PGs, \(contents.omapKeys) omap keys\n"
         text +=
-            "\(used) of \(all) allocated, \(Layout.bytes(UInt64(contents.blocks * StoreLimits.blockSize))) of data\n"
+            "\(used) of \(all) allocated, \(TextFormat.bytes(UInt64(contents.blocks * StoreLimits.blockSize))) of data\n"
         if contents.replayedRecords > 0 { text += "\(contents.replayedRecords) records of the journal replayed\n" }
         return text
     }

@@ -29,7 +29,7 @@ struct TellCommand: AsyncParsableCommand {
                 asked.append(argument)
                 continue
             }
-            guard let format = OutputForm(rawValue: name) else { throw ValidationError("unknown format '\(name)'") }
+            guard let format = OutputFormat(rawValue: name) else { throw ValidationError("unknown format '\(name)'") }
             clientOptions.format = format
         }
         try await clientOptions.administrate { [asked] in try await $0.sendChange(who, asked) }
@@ -59,7 +59,7 @@ extension Administration {
 
     private func reply(of name: String, _ words: String) async throws(CommandError) -> String {
         var arguments = ["who": name, "args": words]
-        if Calling.current.program.isOfCeph { arguments["form"] = Calling.current.program.rawValue }
+        if Invocation.current.program.isOfCeph { arguments["form"] = Invocation.current.program.rawValue }
         let reply: CephReport = try await report("tell", arguments)
         return output.text(reply, as: XMLNames("report"))
     }

@@ -29,7 +29,7 @@ struct UpgradeCommand: AsyncParsableCommand {
 }
 
 /// `nacre turn …`.
-struct TurnCommand: AsyncParsableCommand {
+struct MaintenanceLockCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "turn", abstract: "Stop daemons of one host at a time.",
         discussion: "`nacre turn -- reboot` restarts this host when it is its turn.",

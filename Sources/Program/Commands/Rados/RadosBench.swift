@@ -285,9 +285,9 @@ final class BenchDriver: ReplyReceiver, @unchecked Sendable {
         let average = second == 0 ? 0 : Double(finishedCount) / elapsed * blockMegabytes
         let cells = [
             ("\(second)", 5), ("\(startTimes.count)", 8), ("\(nextBlock)", 10), ("\(finishedCount)", 10),
-            (Layout.decimal(average, 3), 10), (Layout.decimal(current, 3), 10),
-            (latencies.isEmpty ? "-" : Layout.decimal(lastLatency, 6), 12),
-            (latencies.isEmpty ? "-" : Layout.decimal(Self.mean(latencies), 6), 12),
+            (TextFormat.decimal(average, 3), 10), (TextFormat.decimal(current, 3), 10),
+            (latencies.isEmpty ? "-" : TextFormat.decimal(lastLatency, 6), 12),
+            (latencies.isEmpty ? "-" : TextFormat.decimal(Self.mean(latencies), 6), 12),
         ]
         show(cells.map { String(repeating: " ", count: max(0, $1 - $0.count)) + $0 }.joined() + "\n")
     }

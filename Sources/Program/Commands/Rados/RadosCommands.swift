@@ -12,7 +12,7 @@ struct RadosCommand: AsyncParsableCommand {
             ListWatchers.self, ListAttributes.self, GetAttribute.self, SetAttribute.self, RemoveAttribute.self,
             ListKeys.self, ListValues.self, GetValue.self, SetValue.self, RemoveKey.self, ClearMaps.self, Watch.self,
             Notify.self, Bench.self, CleanUp.self, Touch.self, Copy.self, ListSnapshots.self, ListPools.self, Lock.self,
-            Export.self, Import.self, Purge.self, ListPoolSnapshots.self, Hint.self, ListInconsistentGroups.self,
+            Export.self, Import.self, Purge.self, ListPoolSnapshots.self, Hint.self, ListInconsistentPGs.self,
             ListInconsistentObjects.self, Call.self,
         ] + ClusterCommands.subcommands("rados"))
 }

@@ -51,14 +51,14 @@ extension RadosCommand {
         }
     }
 
-    struct ListInconsistentGroups: AsyncParsableCommand {
+    struct ListInconsistentPGs: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list-inconsistent-pg", abstract: "Show the PGs of a pool that have inconsistent objects.")
         @Argument(help: "The pool's name.") var name: Name
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             try await clientOptions.rados(name) { rados in
-                try await clientOptions.administrate { try await $0.listInconsistentGroups(of: rados) }
+                try await clientOptions.administrate { try await $0.listInconsistentPGs(of: rados) }
             }
         }
     }
@@ -69,6 +69,6 @@ extension RadosCommand {
             abstract: "Show the objects of a PG that have inconsistent copies.")
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         @OptionGroup var clientOptions: ClientOptions
-        func run() async throws { try await clientOptions.actOnGroups { try await $0.listInconsistentObjects(pgid) } }
+        func run() async throws { try await clientOptions.actOnPGs { try await $0.listInconsistentObjects(pgid) } }
     }
 }

@@ -108,26 +108,26 @@ struct BenchReport: Report, Sendable {
     func text(_ mode: ObjectBench.Mode) -> String {
         let isWrite = mode == .write
         var rows: [(String, String)] = [
-            ("Total time run", Layout.decimal(totalTimeRun, 6)),
+            ("Total time run", TextFormat.decimal(totalTimeRun, 6)),
             ("Total \(isWrite ? "writes" : "reads") made", "\(totalMade)"),
             ("\(isWrite ? "Write" : "Read") size", "\(size)"), ("Object size", "\(objectSize)"),
-            ("Bandwidth (MB/sec)", Layout.decimal(bandwidth, 3)),
+            ("Bandwidth (MB/sec)", TextFormat.decimal(bandwidth, 3)),
         ]
         if isWrite {
             rows += [
-                ("Stddev Bandwidth", Layout.decimal(stddevBandwidth, 3)),
-                ("Max bandwidth (MB/sec)", Layout.decimal(maxBandwidth, 3)),
-                ("Min bandwidth (MB/sec)", Layout.decimal(minBandwidth, 3)),
+                ("Stddev Bandwidth", TextFormat.decimal(stddevBandwidth, 3)),
+                ("Max bandwidth (MB/sec)", TextFormat.decimal(maxBandwidth, 3)),
+                ("Min bandwidth (MB/sec)", TextFormat.decimal(minBandwidth, 3)),
             ]
         }
         rows += [
-            ("Average IOPS", Layout.decimal(averageIops, 0)), ("Stddev IOPS", Layout.decimal(stddevIops, 3)),
-            ("Max IOPS", Layout.decimal(maxIops, 0)), ("Min IOPS", Layout.decimal(minIops, 0)),
-            ("Average Latency(s)", Layout.decimal(averageLatency, 6)),
+            ("Average IOPS", TextFormat.decimal(averageIops, 0)), ("Stddev IOPS", TextFormat.decimal(stddevIops, 3)),
+            ("Max IOPS", TextFormat.decimal(maxIops, 0)), ("Min IOPS", TextFormat.decimal(minIops, 0)),
+            ("Average Latency(s)", TextFormat.decimal(averageLatency, 6)),
         ]
-        if isWrite { rows.append(("Stddev Latency(s)", Layout.decimal(stddevLatency, 6))) }
+        if isWrite { rows.append(("Stddev Latency(s)", TextFormat.decimal(stddevLatency, 6))) }
         rows += [
-            ("Max latency(s)", Layout.decimal(maxLatency, 6)), ("Min latency(s)", Layout.decimal(minLatency, 6)),
+            ("Max latency(s)", TextFormat.decimal(maxLatency, 6)), ("Min latency(s)", TextFormat.decimal(minLatency, 6)),
         ]
         return rows.map { name, value in
             let title = name + ":"

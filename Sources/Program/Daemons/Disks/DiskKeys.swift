@@ -7,7 +7,7 @@ import Wire
 
 /// Where the keys of encrypted disks come from.
 package enum DiskKeys: Sendable {
-    case monitors([Endpoint], KeyChoice)
+    case monitors([Endpoint], KeySource)
     /// A file of `disk key export`.
     case file(String)
     case none

@@ -81,9 +81,9 @@ extension HostDisks {
     /// A weight that the administrator has chosen keeps its proportion to the size.
     private func scaleWeight(of osd: OSDID, by factor: Double, size: UInt64) async throws(CommandError) {
         guard let before = try await newestMap().crush.weight(of: osd) else { return }
-        let weight = Layout.decimal(Double(before.rawValue) / Double(CRUSHWeight.one.rawValue) * factor, 6)
+        let weight = TextFormat.decimal(Double(before.rawValue) / Double(CRUSHWeight.one.rawValue) * factor, 6)
         _ = try await administration.sendChange("osd crush reweight", ["name": "\(osd)", "weight": weight])
-        printMessage("\(osd) has grown to \(Layout.bytes(size)), and has the weight \(weight)")
+        printMessage("\(osd) has grown to \(TextFormat.bytes(size)), and has the weight \(weight)")
     }
 }
 

@@ -131,7 +131,7 @@ extension HostDisks {
     /// Throws if data that no running OSD has may be on these. Waiting would not help then.
     private func refuseIfNeeded(_ disk: LocalDisk, down: [OSDID]) async throws(CommandError) {
         guard !down.isEmpty else { return }
-        let status: GroupStates = try await administration.report("status")
+        let status: PGStateCounts = try await administration.report("status")
         let stuck: Set<Substring> = ["down", "incomplete", "recovery_unfound", "backfill_unfound"]
         guard let state = status.names.first(where: { !stuck.isDisjoint(with: $0.split(separator: "+")) }) else {
             return
@@ -229,7 +229,7 @@ extension HostDisks {
 }
 
 /// The part of `status` that names the states of PGs.
-struct GroupStates: Report {
+struct PGStateCounts: Report {
     private struct Groups: Codable { var pgsByState: [State] }
     private struct State: Codable { var stateName: String }
     private var pgmap: Groups

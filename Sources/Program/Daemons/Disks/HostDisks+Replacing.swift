@@ -103,7 +103,7 @@ extension HostDisks {
                 errno: EBUSY,
                 "\(path) may have shards that pool '\(pool.name)' needs: start the other OSDs that are down first")
         }
-        let status: GroupStates = try await administration.report("status")
+        let status: PGStateCounts = try await administration.report("status")
         for state in status.names {
             let words = state.split(separator: "+")
             guard

@@ -35,7 +35,7 @@ package struct HostDisks: Sendable {
 
     let directory = HostUnits.directory
     let monitors: [Endpoint]
-    let key: KeyChoice
+    let key: KeySource
     let connection: ClusterConnection
     let printMessage: @Sendable (String) -> Void
 
@@ -44,7 +44,7 @@ package struct HostDisks: Sendable {
 
     /// Connects to the cluster, and runs `body`.
     package static func with(
-        monitors: [Endpoint], key: KeyChoice, printMessage: @escaping @Sendable (String) -> Void,
+        monitors: [Endpoint], key: KeySource, printMessage: @escaping @Sendable (String) -> Void,
         _ body: (HostDisks) async throws(CommandError) -> Void
     ) async throws(CommandError) {
         guard HostUnits.areInstalled else {

@@ -12,7 +12,7 @@ extension FurtherServices {
     static func createS3Pools(in cluster: Cluster) async throws(CommandError) { throw missing("S3") }
 
     static func startMetadataServer(
-        _ configuration: MetadataServerConfiguration, monitors: [Endpoint], key: KeyChoice, _ logger: Logger
+        _ configuration: MetadataServerConfiguration, monitors: [Endpoint], key: KeySource, _ logger: Logger
     ) async throws(CommandError) -> @Sendable () async -> Void { throw missing("file systems") }
 
     static func runBackups(on cluster: Cluster, name: String, _ logger: Logger) async {
@@ -21,7 +21,7 @@ extension FurtherServices {
 }
 
 extension RunningDaemon {
-    static func s3(_ configuration: S3Configuration, monitors: [Endpoint], key: KeyChoice)
+    static func s3(_ configuration: S3Configuration, monitors: [Endpoint], key: KeySource)
         async throws(CommandError) -> RunningDaemon
     { throw FurtherServices.missing("S3") }
 }

@@ -8,7 +8,7 @@ import RADOS
 extension FurtherServices {
     /// Starts a standby. Returns a function that serves until the task is cancelled, or the server has to start anew.
     static func startMetadataServer(
-        _ configuration: MetadataServerConfiguration, monitors: [Endpoint], key: KeyChoice, _ logger: Logger
+        _ configuration: MetadataServerConfiguration, monitors: [Endpoint], key: KeySource, _ logger: Logger
     ) async throws(CommandError) -> @Sendable () async -> Void {
         let cluster = try await RunningDaemon.connect(to: monitors, key, logger, as: "mds")
         do {

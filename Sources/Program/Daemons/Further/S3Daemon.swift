@@ -43,7 +43,7 @@ extension S3Configuration {
 extension RunningDaemon {
     /// Starts an S3 gateway.
     package static func s3(
-        _ configuration: S3Configuration, monitors: [Endpoint], key: KeyChoice = .none
+        _ configuration: S3Configuration, monitors: [Endpoint], key: KeySource = .none
     ) async throws(CommandError) -> RunningDaemon {
         let gateway = S3Daemon(configuration, monitors: monitors, key)
         let endpoint = try await gateway.start()
@@ -51,7 +51,7 @@ extension RunningDaemon {
             ready: "s3 \(configuration.certificates == nil ? "http" : "https")://\(endpoint)", failed: { nil },
             reload: { await gateway.reload() },
             metrics: MetricsSource(
-                text: { await gateway.metrics() }, reach: { await gateway.metricsReach() }, monitors: monitors),
+                text: { await gateway.metrics() }, reach: { await gateway.metricsScope() }, monitors: monitors),
             stop: { await gateway.stop() })
     }
 }
@@ -61,7 +61,7 @@ extension RunningDaemon {
 private actor S3Daemon {
     private var configuration: S3Configuration
     private let monitors: [Endpoint]
-    private let key: KeyChoice
+    private let key: KeySource
     private let logger = DaemonLog.logger("s3")
     private var accessLog: AccessLog?
     private var instance: Instance?
@@ -94,7 +94,7 @@ private actor S3Daemon {
     /// The time between restart attempts.
     private static let pause: Duration = .seconds(1)
 
-    init(_ configuration: S3Configuration, monitors: [Endpoint], _ key: KeyChoice) {
+    init(_ configuration: S3Configuration, monitors: [Endpoint], _ key: KeySource) {
         (self.configuration, self.monitors, self.key) = (configuration, monitors, key)
     }
 
@@ -172,7 +172,7 @@ private actor S3Daemon {
             var gatewayReport = GatewayReport(
                 name: "\(HostName.current):\(endpoint.port)",
                 addresses: ["\(encryption == nil ? "http" : "https")://\(endpoint)"])
-            gatewayReport.followsCephClients = false
+            gatewayReport.tracksCephClients = false
             let instance = Instance(
                 cluster: cluster, store: store, server: server, watches: watches, jobs: jobs,
                 reporter: GatewayReporter(cluster, gatewayReport),
@@ -219,7 +219,7 @@ private actor S3Daemon {
 
     func metrics() async -> Bytes { await instance?.server.metrics() ?? .empty }
 
-    func metricsReach() async -> String? {
+    func metricsScope() async -> String? {
         await instance?.cluster.clientSettings().map { $0.given(.metrics) ?? DaemonOption.metrics.standard }
     }
 

@@ -30,7 +30,7 @@ package struct MetricsSource: Sendable {
     }
 
     /// A gateway's metrics: the I/O on its open images.
-    init(_ cluster: Cluster, _ use: GatewayUse, of monitors: [Endpoint]) {
+    init(_ cluster: Cluster, _ use: GatewayActivity, of monitors: [Endpoint]) {
         let subscriber = Subscriber()
         cluster.followClientSettings(for: subscriber)
         self.init(

@@ -24,7 +24,7 @@ struct HostMonitor {
     /// host without a monitor. If there are other monitors, and this one cannot start, the reason is logged, and the
     /// host continues without it.
     func start(
-        _ member: Membership, _ key: KeyChoice, _ serving: @Sendable (RunningDaemon) -> Void
+        _ member: Membership, _ key: KeySource, _ serving: @Sendable (RunningDaemon) -> Void
     ) async throws(CommandError) -> (name: String, place: Endpoint)? {
         var listen = Endpoint(host: host, port: MonitorAddresses.port)
         switch member.monitor {
@@ -50,7 +50,7 @@ struct HostMonitor {
 
     /// Refuses to replace a monitor that is still in the map. If its disk were mounted again, it would return with its
     /// earlier promises.
-    private func checkRemoved(_ known: String, _ others: [Endpoint], _ key: KeyChoice) async throws(CommandError) {
+    private func checkRemoved(_ known: String, _ others: [Endpoint], _ key: KeySource) async throws(CommandError) {
         guard !others.isEmpty else { return }
         let connection = try await ClusterConnection.open(monitors: others, key: key, timeoutSeconds: 10)
         let map = try? await connection.map()
@@ -64,7 +64,7 @@ struct HostMonitor {
 
     /// The configuration for a new monitor, or for the existing one. Nil if the other monitors are enough.
     private func configuration(
-        _ listen: Endpoint, _ others: [Endpoint], _ key: KeyChoice
+        _ listen: Endpoint, _ others: [Endpoint], _ key: KeySource
     ) async throws(CommandError) -> MonitorConfiguration? {
         if let name {
             var configuration = configuration(name, listen)
@@ -82,7 +82,7 @@ struct HostMonitor {
         }
         guard
             let bootstrapState = try await ClusterConnection.bootstrapState(
-                forVolunteer: Self.ownName, at: listen, always: isWanted, of: others, key: key)
+                forCandidate: Self.ownName, at: listen, always: isWanted, of: others, key: key)
         else { return nil }
         guard let entry = bootstrapState.key else {
             throw CommandError(errno: EPROTO, "the monitors gave no key for another one")

@@ -14,7 +14,7 @@ struct ClusterContext: Sendable {
     /// The addresses of the monitors.
     var monitors: [Endpoint]
     /// The key with which new OSDs authenticate to the monitors.
-    var key: KeyChoice
+    var key: KeySource
     /// The address of this host where its OSDs listen.
     var host: String
     /// True if other hosts may have monitors, which start independently.
@@ -149,21 +149,21 @@ extension Up {
     }
 
     /// The key in the directory, otherwise the one that was given.
-    private var ownKey: KeyChoice {
+    private var ownKey: KeySource {
         let own = Membership.key(in: directory)
         return own.entry == nil ? key : own
     }
 
     /// The key of the NBD server. It has its own key, so that the administrator's can be changed. If the directory has
     /// none, as with an earlier release, or if `isRefused` is true, the administrator's key is used to get one.
-    func serverKey(_ clusterContext: ClusterContext, isRefused: Bool = false) async throws(CommandError) -> KeyChoice {
+    func serverKey(_ clusterContext: ClusterContext, isRefused: Bool = false) async throws(CommandError) -> KeySource {
         try await key(of: Self.serverEntity, serverCapabilities, clusterContext, isRefused: isRefused)
     }
 
     /// The key of one of this host's clients, which is created with these capabilities if necessary.
     func key(
         of name: EntityName, _ capabilities: [String: String], _ clusterContext: ClusterContext, isRefused: Bool
-    ) async throws(CommandError) -> KeyChoice {
+    ) async throws(CommandError) -> KeySource {
         let own = Membership.key(of: name, in: directory), administrator = Membership.key(in: directory)
         if own.entry != nil, !isRefused { return own }
         // Either no key is needed here, or another one was given.
@@ -208,9 +208,9 @@ extension Up {
         try result.get()
     }
 
-    static func clientOptions<Answer: Sendable>(
-        _ clusterContext: ClusterContext, _ body: (Administration) async throws(CommandError) -> Answer
-    ) async throws(CommandError) -> Answer {
+    static func clientOptions<Reply: Sendable>(
+        _ clusterContext: ClusterContext, _ body: (Administration) async throws(CommandError) -> Reply
+    ) async throws(CommandError) -> Reply {
         try await ClusterConnection.with(monitors: clusterContext.monitors, key: clusterContext.key) {
             connection throws(CommandError) in
             try await body(connection.silent)

@@ -59,7 +59,7 @@ package struct Up: Sendable {
     /// The configuration of the S3 gateway; nil for none.
     package var s3: S3Configuration?
     /// The key of the NBD server and of new OSDs, if authentication is required and the directory has no key.
-    package var key = KeyChoice.none
+    package var key = KeySource.none
     /// The token with which this host joins an existing cluster; nil for a host that has its own cluster or has joined already.
     package var token: String?
     /// True if this process only prepares the host for its service.

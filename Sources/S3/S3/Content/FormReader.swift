@@ -10,7 +10,7 @@ package final class FormReader: ContentSource, @unchecked Sendable {
     private var buffer = Array("\r\n".utf8)
     private var fieldBytes = 0
     private var fileBytes: UInt64 = 0
-    private var hasTimedOut = false
+    private var isAtEnd = false
     /// The sizes that the file may have.
     package var sizes: ClosedRange<UInt64> = 0 ... .max
 
@@ -106,7 +106,7 @@ package final class FormReader: ContentSource, @unchecked Sendable {
     }
 
     package func next() async throws(S3Error) -> Bytes? {
-        while !hasTimedOut {
+        while !isAtEnd {
             let end = position(of: delimiter)
             // The last bytes may be the start of the delimiter.
             let count = end ?? max(0, buffer.count - delimiter.count + 1)
@@ -125,7 +125,7 @@ package final class FormReader: ContentSource, @unchecked Sendable {
 
     /// Skips what follows the file, as S3 does. That is usually the submit button.
     private func finish() async throws(S3Error) {
-        hasTimedOut = true
+        isAtEnd = true
         guard fileBytes >= sizes.lowerBound else {
             throw S3Error(.entityTooSmall, "The form needs at least \(sizes.lowerBound) bytes")
         }

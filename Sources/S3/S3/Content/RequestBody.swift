@@ -36,7 +36,7 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
     private(set) var received: UInt64 = 0
     private var decoder: ChunkDecoder?
     private var decodedBuffers: [Bytes] = []
-    private var hasTimedOut = false
+    private var isAtEnd = false
 
     private let md5 = Digest(.md5)
     private let sha256: Digest?
@@ -128,9 +128,9 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
     }
 
     package func next() async throws(S3Error) -> Bytes? {
-        while decodedBuffers.isEmpty, !hasTimedOut {
+        while decodedBuffers.isEmpty, !isAtEnd {
             guard let bytes = try await source.next() else {
-                hasTimedOut = true
+                isAtEnd = true
                 try finish()
                 return nil
             }

@@ -88,16 +88,16 @@ extension S3Call {
 
 /// Reads segments one after the other. Used by one task at a time.
 private final class SegmentReader: ContentSource, @unchecked Sendable {
-    typealias Opener = @Sendable (Segment, Range<UInt64>) async throws(S3Error) -> any ContentSource
+    typealias SourceFactory = @Sendable (Segment, Range<UInt64>) async throws(S3Error) -> any ContentSource
 
     private var rest: ArraySlice<Segment>
     /// The offset of the first remaining segment.
     private var offset: UInt64 = 0
     private let range: Range<UInt64>
-    private let open: Opener
+    private let open: SourceFactory
     private var current: (any ContentSource)?
 
-    init(_ segments: [Segment], _ range: Range<UInt64>, open: @escaping Opener) {
+    init(_ segments: [Segment], _ range: Range<UInt64>, open: @escaping SourceFactory) {
         (rest, self.range, self.open) = (segments[...], range, open)
     }
 

@@ -79,7 +79,7 @@ import Wire
         let voter = try paired()
         func choice(_ generation: UInt64, _ id: UInt64) -> MirrorRequest {
             .setWitness(
-                WitnessChoice(generation: generation, enrolment: UniqueID(high: id, low: 0), token: TwoSites.token(2)))
+                WitnessSetting(generation: generation, enrolment: UniqueID(high: id, low: 0), token: TwoSites.token(2)))
         }
         #expect(
             [choice(2, 1), choice(2, 1), choice(2, 2), choice(1, 3), choice(3, 4)].map { errno($0, voter) } == [

@@ -31,12 +31,12 @@ final class CephUser {
         (self.number, self.world) = (number, world)
         instance = world.nextInstance()
         world.names[instance] = name
-        let handleRecord = OpenerRecord(client: instance, mayHaveWritten: true, peers: [])
+        let handleRecord = OpenHandleRecord(client: instance, mayHaveWritten: true, peers: [])
         world.perform(
             .init(
                 steps: [
                     .watch(cookie: instance, timeoutMilliseconds: 30_000),
-                    .setOmap(entries: [KeyValue(ImageNaming.openerKey(instance), handleRecord.encoded)]),
+                    .setOmap(entries: [KeyValue(ImageNaming.openHandleKey(instance), handleRecord.encoded)]),
                 ], object: Self.header, answer: { _, _ in }, instance: instance), of: worldID)
     }
 
@@ -103,7 +103,7 @@ final class CephUser {
             let watchers = try! readers[1].readArray(atMost: 64) { r throws(WireError) in try Watcher(from: &r) }
             let openHandles = try! readers[2].readArray(atMost: 64) { r throws(WireError) in try KeyValue(from: &r) }
             let former = entries.first.map { try! ImageOwner(decoding: $0.value) }
-            let openings = openHandles.map { try! OpenerRecord(decoding: $0.value) }
+            let openings = openHandles.map { try! OpenHandleRecord(decoding: $0.value) }
             let alive = Set(watchers.map(\.client))
             if let former, former.client != instance, openings.contains(where: { $0.client == former.client }) {
                 if alive.contains(former.client) { return ask() }

@@ -17,7 +17,7 @@ import RBD
         attachment: UInt64? = nil, connection: DeviceConnection? = nil
     ) async throws -> Takeover.End {
         try await MemoryPool.$client.withValue(instance) {
-            let handleRecord = OpenerRecord(client: instance, mayHaveWritten: false, peers: ["peer"])
+            let handleRecord = OpenHandleRecord(client: instance, mayHaveWritten: false, peers: ["peer"])
             let (info, _) = try await bench.images.watch("x", cookie: instance, as: handleRecord.encoded)
             let claimant = Claimant(
                 ImageOwner(client: instance, name: "run \(instance)", seat: seat), attachment: attachment,
@@ -52,7 +52,7 @@ import RBD
         // The next owner does not blocklist it again.
         let info = try await bench.images.info("x")
         let header = bench.pool.objects.object("rbd_header.\(info.id)")
-        #expect(header?.omap[ImageNaming.openerKey(11)] == nil && header?.omap[ImageNaming.openerKey(12)] != nil)
+        #expect(header?.omap[ImageNaming.openHandleKey(11)] == nil && header?.omap[ImageNaming.openHandleKey(12)] != nil)
     }
 
     /// An owner that answers is alive, whatever this host knows about its process.

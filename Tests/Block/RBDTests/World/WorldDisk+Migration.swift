@@ -47,7 +47,7 @@ extension WorldDisk {
     }
 
     private func switchOver(to place: ImagePlace) async {
-        let handleRecord = OpenerRecord(
+        let handleRecord = OpenHandleRecord(
             client: cookie, mayHaveWritten: true, peers: [seat], attachment: user.attachment)
         let images = host.images(as: cookie)
         while !host.isDead {

@@ -47,7 +47,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         _ name: Name, at snapshot: Name? = nil, in host: WorldHost, as user: ImageUser, asks: Bool = true
     ) async throws(RBDError) -> WorldDisk {
         let cookie = host.world.nextNumber()
-        let handleRecord = OpenerRecord(client: cookie, mayHaveWritten: false, peers: [user.seat])
+        let handleRecord = OpenHandleRecord(client: cookie, mayHaveWritten: false, peers: [user.seat])
         let images = host.images(as: cookie).acting(as: user.actor)
         // During a migration, both names resolve to the authoritative image.
         var name = snapshot == nil ? name : try await images.leading(to: name).info.name
@@ -86,7 +86,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
 
     static func unwatch(_ info: ImageInfo, _ cookie: UInt64, in host: WorldHost) async {
         let steps: [ObjectOperation] = [
-            .assertExists, .unwatch(cookie: cookie), .removeOmap(keys: [ImageNaming.openerKey(cookie)]),
+            .assertExists, .unwatch(cookie: cookie), .removeOmap(keys: [ImageNaming.openHandleKey(cookie)]),
         ]
         _ = try? await WorldPool(host, cookie).perform(steps, on: info.headerObject)
     }

@@ -73,7 +73,7 @@ final class MonitorNetwork {
             network.after(0) { [self] in network.kill(name) }
         }
         fileprivate(set) var notes: [String] = []
-        func note(_ line: String) { notes.append(line) }
+        func logNotice(_ line: String) { notes.append(line) }
 
         /// All its stored epochs and records.
         var history: [Bytes: Bytes] {

@@ -108,10 +108,10 @@ final class World: MonitorEnvironment {
         }
     }
 
-    func noteMissingEpoch(_ epoch: Epoch, knownBy peer: String) { lacking.append("\(epoch) of \(peer)") }
+    func recordMissingEpoch(_ epoch: Epoch, knownBy peer: String) { lacking.append("\(epoch) of \(peer)") }
     func stop(because reason: String) { stops.append(reason) }
 
-    func note(_ line: String) { notes.append(line) }
+    func logNotice(_ line: String) { notes.append(line) }
 
     // MARK: Events
 

@@ -211,8 +211,8 @@ final class CephObjecter {
         case CephMessage.Kind.osdMap.rawValue:
             if let map { learn(map, from: message) }
         case CephMessage.Kind.answer.rawValue:
-            let answer: CephReadAnswer
-            do throws(WireError) { answer = try CephReadAnswer(message) } catch {
+            let answer: CephReadReply
+            do throws(WireError) { answer = try CephReadReply(message) } catch {
                 preconditionFailure("an answer to one of Ceph's clients: \(error)")
             }
             guard let request = requests[answer.tid], answer.attempt == request.content.attempt - 1 else { return }

@@ -327,7 +327,7 @@ private struct StoreReader {
                 attributes: try store.attributes(object).map { Attribute($0.name, $0.value) },
                 omap: try store.omap(object, from: .empty, limit: 10_000))
         }
-        result.keys = try store.groupKeys(pg, limit: .max)
+        result.keys = try store.pgKeys(pg, limit: .max)
         for pair in result.keys where pair.key[0] == UInt8(ascii: "l") { result.log[pair.key] = pair.value }
         return result
     }

@@ -76,7 +76,7 @@ final class SimulatedMonitor: MonitorProcess, NetworkProcess {
         isAlive = false
         messenger.kill()
     }
-    func note(_ line: String) { cluster.trace("\(identity.entity): \(line)") }
+    func logNotice(_ line: String) { cluster.trace("\(identity.entity): \(line)") }
     func report(_ line: String) { note(line) }
 
     // MARK: NetworkProcess

@@ -180,7 +180,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
         }
     }
     func occurred(_ branch: RareBranch) { cluster.branches[branch, default: 0] += 1 }
-    func note(_ text: String) { cluster.trace("\(identity.entity): \(text)") }
+    func logNotice(_ text: String) { cluster.trace("\(identity.entity): \(text)") }
     func warn(_ text: String) { note(text) }
 
     // MARK: NetworkProcess
@@ -276,7 +276,7 @@ final class SimulatedDisk {
         options.journalSize = 1 << 20
         options.capacity = capacity
         options.growth = 1 << 20
-        options.keptSize = 1 << 20
+        options.deferredSize = 1 << 20
         // Disks differ, so that a cluster has stores that convert, and stores that have to load much.
         options.hasNewestFormat = identity.store.low % 3 != 0
         options.pagesPerConversionStep = 1

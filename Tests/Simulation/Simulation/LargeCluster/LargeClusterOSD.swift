@@ -26,7 +26,7 @@ public final class LargeClusterOSD: OSDEnvironment {
         map = cluster
         map.osds[me]?.isUp = false
         var options = StoreOptions()
-        (options.journalSize, options.keptSize, options.growth) = (1 << 20, 1 << 20, 1 << 20)
+        (options.journalSize, options.deferredSize, options.growth) = (1 << 20, 1 << 20, 1 << 20)
         options.capacity = ByteCount(32 << 20)
         let identity = StoreIdentity(cluster: cluster.cluster, osd: me, store: uuid)
         try ObjectStore<SimulatedDevice, SimulatedKeys>.format(device, identity: identity, options: options)
@@ -202,7 +202,7 @@ public final class LargeClusterOSD: OSDEnvironment {
     public func requestTurn() {}
     public func sendToMonitor(_ message: MonitorMessage) {}
     public func stop(because reason: String) { preconditionFailure("osd.0 stopped: \(reason)") }
-    public func note(_ text: String) {}
+    public func logNotice(_ text: String) {}
     public func warn(_ text: String) {}
     public func endPause(_ number: UInt32, for pg: PGSlot, afterMilliseconds: UInt64) {}
     public func occurred(_ branch: RareBranch) {}

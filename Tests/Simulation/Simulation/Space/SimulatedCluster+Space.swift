@@ -156,7 +156,7 @@ extension SimulatedCluster {
             let range = ObjectRange(pool: pool.id, seed: pg.seed, bits: pool.bits(ofGroup: pg.seed))
             let placement = map.placement(of: pg)
             let copies = try (placement.copies?.acting ?? placement.acting).map { try space(of: range, on: $0) }
-            let shards = try placement.keepers.map { try space(of: range.shards, on: $0) }
+            let shards = try placement.shardHolders.map { try space(of: range.shards, on: $0) }
             trace("space of \(pg): copies \(copies), shards \(shards)")
             for osd in placement.up where options.keepsTrace {
                 for range in [range, range.shards] { try traceSpace(of: range, on: osd) }

@@ -69,7 +69,7 @@ package struct CephPeers {
     /// The epoch in which this monitor last saw the set of monitors change.
     private var monitorsSince: Epoch
     private var clients: [SessionID: Client] = [:]
-    private var log = CephLogFollowers()
+    private var log = CephLogSubscribers()
     private var records: MonitorRecords
     private var settings: CephClientSettings
     private var fileSystems: [FileSystemRecord]
@@ -136,7 +136,7 @@ package struct CephPeers {
         let values = settings.values(for: client.client.entity, in: records)
         if ifChanged, values == client.settings { return [] }
         clients[session]?.settings = values
-        return [.send(CephMonitorAnswer.settings(values), session)]
+        return [.send(CephMonitorReply.settings(values), session)]
     }
 
     // MARK: Maps
@@ -207,7 +207,7 @@ package struct CephPeers {
             let dialed = name == identity.name ? clients[session]?.client.dialed : nil
             return (dialed ?? CephAddress(endpoint)).map { (name: name, address: $0) }
         }
-        return CephMonitorAnswer.monitorMap(
+        return CephMonitorReply.monitorMap(
             CephMonitorMap(cluster: map.cluster, epoch: monitorsSince.rawValue, monitors: monitors), tid: tid)
     }
 
@@ -228,7 +228,7 @@ package struct CephPeers {
         }
         guard !log.sessions.isEmpty else { return [] }
         return log.pendingUpdates(records.log(.cluster)).map { event in
-            .send(CephMonitorAnswer.log(event.lines, version: event.version, of: map.cluster), event.session)
+            .send(CephMonitorReply.log(event.lines, version: event.version, of: map.cluster), event.session)
         }
     }
 
@@ -249,7 +249,7 @@ package struct CephPeers {
             guard name == "osdmap", !leads, mayRead(session) else {
                 return [
                     .send(
-                        CephMonitorAnswer.version(newestVersion(name, for: session) ?? 0, handle: handle, tid: tid),
+                        CephMonitorReply.version(newestVersion(name, for: session) ?? 0, handle: handle, tid: tid),
                         session)
                 ]
             }
@@ -311,7 +311,7 @@ package struct CephPeers {
             var arguments = ["pool": change.name.text]
             if let number = change.rule {
                 guard let rule = map.crush.rule(RuleID(rawValue: number)) else {
-                    return [.send(poolAnswer(Errno.noEntry, epoch: map.epoch, tid: tid), session)]
+                    return [.send(poolReply(Errno.noEntry, epoch: map.epoch, tid: tid), session)]
                 }
                 arguments["rule"] = rule.name
             }
@@ -321,12 +321,12 @@ package struct CephPeers {
             let arguments = pool.merging(["pool": name, "pool2": name, "yes-i-really-really-mean-it": "true"]) { $1 }
             return try forward(.pool, tid, session, ["osd", "pool", "delete"], arguments)
         // Pool snapshots and pool owners (auid) are not supported.
-        case nil: return [.send(poolAnswer(Errno.notSupported, epoch: map.epoch, tid: tid), session)]
+        case nil: return [.send(poolReply(Errno.notSupported, epoch: map.epoch, tid: tid), session)]
         }
     }
 
-    private func poolAnswer(_ errno: Int32, epoch: Epoch, snap: SnapID? = nil, tid: UInt64) -> CephMessage {
-        CephMonitorAnswer.pool(errno, epoch: epoch, snap: snap, of: map.cluster, tid: tid)
+    private func poolReply(_ errno: Int32, epoch: Epoch, snap: SnapID? = nil, tid: UInt64) -> CephMessage {
+        CephMonitorReply.pool(errno, epoch: epoch, snap: snap, of: map.cluster, tid: tid)
     }
 
     private mutating func forward(
@@ -348,7 +348,7 @@ package struct CephPeers {
         _ text: String, _ isReported: Bool, _ errno: Int32, _ message: String, _ output: Bytes, _ tid: UInt64
     ) -> CephMessage {
         guard !isReported else { return CephManager.answer(errno, message, output: output, tid: tid) }
-        return CephMonitorAnswer.command(text, errno: errno, message: message, output: output, tid: tid)
+        return CephMonitorReply.command(text, errno: errno, message: message, output: output, tid: tid)
     }
 
     /// Handles the leader's reply.
@@ -363,14 +363,14 @@ package struct CephPeers {
             let (message, output) = command.answer(to: reply)
             response = Self.respond(text, isReported, reply.errno, message, output, tid)
         case .version(let handle):
-            response = CephMonitorAnswer.version(UInt64(try reply.epoch.rawValue), handle: handle, tid: tid)
+            response = CephMonitorReply.version(UInt64(try reply.epoch.rawValue), handle: handle, tid: tid)
         case .space(let pool):
             // The reply has no error field. Ceph does not reply to a client without permission either.
             guard reply.errno == 0 else { return [] }
             response = try SpaceReport(json: reply.output).message(for: pool, of: map.cluster, tid: tid)
         case .ping:
             let health = reply.errno == 0 ? JSONText(json: String(reply.output)) : nil
-            response = CephMonitorAnswer.ping(Bytes((["name": identity.name, "health": health] as JSONFields).json))
+            response = CephMonitorReply.ping(Bytes((["name": identity.name, "health": health] as JSONFields).json))
         case .poolStatistics(let names):
             guard reply.errno == 0 else { return [] }
             let pools = try SpaceReport(json: reply.output).pools.filter { names.contains($0.name) }
@@ -379,11 +379,11 @@ package struct CephPeers {
             let snap = UInt64(String(reply.output)).map { SnapID($0) }
             guard reply.errno == 0, !leads, mayRead(session) else {
                 let errno = reply.errno == Errno.accessDenied ? Errno.notPermitted : reply.errno
-                response = poolAnswer(errno, epoch: map.epoch, snap: snap, tid: tid)
+                response = poolReply(errno, epoch: map.epoch, snap: snap, tid: tid)
                 break
             }
             return try forward(.poolEpoch(snap), tid, session, Self.epochCommand)
-        case .poolEpoch(let snap): response = poolAnswer(0, epoch: try reply.epoch, snap: snap, tid: tid)
+        case .poolEpoch(let snap): response = poolReply(0, epoch: try reply.epoch, snap: snap, tid: tid)
         }
         return [.send(response, session)]
     }
@@ -399,10 +399,10 @@ extension SpaceReport {
     fileprivate func message(for id: PoolID?, of cluster: UniqueID, tid: UInt64) -> CephMessage {
         if let pool = pools.first(where: { $0.id == id?.rawValue }) {
             let (used, free) = (pool.stats.stored >> 10, pool.stats.maxAvail >> 10)
-            return CephMonitorAnswer.space(
+            return CephMonitorReply.space(
                 total: used + free, used: used, free: free, objects: pool.stats.objects, of: cluster, tid: tid)
         }
-        return CephMonitorAnswer.space(
+        return CephMonitorReply.space(
             total: stats.totalBytes >> 10, used: stats.totalUsedBytes >> 10, free: stats.totalAvailBytes >> 10,
             objects: pools.reduce(0) { $0 + $1.stats.objects }, of: cluster, tid: tid)
     }

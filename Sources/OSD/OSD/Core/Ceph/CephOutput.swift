@@ -155,7 +155,7 @@ struct CephNames {
     func identity(_ watcher: Watcher) -> (client: UInt64, address: CephAddress, cookie: UInt64) {
         guard let (number, address) = CephInstance.client(named: watcher.name),
             CephInstance.number(of: address) == watcher.client
-        else { return (watcher.client, CephInstance.address(ofOurs: watcher.client), watcher.cookie) }
+        else { return (watcher.client, CephInstance.address(ofNativeClient: watcher.client), watcher.cookie) }
         return (number, address, CephCookie.own(watcher.cookie, of: watcher.client))
     }
 }

@@ -23,7 +23,7 @@ struct CephQueue {
 
     struct Pending {
         /// The fields that the reply echoes, from the newest attempt.
-        let echo: CephObjectAnswer.Echo
+        let echo: CephObjectReply.Echo
         var translation: CephTranslation
         /// The original request, kept while it needs a lookup.
         var original: CephObjectRequest?
@@ -36,7 +36,7 @@ struct CephQueue {
         fileprivate let isOrdered: Bool
 
         init(_ asked: CephObjectRequest, _ translation: CephTranslation, since: UInt64) {
-            (echo, self.translation, self.since) = (CephObjectAnswer.Echo(asked), translation, since)
+            (echo, self.translation, self.since) = (CephObjectReply.Echo(asked), translation, since)
             original = translation.lookup == nil ? nil : asked
             data = CephDataRequest(asked, translation.request.steps)
             isOrdered =

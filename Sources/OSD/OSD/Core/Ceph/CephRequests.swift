@@ -118,7 +118,7 @@ package struct CephRequests {
 
     private static func answer(to request: CephObjectRequest, _ refusal: CephPlan.Refusal, epoch: Epoch) -> CephMessage
     {
-        var answer = CephObjectAnswer(to: CephObjectAnswer.Echo(request), result: -refusal.errno, epoch: epoch)
+        var answer = CephObjectReply(to: CephObjectReply.Echo(request), result: -refusal.errno, epoch: epoch)
         answer.results = Array(repeating: 0, count: refusal.operation ?? 0) + [answer.result]
         return answer.message
     }
@@ -155,7 +155,7 @@ package struct CephRequests {
         case .misdirected where pending.echo.isReplicaRead:
             clients[session]?.queue.remove(reply.number)
             // The client then asks the primary.
-            return [CephObjectAnswer(to: pending.echo, result: -Errno.tryAgain, epoch: epoch).message]
+            return [CephObjectReply(to: pending.echo, result: -Errno.tryAgain, epoch: epoch).message]
         case .misdirected: return tryAgain(reply, on: session, .dropped(at: now))
         // On this error a client would resend under a new number, and a write might be applied twice.
         case .done(Errno.tryAgain): return tryAgain(reply, on: session, .postponed)
@@ -169,7 +169,7 @@ package struct CephRequests {
         if let data = pending.data, let run = clients[session]?.instance {
             images.ended(data, by: run, errno: errno, after: now - pending.since, reply.times, now: now)
         }
-        var answer = CephObjectAnswer(to: pending.echo, result: -errno, epoch: epoch, version: reply.version)
+        var answer = CephObjectReply(to: pending.echo, result: -errno, epoch: epoch, version: reply.version)
         if errno == 0, case .outputs(let outputs) = pending.translation.format,
             case .notifyReply(let cookie) = outputs[0].format,
             case .notify(let payload, _)? = pending.request.steps.first, let output = reply.outputs.last
@@ -191,7 +191,7 @@ package struct CephRequests {
 
     /// All watchers have answered, or the notify has timed out. Returns the reply, followed by the completion event.
     private func notified(
-        _ answer: inout CephObjectAnswer, _ cookie: UInt64, _ payload: Bytes, _ number: UInt64,
+        _ answer: inout CephObjectReply, _ cookie: UInt64, _ payload: Bytes, _ number: UInt64,
         _ result: NotifyResult
     ) throws(WireError) -> [CephMessage] {
         answer.outputs = [.encoding(capacity: 8) { $0.writeU64(number) }]
@@ -286,7 +286,7 @@ package struct CephRequests {
     }
 }
 
-extension CephObjectAnswer.Echo {
+extension CephObjectReply.Echo {
     /// True for a read that its client has sent to any member of the PG.
     fileprivate var isReplicaRead: Bool {
         !flags.contains(.write) && !flags.isDisjoint(with: [.balancesReads, .localizesReads])

@@ -135,7 +135,7 @@ struct CephTranslation {
     /// Fills in the results of the operations and their outputs. For a request that has failed, these are the results
     /// up to the operation that failed.
     func complete(
-        _ answer: inout CephObjectAnswer, from reply: OperationReply, errno: Int32, by names: CephNames
+        _ answer: inout CephObjectReply, from reply: OperationReply, errno: Int32, by names: CephNames
     ) throws(WireError) {
         switch format {
         case .listing(let listing):

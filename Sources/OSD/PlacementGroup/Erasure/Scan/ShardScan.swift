@@ -94,7 +94,7 @@ struct ShardScan {
     /// The PG has begun to serve, or all its copies are complete now.
     mutating func objectsSettled() { hasOrphans ? request() : retrySoon() }
 
-    private mutating func backOff() { delay = (delay.next, min(2 * delay.next, ShardLimits.longestAuditDelay)) }
+    private mutating func backOff() { delay = (delay.next, min(2 * delay.next, ShardLimits.longestShardScanDelay)) }
 
     /// Call this every second. True if a pass is due.
     mutating func tick() -> Bool {

@@ -1,6 +1,6 @@
 /// Chooses the event loop on which a gateway opens an image. It fills one loop after the other, because a busier loop
 /// batches more work and so is more efficient. No I/O.
-package struct LoopChoice {
+package struct LoopSelector {
     /// The load, in per cent of a loop's time, at which new images go to another loop.
     package static let fullLoadPercent = 70
     /// The minimum load that each image counts as. A starting gateway opens all images before any of them is used.
@@ -9,7 +9,7 @@ package struct LoopChoice {
     private struct Loop {
         var busy = 0
         var images = 0
-        var load: Int { max(busy, images * LoopChoice.minLoadPerImage) }
+        var load: Int { max(busy, images * LoopSelector.minLoadPerImage) }
     }
 
     private var loops = [Loop()]

@@ -5,7 +5,7 @@ import Tasks
 
 /// If another process has taken or removed the sockets of an NBD server, the server continues only for connected
 /// clients. When the last of them disconnects, it is useless, so it ends, and does not keep its cluster connection forever.
-enum ServerTracker {
+enum OrphanedServerCheck {
     private static let period: Duration = .seconds(5)
 
     /// Returns when the server has become useless, with the reason; nil when the task is cancelled.

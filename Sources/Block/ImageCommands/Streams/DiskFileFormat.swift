@@ -1,7 +1,7 @@
 import Wire
 
 /// Disk file formats other than raw, with the names that `qemu-img` uses.
-enum DiskFileForm: String, CaseIterable {
+enum DiskFileFormat: String, CaseIterable {
     case qcow2, vmdk, vhdx, vdi, vpc
 
     /// The magic bytes at the start of a file in this format.

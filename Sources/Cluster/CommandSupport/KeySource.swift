@@ -6,7 +6,7 @@ import Wire
 ///
 /// A missing key is not an error: no key is needed while authentication is disabled, and scripts name Ceph keyrings
 /// that do not exist. If a client without a key is refused, the error explains why none was found.
-package struct KeyChoice: Sendable {
+package struct KeySource: Sendable {
     /// The options that select the key. Each is nil if it was not given.
     package struct Arguments: Sendable {
         /// The whole name, `client.vms`.
@@ -51,7 +51,7 @@ package struct KeyChoice: Sendable {
     package private(set) var again: (@Sendable () -> Keyring.Entry?)?
 
     /// No key.
-    package static let none = KeyChoice(entry: nil, problem: nil)
+    package static let none = KeySource(entry: nil, problem: nil)
 
     package init(_ entry: Keyring.Entry) { self.init(entry: entry, problem: nil) }
 
@@ -62,7 +62,7 @@ package struct KeyChoice: Sendable {
     /// Finds the key. If no file is named, the default files in `directory` are used.
     package init(_ keyArguments: Arguments, directory: String = KeyFiles.directory) {
         self.init(finding: keyArguments, directory)
-        if keyArguments.key == nil { again = { KeyChoice(finding: keyArguments, directory).entry } }
+        if keyArguments.key == nil { again = { KeySource(finding: keyArguments, directory).entry } }
     }
 
     private init(finding keyArguments: Arguments, _ directory: String) {
@@ -71,11 +71,11 @@ package struct KeyChoice: Sendable {
             self.init(entry: nil, problem: "'\(text)' is not an entity: give -n client.NAME")
             return
         }
-        func fromBareSecret(_ text: String, _ source: String) -> KeyChoice {
+        func fromBareSecret(_ text: String, _ source: String) -> KeySource {
             guard let secret = Secret(text: text.filter { !$0.isWhitespace && !"\"'".contains($0) }) else {
-                return KeyChoice(entry: nil, problem: "\(source) has no key")
+                return KeySource(entry: nil, problem: "\(source) has no key")
             }
-            return KeyChoice(Keyring.Entry(name: name, secret: secret))
+            return KeySource(Keyring.Entry(name: name, secret: secret))
         }
         if let key = keyArguments.key {
             self = fromBareSecret(key, "--key")

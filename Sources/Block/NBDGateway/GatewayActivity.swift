@@ -5,9 +5,9 @@ import Synchronization
 
 /// The clients that a gateway serves on all its event loops, and the images that it has taken over from others, for
 /// reports.
-public final class GatewayUse: Sendable {
+public final class GatewayActivity: Sendable {
     private struct State {
-        var loops: [LoopUse] = []
+        var loops: [LoopActivity] = []
         var takeovers: [GatewayReport.Takeover] = []
         var events: [GatewayReport.Incident] = []
         var onChange: @Sendable () -> Void = {}
@@ -18,8 +18,8 @@ public final class GatewayUse: Sendable {
     init() {}
 
     /// Registers another event loop under this number.
-    func begin(_ number: Int, on loop: any EventLoop) -> LoopUse {
-        let use = LoopUse(number, on: loop, for: self)
+    func begin(_ number: Int, on loop: any EventLoop) -> LoopActivity {
+        let use = LoopActivity(number, on: loop, for: self)
         state.withLock { $0.loops.append(use) }
         return use
     }
@@ -84,8 +84,8 @@ public final class GatewayUse: Sendable {
     func busy() async -> [(number: Int, busy: Int)] { await queryAllLoops { ($0.number, $0.busy) } }
 
     /// Asks all loops, except those that have ended.
-    private func queryAllLoops<Answer: Sendable>(_ query: @escaping @Sendable (LoopUse) -> Answer) async -> [Answer] {
-        var replies: [Answer] = []
+    private func queryAllLoops<Reply: Sendable>(_ query: @escaping @Sendable (LoopActivity) -> Reply) async -> [Reply] {
+        var replies: [Reply] = []
         for use in state.withLock(\.loops) {
             if let reply = try? await use.loop.submit({ query(use) }).get() { replies.append(reply) }
         }

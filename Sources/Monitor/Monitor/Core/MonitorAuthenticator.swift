@@ -2,7 +2,7 @@ import Authentication
 import Wire
 
 /// The authenticator of a monitor: it knows all keys.
-package final class MonitorGatekeeper: Gatekeeper {
+package final class MonitorAuthenticator: Authenticator {
     private let ownEntity: EntityName?
     private let key: Keyring.Entry?
     /// Returns the monitor that listens at an address.

@@ -6,9 +6,9 @@ import Testing
 @Suite struct CallingTests {
     private func calling(
         _ program: ProgramName, _ environment: [String: String], _ typed: [String] = ["ls"]
-    ) throws -> (Calling, [String]) {
+    ) throws -> (Invocation, [String]) {
         var arguments = typed
-        let calling = try Calling(program, environment: { environment[$0] }, arguments: &arguments)
+        let calling = try Invocation(program, environment: { environment[$0] }, arguments: &arguments)
         return (calling, arguments)
     }
 

@@ -3,7 +3,7 @@ import ClusterMap
 
 /// How a reply formats the addresses of daemons. Scripts for Ceph expect a nonce after each, and pass the ports of
 /// monitors on to Ceph's clients. `nacre` shows `HOST:PORT`, as its options take it.
-struct AddressForm {
+struct AddressFormat {
     private let isOfCeph: Bool
     private let admitsCephClients: Bool
 

@@ -4,7 +4,7 @@ import Wire
 
 /// The Ceph clients that subscribe to the cluster log, such as `ceph -w`, and their positions in it. Each line counts
 /// as one log version.
-struct CephLogFollowers {
+struct CephLogSubscribers {
     private struct Subscriber {
         var level: LogLine.Level
         /// The first log version that the client lacks; 0 for a new subscriber.

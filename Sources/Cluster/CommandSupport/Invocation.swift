@@ -4,16 +4,16 @@ import Glibc
 ///
 /// The command line takes precedence, then Nacre's variables. When invoked as a Ceph program, the command also honours
 /// Ceph's variables, with the lowest precedence: `CEPH_ARGS`, `CEPH_CONF` and `CEPH_KEYRING`.
-package struct Calling: Sendable {
+package struct Invocation: Sendable {
     /// The invocation of the running command.
-    @TaskLocal package static var current = Calling()
+    @TaskLocal package static var current = Invocation()
 
     /// The name by which the program was called.
     package private(set) var program = ProgramName.nacre
     /// The cluster that is used if the command line names none.
     package private(set) var cluster = ClusterArguments()
     /// The identity that is used if the command line names none.
-    package private(set) var identity = KeyChoice.Arguments()
+    package private(set) var identity = KeySource.Arguments()
 
     /// An invocation with an empty environment.
     package init(_ program: ProgramName = .nacre) { self.program = program }
@@ -44,14 +44,14 @@ package struct Calling: Sendable {
     }
 
     /// The cluster and the identity that a command line refers to.
-    func choices(typed arguments: [String]) -> (cluster: ClusterArguments, identity: KeyChoice.Arguments) {
-        var typed = Calling()
+    func choices(typed arguments: [String]) -> (cluster: ClusterArguments, identity: KeySource.Arguments) {
+        var typed = Invocation()
         _ = try? typed.extractOptions(from: Array(arguments.prefix { $0 != "--" }))
         return (typed.cluster.or(cluster), typed.identity.or(identity))
     }
 
     /// The options of every command that choose the cluster and the identity.
-    private static let options: [String: WritableKeyPath<Calling, String?> & Sendable] = [
+    private static let options: [String: WritableKeyPath<Invocation, String?> & Sendable] = [
         "-m": \.cluster.monitors, "--mon": \.cluster.monitors, "--mon-host": \.cluster.monitors,
         "--mon_host": \.cluster.monitors, "-c": \.cluster.file, "--conf": \.cluster.file,
         "--cluster": \.cluster.cluster, "-n": \.identity.name, "--name": \.identity.name, "--id": \.identity.id,

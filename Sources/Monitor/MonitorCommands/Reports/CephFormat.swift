@@ -1,5 +1,5 @@
 /// A command's separate output form for scripts written for Ceph, and the callers that get it.
-struct CephForm: Sendable {
+struct CephFormat: Sendable {
     /// The callers that get this form.
     enum Audience: Sendable {
         /// Programs that ask `ceph` for JSON or XML.

@@ -5,7 +5,7 @@ import RBD
 
 /// The exports of one event loop that have clients, and their load. Confined to that loop; `@unchecked Sendable` relies
 /// on that.
-final class LoopUse: @unchecked Sendable {
+final class LoopActivity: @unchecked Sendable {
     struct Report: Sendable {
         var exports: [GatewayReport.Export] = []
         var loads: [GatewayReport.Load] = []
@@ -15,7 +15,7 @@ final class LoopUse: @unchecked Sendable {
 
     let number: Int
     let loop: any EventLoop
-    private let use: GatewayUse
+    private let use: GatewayActivity
     private var exports: [ObjectIdentifier: ImageExport] = [:]
     /// The counters at the last sample, and its time.
     private var lastSample: (statistics: [ObjectIdentifier: ImageStatistics], work: UInt64, time: NIODeadline)
@@ -26,7 +26,7 @@ final class LoopUse: @unchecked Sendable {
     /// The minimum time between samples. More frequent calls get the previous result.
     private static let minSampleSeconds = 2.0
 
-    init(_ number: Int, on loop: any EventLoop, for use: GatewayUse) {
+    init(_ number: Int, on loop: any EventLoop, for use: GatewayActivity) {
         (self.number, self.loop, self.use) = (number, loop, use)
         lastSample = ([:], 0, .now())
     }

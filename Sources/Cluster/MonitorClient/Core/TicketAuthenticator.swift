@@ -9,7 +9,7 @@ import Wire
 ///
 /// The authenticator has no clock: a ticket is valid while its key is among those that a monitor last reported. While no
 /// monitor answers, nothing expires.
-public final class TicketGatekeeper: Gatekeeper {
+public final class TicketAuthenticator: Authenticator {
     private var own: Credential?
     private var ticket: Credential?
     private var keys: ServiceKeys?

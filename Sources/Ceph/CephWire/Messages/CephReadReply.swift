@@ -2,7 +2,7 @@ import Protocol
 import Wire
 
 /// The reply to an object request as a client decodes it, for tests and the simulation.
-package struct CephReadAnswer: Sendable {
+package struct CephReadReply: Sendable {
     package let tid: UInt64
     /// Which attempt is answered.
     package let attempt: Int32

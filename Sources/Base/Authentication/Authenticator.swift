@@ -51,7 +51,7 @@ public struct Admission: Sendable {
 }
 
 /// Decides for a messenger which peers are admitted. Confined to the messenger's event loop.
-public protocol Gatekeeper: AnyObject, SendableMetatype {
+public protocol Authenticator: AnyObject, SendableMetatype {
     /// The credential for a peer of that service. Nil to connect without authentication.
     func credential(for service: Service) -> Credential?
     /// The credential for the peer at an address, such as `10.0.0.1:6789`.
@@ -66,7 +66,7 @@ public protocol Gatekeeper: AnyObject, SendableMetatype {
     func isStillValid(_ peer: AuthenticatedPeer) -> Bool
 }
 
-extension Gatekeeper {
+extension Authenticator {
     public var isLearningKeys: Bool { false }
     public func credential(for service: Service, at address: String) -> Credential? { credential(for: service) }
     public func isStillValid(_ peer: AuthenticatedPeer) -> Bool { true }

@@ -6,7 +6,7 @@ import RBD
 import Wire
 
 /// The image that a command operates on.
-enum ChosenImage: CustomStringConvertible {
+enum ImageSelector: CustomStringConvertible {
     case named(ImageSpec)
     /// An image chosen by id, which may be in the trash.
     case identified(TrashedImage)
@@ -30,7 +30,7 @@ enum ChosenImage: CustomStringConvertible {
 }
 
 /// The snapshot that a command operates on.
-enum ChosenSnapshot {
+enum SnapshotSelector {
     case named(Name)
     /// A snapshot chosen by the id that `snap ls` shows.
     case numbered(UInt64)
@@ -51,7 +51,7 @@ enum ChosenSnapshot {
 
 extension Cluster {
     /// Looks up an image, and also returns the `Images` of its pool or namespace. Throws ENOENT if it does not exist.
-    func find(_ image: ChosenImage) async throws -> (images: Images, info: ImageInfo) {
+    func find(_ image: ImageSelector) async throws -> (images: Images, info: ImageInfo) {
         let images = try await images(in: image.poolSpec)
         switch image {
         case .named(let spec): return (images, try await images.info(spec.image))
@@ -61,11 +61,11 @@ extension Cluster {
 }
 
 /// The options that select an image by name or by id.
-struct ChosenImageOptions: ParsableArguments, NamesTargets {
+struct ImageSelectorOptions: ParsableArguments, TargetArguments {
     @OptionGroup var target: ImageOptionsGroup
     @Option(help: "The image's id, also of one in the trash.") var imageId: String?
 
-    var image: ChosenImage {
+    var image: ImageSelector {
         get throws(CommandError) {
             guard let imageId else { return .named(try target.imageSpec) }
             let location = target.location
@@ -77,7 +77,7 @@ struct ChosenImageOptions: ParsableArguments, NamesTargets {
 }
 
 /// The options that select a snapshot, whose image may be given by id.
-struct ChosenSnapshotOptions: ParsableArguments, NamesTargets {
+struct SnapshotSelectorOptions: ParsableArguments, TargetArguments {
     @OptionGroup var target: SnapshotOptionsGroup
     @Option(help: "The image's id, also of one in the trash.") var imageId: String?
 
@@ -90,8 +90,8 @@ struct ChosenSnapshotOptions: ParsableArguments, NamesTargets {
         }
     }
 
-    func selectors(number: UInt64? = nil) throws(CommandError) -> (ChosenImage, ChosenSnapshot) {
-        let image: ChosenImage
+    func selectors(number: UInt64? = nil) throws(CommandError) -> (ImageSelector, SnapshotSelector) {
+        let image: ImageSelector
         var name = target.snap
         if let imageId {
             let location = target.location

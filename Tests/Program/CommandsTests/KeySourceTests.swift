@@ -24,8 +24,8 @@ import Wire
         try body(path)
     }
 
-    private func words(_ change: (inout KeyChoice.Arguments) -> Void) -> KeyChoice.Arguments {
-        var words = KeyChoice.Arguments()
+    private func words(_ change: (inout KeySource.Arguments) -> Void) -> KeySource.Arguments {
+        var words = KeySource.Arguments()
         change(&words)
         return words
     }
@@ -36,33 +36,33 @@ import Wire
             "far.keyring": "[client.x]\nkey = \(Self.key)\n",
         ]
         try directory(files) { path in
-            #expect(KeyChoice(KeyChoice.Arguments(), directory: path).entry?.name == .administrator)
-            #expect(KeyChoice(words { $0.id = "x" }, directory: path).problem?.contains("no key of client.x") == true)
-            let far = KeyChoice(words { ($0.name, $0.cluster) = ("client.x", "far") }, directory: path)
+            #expect(KeySource(KeySource.Arguments(), directory: path).entry?.name == .administrator)
+            #expect(KeySource(words { $0.id = "x" }, directory: path).problem?.contains("no key of client.x") == true)
+            let far = KeySource(words { ($0.name, $0.cluster) = ("client.x", "far") }, directory: path)
             #expect(far.entry?.secret?.text == Self.key && far.warning == nil)
-            let named = KeyChoice(words { ($0.id, $0.keyring) = ("x", "\(path)/far.keyring") }, directory: "/nowhere")
+            let named = KeySource(words { ($0.id, $0.keyring) = ("x", "\(path)/far.keyring") }, directory: "/nowhere")
             #expect(named.entry != nil)
             // The environment supplies the values that the command line omits.
             let environment = words { ($0.id, $0.keyring) = ("y", "\(path)/far.keyring") }
             #expect(
-                KeyChoice(words { $0.id = "x" }.or(environment), directory: "/nowhere").entry?.name.text == "client.x")
+                KeySource(words { $0.id = "x" }.or(environment), directory: "/nowhere").entry?.name.text == "client.x")
         }
     }
 
     @Test func missingKeyIsExplainedAndNotFatal() {
-        #expect(KeyChoice(words { $0.keyring = "/nowhere/x" }).problem == "there is no file /nowhere/x")
+        #expect(KeySource(words { $0.keyring = "/nowhere/x" }).problem == "there is no file /nowhere/x")
         #expect(
-            KeyChoice(.init(), directory: "/nowhere").problem?.hasPrefix("there is no key of client.admin in")
+            KeySource(.init(), directory: "/nowhere").problem?.hasPrefix("there is no key of client.admin in")
                 == true)
-        #expect(KeyChoice(words { $0.name = "admin" }).problem?.contains("'admin' is not an entity") == true)
-        #expect(KeyChoice(words { $0.key = "x" }).problem == "--key has no key")
-        #expect(KeyChoice(words { $0.key = Self.key }).entry?.secret?.text == Self.key)
+        #expect(KeySource(words { $0.name = "admin" }).problem?.contains("'admin' is not an entity") == true)
+        #expect(KeySource(words { $0.key = "x" }).problem == "--key has no key")
+        #expect(KeySource(words { $0.key = Self.key }).entry?.secret?.text == Self.key)
     }
 
     /// A rejected key may have been replaced in its file since it was read.
     @Test func keyIsReloadedFromItsFile() throws {
         try directory(["r": "[client.admin]\nkey = \(Self.key)\n"]) { path in
-            let choice = KeyChoice(words { $0.keyring = "\(path)/r" })
+            let choice = KeySource(words { $0.keyring = "\(path)/r" })
             let other = Self.key.replacing("rA==", with: "rQ==")
             let text = "[client.admin]\nkey = \(other)\n"
             let file = open("\(path)/r", O_WRONLY | O_TRUNC)
@@ -70,13 +70,13 @@ import Wire
             close(file)
             #expect(choice.entry?.secret?.text == Self.key && choice.again?()?.secret?.text == other)
         }
-        #expect(KeyChoice(words { $0.key = Self.key }).again == nil)
+        #expect(KeySource(words { $0.key = Self.key }).again == nil)
     }
 
     @Test func worldReadableKeyFileCausesWarning() throws {
         try directory(["k": Self.key + "\n", "r": "[client.admin]\nkey = \(Self.key)"], mode: 0o644) { path in
             for choice in [
-                KeyChoice(words { $0.keyfile = "\(path)/k" }), KeyChoice(words { $0.keyring = "\(path)/r" }),
+                KeySource(words { $0.keyfile = "\(path)/k" }), KeySource(words { $0.keyring = "\(path)/r" }),
             ] {
                 #expect(choice.entry?.secret?.text == Self.key)
                 #expect(choice.warning?.contains("chmod 600 \(path)/") == true)

@@ -2,7 +2,7 @@ import RADOS
 import RBD
 
 /// What all sessions of an image in one gateway share: the event loop, and the rate limits.
-final class ImageHome: SharedDisk {
+final class SharedImage: SharedDisk {
     let loop: GatewayLoop
     let limits: ExportLimits
     private let loops: GatewayLoops

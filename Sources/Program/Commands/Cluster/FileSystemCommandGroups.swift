@@ -1,9 +1,9 @@
 import ArgumentParser
 
 /// `nacre fs …` and its command groups.
-enum FileSystemGroups: CommandPrefix {
+enum FileSystemCommandGroups: CommandPrefix {
     static let (words, help, isShown) = ("fs", "Create and manage shared file systems.", true)
-    static var families: [any ParsableCommand.Type] {
+    static var commandGroups: [any ParsableCommand.Type] {
         [MonitorCommandGroup<Volumes>.self, MonitorCommandGroup<Subvolumes>.self, MonitorCommandGroup<Groups>.self, MonitorCommandGroup<Clones>.self, MonitorCommandGroup<Clients>.self]
     }
 
@@ -12,14 +12,14 @@ enum FileSystemGroups: CommandPrefix {
     }
     enum Subvolumes: CommandPrefix {
         static let (words, help, isShown) = ("fs subvolume", "Manage trees that have a quota and snapshots.", true)
-        static var families: [any ParsableCommand.Type] { [MonitorCommandGroup<Snapshots>.self, MonitorCommandGroup<Values>.self] }
+        static var commandGroups: [any ParsableCommand.Type] { [MonitorCommandGroup<Snapshots>.self, MonitorCommandGroup<Values>.self] }
     }
     enum Values: CommandPrefix {
         static let (words, help, isShown) = ("fs subvolume metadata", "Store values with a subvolume.", true)
     }
     enum Snapshots: CommandPrefix {
         static let (words, help, isShown) = ("fs subvolume snapshot", "Take, clone and remove snapshots.", true)
-        static var families: [any ParsableCommand.Type] { [MonitorCommandGroup<SnapshotValues>.self] }
+        static var commandGroups: [any ParsableCommand.Type] { [MonitorCommandGroup<SnapshotValues>.self] }
     }
     enum SnapshotValues: CommandPrefix {
         static let (words, help, isShown) = ("fs subvolume snapshot metadata", "Store values with a snapshot.", true)

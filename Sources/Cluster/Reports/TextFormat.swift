@@ -2,7 +2,7 @@
 package enum Alignment { case left, right }
 
 /// Tables and numbers in the format that administrators know.
-package enum Layout {
+package enum TextFormat {
     /// A table with a line of titles, and columns as wide as their widest cell, two spaces apart; nothing without rows.
     package static func table(_ titles: [(String, Alignment)], _ rows: [[String]]) -> String {
         guard !rows.isEmpty else { return "" }

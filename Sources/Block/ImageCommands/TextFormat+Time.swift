@@ -3,7 +3,7 @@ import RBD
 import Reports
 
 /// Times in the formats that administrators know.
-extension Layout {
+extension TextFormat {
     /// A time in this machine's time zone, in the format of `ctime`, which `rbd` uses, too.
     static func localTime(_ time: Timestamp) -> String {
         var clock = time_t(time.seconds)

@@ -5,7 +5,7 @@ import Wire
 ///
 /// CRUSH gives up after a number of tries, so uneven weights leave holes. Some rules also return an OSD twice, or one that
 /// is out. Clients of Ceph compute the same results, so only an upmap can correct them.
-struct PlacementMender {
+struct PlacementRepair {
     private let map: OSDMap
     private let earlier: OSDMap
     private let pool: Pool
@@ -123,7 +123,7 @@ extension OSDMap {
     package func upmapChanges(of pools: [Pool], after earlier: OSDMap, shardsPerDomain: (Pool) -> Int) -> PGExceptions {
         var changes = PGExceptions()
         for pool in pools {
-            var mender = PlacementMender(pool, shardsPerDomain: shardsPerDomain(pool), in: self, after: earlier)
+            var mender = PlacementRepair(pool, shardsPerDomain: shardsPerDomain(pool), in: self, after: earlier)
             for pg in pool.groups {
                 let upmap = mender.upmap(of: pg.seed)
                 if upmap != exceptions.upmaps[pg] ?? [] { changes.upmaps[pg] = upmap }
