@@ -42,11 +42,11 @@ public struct ImageSpec: Hashable, Sendable, CustomStringConvertible {
     public init(parsing text: String, from place: PoolSpec) throws(RBDError) {
         let parts = text.split(atByte: "@", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.last != "" || parts.count == 1 else {
-            throw .invalid("'\(Self.shown(text))': the name of the snapshot after '@' is missing")
+            throw .invalid("'\(Self.displayName(text))': the name of the snapshot after '@' is missing")
         }
         let path = parts[0].split(atByte: "/", omittingEmptySubsequences: false).map { Name($0) }
         guard path.count <= 3, path.count < 3 || !path.contains("") else {
-            throw .invalid("'\(Self.shown(text))' has too many '/': give [pool/[namespace/]]image")
+            throw .invalid("'\(Self.displayName(text))' has too many '/': give [pool/[namespace/]]image")
         }
         let named = PoolSpec(pool: path[0], namespace: path.count == 3 ? path[1] : "")
         try self.init(

@@ -200,7 +200,7 @@ private struct ImageRates: Report {
             let time = before.map { now.time - $0.time } ?? 0
             let seconds = time > 0 ? time : period
             var row =
-                rows[Image(place: key.poolSpec, name: now.name)]
+                rows[Image(location: key.poolSpec, name: now.name)]
                 ?? ImageRates(pool: key.poolSpec.pool, poolNamespace: key.poolSpec.namespace, image: now.name)
             row.writeOps += Double(writes.requests) / seconds
             row.readOps += Double(reads.requests) / seconds
@@ -208,7 +208,7 @@ private struct ImageRates: Report {
             row.readBytes += Double(reads.bytes) / seconds
             row.writeLatency += Double(writes.nanoseconds) / seconds
             row.readLatency += Double(reads.nanoseconds) / seconds
-            rows[Image(place: key.poolSpec, name: now.name)] = row
+            rows[Image(location: key.poolSpec, name: now.name)] = row
         }
         return rows.values.map { row in
             var row = row

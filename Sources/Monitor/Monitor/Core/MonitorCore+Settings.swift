@@ -15,7 +15,7 @@ extension MonitorCore {
 
     /// Sends changed settings to their subscribers.
     func sendSettings() {
-        for id in sessions.subscribers { sendSettings(to: id) }
+        for id in sessions.settingsSubscribers { sendSettings(to: id) }
     }
 
     private func sendSettings(to id: SessionID) {

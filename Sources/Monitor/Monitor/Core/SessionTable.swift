@@ -120,7 +120,7 @@ struct SessionTable {
     }
 
     /// The sessions that subscribe to their settings, in order.
-    var subscribers: [SessionID] { sessions.filter(\.value.isSubscribedToSettings).keys.sorted() }
+    var settingsSubscribers: [SessionID] { sessions.filter(\.value.isSubscribedToSettings).keys.sorted() }
 
     mutating func isSubscribedToSettings(_ id: SessionID) {
         sessions[id]?.isSubscribedToSettings = true

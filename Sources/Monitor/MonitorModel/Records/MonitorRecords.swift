@@ -12,7 +12,7 @@ import Wire
 /// | `service-turns` | how many more times these rotate without waiting for their regular time |
 /// | `host-turn` | `MaintenanceLock` as JSON; exists while a host holds the lock to stop its daemons |
 /// | `host-removal` | `HostRemoval`; exists while a host is being removed |
-/// | `mon-joiningMonitors/` + name | its address, or empty; exists for each monitor that gets a vote as soon as there are enough |
+/// | `mon-volunteers/` + name | its address, or empty; exists for each monitor that gets a vote as soon as there are enough |
 /// | `config/` + option + `/` + target | the value that is set |
 /// | `blocklisted/` + instance id | the address of that client of Ceph's; from `FormatLevel` 3 on |
 /// | `mute/` + check | `HealthMute` |

@@ -66,16 +66,16 @@ package enum ImageMetrics {
         }
         var sums: [Key: ImageStatistics] = [:]
         for (spec, statistics) in images {
-            let key = Key(place: spec.place, image: spec.image)
+            let key = Key(location: spec.place, image: spec.image)
             var sum = sums[key] ?? ImageStatistics()
             sum.reads = sum.reads + statistics.reads
             sum.writes = sum.writes + statistics.writes
             sums[key] = sum
         }
-        let rows = sums.sorted { ($0.key.place.description, $0.key.image) < ($1.key.place.description, $1.key.image) }
+        let rows = sums.sorted { ($0.key.location.description, $0.key.image) < ($1.key.location.description, $1.key.image) }
             .map { key, sum in
                 let labels = [
-                    (name: "pool", value: key.place.pool.text), ("namespace", key.place.namespace.text),
+                    (name: "pool", value: key.location.pool.text), ("namespace", key.location.namespace.text),
                     ("image", key.image.text),
                 ]
                 return (labels, sum)
