@@ -39,7 +39,7 @@ public struct AuthenticatedPeer: Hashable, Sendable {
 public struct Admission: Sendable {
     /// The secret that the peer must prove it knows.
     public var secret: Secret
-    /// The peer's identity once it has proved that.
+    /// The peer's identity, valid once the peer has proved that it knows the secret.
     public var peer: AuthenticatedPeer
     /// The global_id in a Ceph client's ticket, if there is one. The peer may use no other.
     public var clientNumber: UInt64?
@@ -60,7 +60,8 @@ public protocol Authenticator: AnyObject, SendableMetatype {
     func admission(for label: Bytes) -> Admission?
     /// Whether peers on this host may connect without authentication. True until authentication is enabled.
     var admitsUnauthenticated: Bool { get }
-    /// True while it admits nobody, because it still has to learn the keys. Its refusals then show no fault.
+    /// True while the authenticator is still waiting for its keys. It rejects all peers during that time, so a
+    /// rejection does not indicate a fault.
     var isLearningKeys: Bool { get }
     /// False when the credential of a connected peer has expired: the peer has to reconnect, with a newer one.
     func isStillValid(_ peer: AuthenticatedPeer) -> Bool

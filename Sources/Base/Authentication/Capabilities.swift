@@ -15,8 +15,8 @@ public struct Capabilities: Hashable, Sendable {
     /// An invalid caps string allows nothing; `check` reports why.
     public init(_ texts: [Service: String]) {
         self.texts = texts
-        monitor = texts[.monitor].flatMap { try? CapabilityParser.monitor($0) } ?? []
-        osd = texts[.osd].flatMap { try? CapabilityParser.osd($0) } ?? []
+        monitor = texts[.monitor].flatMap { try? CapabilityParser.parseMonitorGrants($0) } ?? []
+        osd = texts[.osd].flatMap { try? CapabilityParser.parseOSDGrants($0) } ?? []
     }
 
     /// The capabilities of a keyring entry. Caps for services that Nacre does not have are ignored.
@@ -41,8 +41,8 @@ public struct Capabilities: Hashable, Sendable {
             throw AuthenticationError("the \(word) capability has several lines: write it on one line")
         }
         switch word {
-        case Service.monitor.keyringName: _ = try CapabilityParser.monitor(text)
-        case Service.osd.keyringName: _ = try CapabilityParser.osd(text)
+        case Service.monitor.keyringName: _ = try CapabilityParser.parseMonitorGrants(text)
+        case Service.osd.keyringName: _ = try CapabilityParser.parseOSDGrants(text)
         // Keyrings of Ceph may have any caps for these services. Those that Nacre does not understand allow nothing.
         case "mgr", "mds": break
         default: throw AuthenticationError("unknown cap type '\(word.prefix(80))'")
@@ -66,7 +66,7 @@ public struct Capabilities: Hashable, Sendable {
         monitor.contains { $0.rights.contains(.read) && ($0.fileSystem ?? name) == name }
     }
 
-    /// True if a grant names file systems. Releases below `FormatLevel` 10 cannot parse it.
+    /// True if any grant is restricted to file systems. Releases below `FormatLevel` 10 cannot parse such a grant.
     package var namesFileSystems: Bool { monitor.contains { $0.fileSystem != nil } || osd.contains { $0.tag != nil } }
 
     // MARK: OSDs
@@ -148,7 +148,8 @@ public struct PoolRights: Hashable, Sendable {
         self.grants = grants.filter { !$0.isForWholePool }
     }
 
-    /// The grants to write only some objects, apart from the reports of a mirror's other site.
+    /// The grants that allow writes to only some objects. Excludes the grant that lets a mirror's peer site write its
+    /// reports.
     private var writeGrants: [OSDGrant] { grants.filter { $0.rights.contains(.write) && $0.allowsSnapshots } }
 
     /// Whether the client may change any object at all.

@@ -12,18 +12,18 @@ struct CapabilityParser {
     }
 
     /// Parses the grants in a monitor caps string.
-    static func monitor(_ text: String) throws(AuthenticationError) -> [MonitorGrant] {
+    static func parseMonitorGrants(_ text: String) throws(AuthenticationError) -> [MonitorGrant] {
         var parser = CapabilityParser(text, .monitor)
-        return try parser.grants { parser throws(AuthenticationError) in try parser.monitorGrant() }
+        return try parser.parseGrants { parser throws(AuthenticationError) in try parser.parseMonitorGrant() }
     }
 
     /// Parses the grants in an OSD caps string.
-    static func osd(_ text: String) throws(AuthenticationError) -> [OSDGrant] {
+    static func parseOSDGrants(_ text: String) throws(AuthenticationError) -> [OSDGrant] {
         var parser = CapabilityParser(text, .osd)
-        return try parser.grants { parser throws(AuthenticationError) in try parser.osdGrant() }
+        return try parser.parseGrants { parser throws(AuthenticationError) in try parser.parseOSDGrant() }
     }
 
-    private mutating func grants<Grant>(
+    private mutating func parseGrants<Grant>(
         _ grant: (inout CapabilityParser) throws(AuthenticationError) -> [Grant]
     ) throws(AuthenticationError) -> [Grant] {
         var found: [Grant] = []
@@ -38,28 +38,28 @@ struct CapabilityParser {
 
     // MARK: Grants
 
-    private mutating func monitorGrant() throws(AuthenticationError) -> [MonitorGrant] {
+    private mutating func parseMonitorGrant() throws(AuthenticationError) -> [MonitorGrant] {
         let start = position
-        let first = token()
+        let first = readToken()
         if first == "profile" || (first == "allow" && accept("profile")) {
-            let name = try value(mayHaveSign: true)
+            let name = try readValue(mayHaveSign: true)
             guard let grants = MonitorGrant.profile(name) else { throw unknownProfile(name) }
             return grants
         }
         guard first == "allow" else { throw syntaxError(at: start) }
         if accept("command") {
-            var grant = MonitorGrant(command: try value(mayHaveSign: true))
+            var grant = MonitorGrant(command: try readValue(mayHaveSign: true))
             if accept("with") {
                 repeat {
-                    guard let name = argument() else { throw syntaxError(at: position) }
-                    grant.arguments[name] = try value(mayHaveSign: true)
+                    guard let name = readArgumentName() else { throw syntaxError(at: position) }
+                    grant.arguments[name] = try readValue(mayHaveSign: true)
                 } while hasArgument
             }
             return [grant]
         }
         let mark = position
-        let rights = token()
-        let fileSystem = accept("fsname") ? Name(try value(mayHaveSign: true)) : nil
+        let rights = readToken()
+        let fileSystem = accept("fsname") ? Name(try readValue(mayHaveSign: true)) : nil
         if rights == "*" || rights == "all" { return [MonitorGrant(rights: .all, fileSystem: fileSystem)] }
         guard let rights = Self.letters(rights) else { throw syntaxError(at: mark) }
         let known: [(Character, MonitorRights)] = [("r", .read), ("w", .write), ("x", .execute)]
@@ -67,42 +67,42 @@ struct CapabilityParser {
         return [MonitorGrant(rights: granted, fileSystem: fileSystem)]
     }
 
-    private mutating func osdGrant() throws(AuthenticationError) -> [OSDGrant] {
+    private mutating func parseOSDGrant() throws(AuthenticationError) -> [OSDGrant] {
         let start = position
-        let first = token()
+        let first = readToken()
         if first == "profile" {
-            let name = try value(mayHaveSign: true)
-            let (pool, namespace) = try scope()
+            let name = try readValue(mayHaveSign: true)
+            let (pool, namespace) = try parseScope()
             guard let grants = OSDGrant.profile(name, pool, namespace) else { throw unknownProfile(name) }
             return grants
         }
         guard first == "allow" else { throw syntaxError(at: start) }
-        var (pool, namespace) = try scope()
-        var prefix = accept("object_prefix") ? Name(try value()) : nil
+        var (pool, namespace) = try parseScope()
+        var prefix = accept("object_prefix") ? Name(try readValue()) : nil
         let isScoped = pool != nil || namespace != nil || prefix != nil
-        let rights = try osdRights()
+        let rights = try parseOSDRights()
         if !isScoped {
-            (pool, namespace) = try scope()
-            if accept("object_prefix") { prefix = Name(try value()) }
+            (pool, namespace) = try parseScope()
+            if accept("object_prefix") { prefix = Name(try readValue()) }
         }
         var grant = OSDGrant(rights: rights, pool: pool, namespace: namespace, prefix: prefix ?? "")
-        if pool == nil, accept("tag") { grant.tag = try tag() }
+        if pool == nil, accept("tag") { grant.tag = try parseTag() }
         return [grant]
     }
 
-    private mutating func tag() throws(AuthenticationError) -> FileSystemTag {
+    private mutating func parseTag() throws(AuthenticationError) -> FileSystemTag {
         let mark = position
         let roles: [String: FileSystemPool.Role] = ["data": .data, "metadata": .metadata]
-        guard token() == FileSystemPool.application, let key = argument(), key == "*" || roles[key] != nil else {
+        guard readToken() == FileSystemPool.application, let key = readArgumentName(), key == "*" || roles[key] != nil else {
             throw syntaxError(at: mark)
         }
-        let name = try value(mayHaveSign: true)
+        let name = try readValue(mayHaveSign: true)
         return FileSystemTag(role: roles[key], fileSystem: name == "*" || name == "all" ? nil : Name(name))
     }
 
-    private mutating func osdRights() throws(AuthenticationError) -> OSDRights {
+    private mutating func parseOSDRights() throws(AuthenticationError) -> OSDRights {
         let mark = position
-        let first = token()
+        let first = readToken()
         if first == "*" || first == "all" { return .all }
         var rights: OSDRights = []
         if let letters = Self.letters(first) {
@@ -123,9 +123,9 @@ struct CapabilityParser {
         !token.isEmpty && "rwx".filter(token.contains) == token ? token : nil
     }
 
-    private mutating func scope() throws(AuthenticationError) -> (pool: Name?, namespace: Name?) {
-        let pool = accept("pool") ? Name(try value(mayHaveSign: true)) : nil
-        let namespace = accept("namespace") ? Name(try value(mayHaveSign: true, mayBeEmpty: true)) : nil
+    private mutating func parseScope() throws(AuthenticationError) -> (pool: Name?, namespace: Name?) {
+        let pool = accept("pool") ? Name(try readValue(mayHaveSign: true)) : nil
+        let namespace = accept("namespace") ? Name(try readValue(mayHaveSign: true, mayBeEmpty: true)) : nil
         return (pool, namespace)
     }
 
@@ -136,7 +136,7 @@ struct CapabilityParser {
     }
 
     /// The next word, without quotes; empty when there is none.
-    private mutating func token() -> String {
+    private mutating func readToken() -> String {
         skipSpaces()
         let start = position
         while position < text.count, !text[position].isWhitespace, !",;=\"'".contains(text[position]) { position += 1 }
@@ -146,15 +146,15 @@ struct CapabilityParser {
     /// Consumes the next word if it is the expected one.
     private mutating func accept(_ expected: String) -> Bool {
         let mark = position
-        if token() == expected { return true }
+        if readToken() == expected { return true }
         position = mark
         return false
     }
 
     /// The name before an equals sign.
-    private mutating func argument() -> String? {
+    private mutating func readArgumentName() -> String? {
         let mark = position
-        let name = token()
+        let name = readToken()
         if !name.isEmpty, position < text.count, text[position] == "=" { return name }
         position = mark
         return nil
@@ -162,11 +162,11 @@ struct CapabilityParser {
 
     private var hasArgument: Bool {
         var ahead = self
-        return ahead.argument() != nil
+        return ahead.readArgumentName() != nil
     }
 
     /// The value after a word, with or without quotes; some words allow an equals sign in between.
-    private mutating func value(
+    private mutating func readValue(
         mayHaveSign: Bool = false, mayBeEmpty: Bool = false
     ) throws(AuthenticationError) -> String {
         skipSpaces()
@@ -174,7 +174,7 @@ struct CapabilityParser {
         if mayHaveSign, position < text.count, text[position] == "=" { position += 1 }
         skipSpaces()
         guard position < text.count, text[position] == "\"" || text[position] == "'" else {
-            let value = token()
+            let value = readToken()
             guard !value.isEmpty else { throw syntaxError(at: mark) }
             return value
         }

@@ -16,9 +16,9 @@ struct OSDGrant: Hashable, Sendable {
     /// Limits the grant to pools of file systems.
     var tag: FileSystemTag?
 
-    /// Whether the grant can apply to objects of a pool. An RBD profile that names no pool excludes the pools of S3
-    /// and of file systems, which hold the secrets and the files of other users. A grant for `s3.data` also covers the
-    /// further pools of S3 content.
+    /// Whether the grant can apply to objects of a pool. An RBD profile without a pool does not cover S3 pools or file
+    /// system pools, because these hold other users' secrets and files. A grant for `s3.data` also covers any
+    /// additional S3 data pools.
     func covers(pool name: Name, application: String) -> Bool {
         let ofFiles = FileSystemPool(name, application: application)
         if let tag { return ofFiles.map(tag.covers) ?? false }
@@ -33,8 +33,8 @@ struct OSDGrant: Hashable, Sendable {
         object.starts(with: prefix.utf8) && covers(namespace: space)
     }
 
-    /// Whether the grant can apply to objects of a namespace. A namespace that ends with `*` matches all that begin
-    /// with the rest.
+    /// Whether the grant can apply to objects of a namespace. If the grant's namespace ends with `*`, the text before
+    /// the `*` is matched as a prefix.
     func covers(namespace space: ArraySlice<UInt8>) -> Bool {
         guard let namespace else { return true }
         if namespace.utf8.last == UInt8(ascii: "*") { return space.starts(with: namespace.utf8.dropLast()) }
@@ -97,7 +97,7 @@ struct MonitorGrant: Hashable, Sendable {
     var arguments: [String: String] = [:]
     /// Allows all commands that begin with this word.
     var group: String?
-    /// True if the command may not name an address without a nonce.
+    /// True if the address in the command must include a nonce.
     var needsNonce = false
 
     func matchesCommand(_ words: String, _ given: [String: String]) -> Bool {

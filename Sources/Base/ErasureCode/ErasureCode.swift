@@ -1,10 +1,10 @@
 import CISAL
 import Wire
 
-/// A Reed-Solomon code with k data shards and m parity shards. Any k of them determine the others.
+/// A Reed-Solomon code with k data shards and m parity shards. Any k shards are enough to reconstruct the others.
 ///
-/// The matrix is ISA-L's Cauchy matrix, and is part of the stored format. Its Vandermonde matrix is not used, because
-/// some sets of k rows of that cannot be inverted.
+/// The matrix is ISA-L's Cauchy matrix, and is part of the stored format. ISA-L's Vandermonde matrix is not used,
+/// because some of its k-row submatrices are not invertible.
 public struct ErasureCode: Sendable {
     /// k: positions below this hold data.
     public let dataShards: Int
@@ -28,7 +28,7 @@ public struct ErasureCode: Sendable {
         return Self.multiply(data, by: parityTables, rows: positions - dataShards)
     }
 
-    /// The shard at a position, from at least k shards of equal length, by their positions.
+    /// Reconstructs the shard at a position. `shards` must hold at least k shards of equal length, keyed by position.
     public func shard(at position: Int, from shards: [Int: Bytes]) -> Bytes {
         if let shard = shards[position] { return shard }
         let sources = shards.sorted { $0.key < $1.key }.prefix(dataShards)

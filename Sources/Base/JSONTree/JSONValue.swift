@@ -13,7 +13,7 @@ package enum JSONValue: Codable, Hashable, Sendable {
     case list([JSONValue])
     case object([String: JSONValue])
 
-    /// Decoding recurses, and tasks have small stacks.
+    /// The maximum nesting depth. It is low because decoding is recursive, and tasks have small stacks.
     private static let maxDepth = 16
 
     /// Nil unless the bytes are JSON. A repeated member is refused, because one of its values
@@ -30,7 +30,8 @@ package enum JSONValue: Codable, Hashable, Sendable {
         self = value
     }
 
-    /// For the output of our own commands, which has no limit on its depth. Bytes that are not JSON count as one text.
+    /// Parses the output of Nacre's own commands, without a depth limit. Output that is not JSON becomes a single
+    /// string value.
     package init(output: Bytes) {
         self = (try? JSONDecoder().decode(JSONValue.self, from: Data(output.array))) ?? .text(String(output))
     }

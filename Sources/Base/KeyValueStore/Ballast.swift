@@ -39,7 +39,7 @@ package final class Ballast: Sendable {
         state = Mutex(State(size: size, target: size))
     }
 
-    /// Bytes that the file system has left, not counting the ballast and what other stores are about to write; nil if
+    /// The free bytes of the file system, excluding the ballast and the space that other stores have reserved; nil if
     /// unknown.
     var available: Int? {
         // Read the other stores' reservations last: a store reserves space for a table before it frees that space.
@@ -58,7 +58,7 @@ package final class Ballast: Sendable {
     }
 
     /// Ensures that `bytes` and a margin can be written, and shrinks the ballast if necessary. The ballast does not
-    /// grow back until `written` is called. One writer at a time.
+    /// grow back until `endReservation` is called. Only one writer may hold a reservation at a time.
     package func require(_ bytes: Int) throws(KeyValueError) {
         let needed = bytes + Self.marginBytes
         state.withLock { state in
@@ -82,8 +82,8 @@ package final class Ballast: Sendable {
         }
     }
 
-    /// Sets the file's target size. The file grows as far as space allows now, and further on each call of `written`.
-    /// Returns the shortfall.
+    /// Sets the file's target size. The file grows as far as space allows now, and further on each call of
+    /// `endReservation`. Returns the shortfall.
     package func hold(_ bytes: Int) -> Int {
         state.withLock { $0.target = bytes }
         regrow()

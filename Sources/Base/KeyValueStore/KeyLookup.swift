@@ -4,7 +4,7 @@ import Wire
 public enum KeyLookup: Sendable {
     /// One key, whose value is never empty.
     case key(Bytes)
-    /// The keys in `lower ..< upper`. No range deletion may ever have covered them.
+    /// The keys in `lower ..< upper`. Use this only for keys that no range deletion has ever covered.
     case range(Bytes, Bytes)
 
     /// The keys that exist, in order, with their values.

@@ -34,7 +34,7 @@ public final class RocksDBStore: KeyValueStore {
     private let cache: OpaquePointer?
     private let flusher: Flusher
     private let tables: TableWriter
-    private let failed: FailedWrite
+    private let failed: WriteFailureGuard
     /// Bytes written since the last flush.
     private var unflushed = 0
 
@@ -51,7 +51,7 @@ public final class RocksDBStore: KeyValueStore {
         let ballast = Ballast(directory: directory)
         let settings: OpaquePointer, opened: OpaquePointer
         do throws(KeyValueError) {
-            settings = try Self.settings(options, create: create, cache: cache)
+            settings = try Self.makeRocksDBOptions(options, create: create, cache: cache)
             do throws(KeyValueError) {
                 try ballast.require(0)
                 opened = try Self.open(directory, settings)
@@ -79,7 +79,7 @@ public final class RocksDBStore: KeyValueStore {
         rocksdb_writeoptions_disable_WAL(noWALWriteOptions, 1)
         rocksdb_flushoptions_set_wait(flushOptions, 1)
         tables = TableWriter(handle: opened, options: settings, directory: directory)
-        failed = FailedWrite(handle: opened)
+        failed = WriteFailureGuard(handle: opened)
         flusher = Flusher(
             handle: opened, tables: tables, failed: failed, writeOptions: noWALWriteOptions, flushOptions: flushOptions,
             ballast: ballast,
@@ -88,7 +88,7 @@ public final class RocksDBStore: KeyValueStore {
     }
 
     /// Builds RocksDB's options for a store. The caller destroys them.
-    private static func settings(_ options: Options, create: Bool, cache: OpaquePointer?) throws(KeyValueError)
+    private static func makeRocksDBOptions(_ options: Options, create: Bool, cache: OpaquePointer?) throws(KeyValueError)
         -> OpaquePointer
     {
         let base = rocksdb_options_create()
@@ -175,7 +175,7 @@ public final class RocksDBStore: KeyValueStore {
     /// leaves the store unchanged, whereas opening it truncates its log at the first unreadable record, as after a
     /// crash.
     public static func value(_ key: Bytes, inClosed directory: String) throws(KeyValueError) -> Bytes? {
-        let settings = try Self.settings(Options(), create: false, cache: nil)
+        let settings = try Self.makeRocksDBOptions(Options(), create: false, cache: nil)
         defer { rocksdb_options_destroy(settings) }
         var message: UnsafeMutablePointer<CChar>?
         let opened = rocksdb_open_for_read_only(settings, directory, 0, &message)
@@ -229,7 +229,7 @@ public final class RocksDBStore: KeyValueStore {
             if unflushed == 0, batches.count == 1, bytes >= TableWriter.minBatchBytes {
                 flusher.join()
                 flusher.updateAutoCompaction()
-                try ballast.require(Flusher.space(for: bytes))
+                try ballast.require(Flusher.maxTableSize(for: bytes))
                 if try failed.attempt({ () throws(KeyValueError) in try tables.add(batches[0]) }) {
                     return flusher.reclaimSpace()
                 }
@@ -238,7 +238,7 @@ public final class RocksDBStore: KeyValueStore {
             flusher.reclaimSpaceIfIdle()
         }
         unflushed += bytes
-        try ballast.require(Flusher.space(for: durability == .durable ? bytes : unflushed))
+        try ballast.require(Flusher.maxTableSize(for: durability == .durable ? bytes : unflushed))
         try failed.attempt { () throws(KeyValueError) in
             try batch.write(batches, to: handle, durability == .durable ? syncWriteOptions : noWALWriteOptions)
         }
@@ -266,7 +266,7 @@ public final class RocksDBStore: KeyValueStore {
         flusher.join()
         try failed.check()
         flusher.updateAutoCompaction()
-        try ballast.require(Flusher.space(for: unflushed))
+        try ballast.require(Flusher.maxTableSize(for: unflushed))
         try failed.attempt { () throws(KeyValueError) in try Self.flush(handle, flushOptions) }
         unflushed = 0
         flusher.reclaimSpace()
@@ -332,10 +332,10 @@ private final class Flusher: @unchecked Sendable {
     private static let level0CompactionTrigger = 8
 
     private let tables: TableWriter
-    private let failed: FailedWrite
+    private let failed: WriteFailureGuard
 
     init(
-        handle: OpaquePointer, tables: TableWriter, failed: FailedWrite, writeOptions: OpaquePointer?,
+        handle: OpaquePointer, tables: TableWriter, failed: WriteFailureGuard, writeOptions: OpaquePointer?,
         flushOptions: OpaquePointer?,
         ballast: Ballast, wakeDescriptor: Int32?
     ) {
@@ -349,7 +349,7 @@ private final class Flusher: @unchecked Sendable {
     }
 
     /// The maximum size of a table with this many bytes of changes, compressed or not, including its index and filter.
-    static func space(for bytes: Int) -> Int { bytes + bytes / 4 }
+    static func maxTableSize(for bytes: Int) -> Int { bytes + bytes / 4 }
 
     func begin(_ changes: @escaping @Sendable () -> [KeyBatch], unflushed: Int) {
         let before = state.withLock { $0 }
@@ -382,7 +382,7 @@ private final class Flusher: @unchecked Sendable {
             changes = nil
             let bytes = batches.reduce(unflushed) { $0 + $1.bytes.count }
             updateAutoCompaction()
-            try ballast.require(Self.space(for: bytes))
+            try ballast.require(Self.maxTableSize(for: bytes))
             try failed.attempt { () throws(KeyValueError) in
                 if unflushed == 0, batches.count == 1, bytes >= TableWriter.minBatchBytes, try tables.add(batches[0]) {
                     return

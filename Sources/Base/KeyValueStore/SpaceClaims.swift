@@ -12,7 +12,8 @@ package final class SpaceClaims: Sendable {
     private let start: off_t
 
     private static let rangeSize: off_t = 1 << 40
-    /// The last byte of a range is for `join`. One more keeps that lock apart from the claim.
+    /// The maximum size of a claim. `join` locks the last byte of the store's range. The byte before it stays unlocked,
+    /// so that the two locks never merge.
     private static let claimLimit = rangeSize - 2
     /// F_OFD_GETLK and F_OFD_SETLK, which Glibc does not export to Swift. With these, each store of a process has its
     /// own locks.
@@ -52,7 +53,7 @@ package final class SpaceClaims: Sendable {
 
     var bytesClaimedByOthers: Int { locks(from: 0, to: .max).reduce(0) { Self.isMembership($1) ? $0 : $0 + $1.count } }
 
-    /// Makes this store one of those that divide the free space among themselves, and returns their number.
+    /// Registers this store as sharing the file system's free space. Returns the number of registered stores.
     package func join() -> Int {
         lock(F_RDLCK, from: start + Self.rangeSize - 1, count: 1, Self.setLock)
         return 1 + locks(from: 0, to: .max).count(where: Self.isMembership)

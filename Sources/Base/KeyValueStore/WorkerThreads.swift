@@ -42,7 +42,7 @@ package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
         hasEnded.deallocate()
     }
 
-    private func locked<Result>(_ body: () -> Result) -> Result {
+    private func withLock<Result>(_ body: () -> Result) -> Result {
         pthread_mutex_lock(mutex)
         defer { pthread_mutex_unlock(mutex) }
         return body()
@@ -55,7 +55,7 @@ package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
     /// Hands the queued jobs to the threads. Threads are created when there is work for them.
     package func submit() {
         guard !queued.isEmpty else { return }
-        let count = locked {
+        let count = withLock {
             waiting.append(contentsOf: queued)
             return waiting.count
         }
@@ -65,24 +65,24 @@ package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
         }
         guard running.isEmpty else { return _ = pthread_cond_signal(hasWork) }
         // No thread could be created, so the owner does the work.
-        while let job = locked({ waiting.popFirst() }) { perform(job) }
+        while let job = withLock({ waiting.popFirst() }) { perform(job) }
     }
 
     /// Gives `body` the outcomes since the last call.
     package func reap(_ body: (Outcome) -> Void) {
-        locked { swap(&ended, &reaped) }
+        withLock { swap(&ended, &reaped) }
         for outcome in reaped { body(outcome) }
         reaped.removeAll(keepingCapacity: true)
     }
 
     /// Waits until an outcome can be reaped. At least one job must be in progress.
     package func wait() {
-        locked { while ended.isEmpty { pthread_cond_wait(hasEnded, mutex) } }
+        withLock { while ended.isEmpty { pthread_cond_wait(hasEnded, mutex) } }
     }
 
     /// Drops jobs that have not begun, and waits for the others.
     package func end() {
-        locked {
+        withLock {
             isEnding = true
             waiting.removeAll()
         }
@@ -99,7 +99,7 @@ package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
 
     /// Each thread wakes the next one, so that the event loop wakes only the first.
     private func next() -> Job? {
-        locked {
+        withLock {
             while waiting.isEmpty && !isEnding { pthread_cond_wait(hasWork, mutex) }
             if waiting.count > 1 { pthread_cond_signal(hasWork) }
             return waiting.popFirst()
@@ -108,7 +108,7 @@ package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
 
     private func perform(_ job: Job) {
         let outcome = work(job)
-        let isFirst = locked {
+        let isFirst = withLock {
             ended.append(outcome)
             pthread_cond_signal(hasEnded)
             return ended.count == 1

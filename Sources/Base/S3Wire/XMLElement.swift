@@ -17,7 +17,7 @@ package struct XMLElement: Sendable {
     /// Parses a document; nil if it is not well-formed.
     package init?(parsing bytes: Bytes) {
         var parser = XMLParser(bytes)
-        guard let element = parser.document() else { return nil }
+        guard let element = parser.parseDocument() else { return nil }
         self = element
     }
 
@@ -43,11 +43,11 @@ private struct XMLParser {
         if starts(with: [0xef, 0xbb, 0xbf]) { position = 3 }
     }
 
-    mutating func document() -> XMLElement? {
+    mutating func parseDocument() -> XMLElement? {
         guard String(validating: bytes, as: UTF8.self) != nil else { return nil }
         while position < bytes.count {
             guard bytes[position] == UInt8(ascii: "<") else {
-                guard text() else { return nil }
+                guard parseText() else { return nil }
                 continue
             }
             if starts(with: "<?") {
@@ -67,7 +67,7 @@ private struct XMLParser {
                 guard !openElements.isEmpty else { return isAtEnd() ? element : nil }
                 openElements[openElements.count - 1].children.append(element)
             } else {
-                guard let whole = begin() else { return nil }
+                guard let whole = parseStartTag() else { return nil }
                 if let whole { return isAtEnd() ? whole : nil }
             }
         }
@@ -75,7 +75,7 @@ private struct XMLParser {
     }
 
     /// Parses a start tag. Returns nil on error, the element if it is the whole document, and `.some(nil)` otherwise.
-    private mutating func begin() -> XMLElement?? {
+    private mutating func parseStartTag() -> XMLElement?? {
         position += 1
         let start = position
         while position < bytes.count, !Self.endsName(bytes[position]) { position += 1 }
@@ -112,7 +112,7 @@ private struct XMLParser {
     }
 
     /// Parses text up to the next `<`.
-    private mutating func text() -> Bool {
+    private mutating func parseText() -> Bool {
         let end = bytes[position...].firstIndex(of: UInt8(ascii: "<")) ?? bytes.count
         defer { position = end }
         let raw = bytes[position..<end]

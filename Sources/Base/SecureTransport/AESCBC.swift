@@ -11,7 +11,7 @@ public enum AESCBC {
     public static func seal(_ plain: Bytes, key: Bytes, start: Bytes) -> Bytes {
         precondition(key.count == keySize && start.count == keySize, "a key of \(key.count) bytes")
         return Bytes(count: plain.count / keySize * keySize + keySize) { sealed in
-            let done = with(key, start, plain) { key, start, plain in
+            let done = withPointers(key, start, plain) { key, start, plain in
                 nacre_chain_encrypt(
                     key, start, plain.baseAddress, plain.count, sealed.bindMemory(to: UInt8.self).baseAddress)
             }
@@ -26,7 +26,7 @@ public enum AESCBC {
         var (done, count): (Int32, Int) = (0, 0)
         let plain = Bytes(count: sealed.count + keySize) { plain in
             plain.initializeMemory(as: UInt8.self, repeating: 0)
-            done = with(key, start, sealed) { key, start, sealed in
+            done = withPointers(key, start, sealed) { key, start, sealed in
                 nacre_chain_decrypt(
                     key, start, sealed.baseAddress, sealed.count, plain.bindMemory(to: UInt8.self).baseAddress, &count)
             }
@@ -34,7 +34,7 @@ public enum AESCBC {
         return done == 1 ? plain[0..<count] : nil
     }
 
-    private static func with(
+    private static func withPointers(
         _ key: Bytes, _ start: Bytes, _ bytes: Bytes,
         _ body: (UnsafePointer<UInt8>?, UnsafePointer<UInt8>?, UnsafeBufferPointer<UInt8>) -> Int32
     ) -> Int32 {

@@ -14,7 +14,7 @@ public enum AESGCM {
     public static func seal(_ plain: Bytes, header: Bytes, key: Bytes, nonce: Bytes) -> Bytes {
         check(key, nonce)
         return Bytes(count: plain.count + tagSize) { sealed in
-            let done = with(key, nonce, header) { secret, nonce, header in
+            let done = withPointers(key, nonce, header) { secret, nonce, header in
                 plain.withUnsafeBytes { plain in
                     nacre_seal(
                         secret, key.count, nonce, header.baseAddress, header.count,
@@ -35,7 +35,7 @@ public enum AESGCM {
         // Allocate at least one byte, so that the buffer has an address.
         let plain = Bytes(count: count + 1) { plain in
             plain.initializeMemory(as: UInt8.self, repeating: 0)
-            done = with(key, nonce, header) { secret, nonce, header in
+            done = withPointers(key, nonce, header) { secret, nonce, header in
                 sealed.withUnsafeBytes { sealed in
                     nacre_open(
                         secret, key.count, nonce, header.baseAddress, header.count,
@@ -53,7 +53,7 @@ public enum AESGCM {
             "a key of \(key.count), a nonce of \(nonce.count)")
     }
 
-    private static func with(
+    private static func withPointers(
         _ key: Bytes, _ nonce: Bytes, _ header: Bytes,
         _ body: (UnsafePointer<UInt8>?, UnsafePointer<UInt8>?, UnsafeBufferPointer<UInt8>) -> Int32
     ) -> Int32 {

@@ -18,12 +18,12 @@ public struct KerberosCipher: Sendable {
 
     /// Derives the encryption key and the tag key for one key usage number.
     public init(key: Bytes, usage: UInt32) {
-        encryptionKey = Self.derived(from: key, usage, purpose: 0xaa, size: Self.keySize)
-        tagKey = Self.derived(from: key, usage, purpose: 0x55, size: Self.tagSize)
+        encryptionKey = Self.deriveKey(from: key, usage, purpose: 0xaa, size: Self.keySize)
+        tagKey = Self.deriveKey(from: key, usage, purpose: 0x55, size: Self.tagSize)
     }
 
     /// The numbers are big-endian: a counter, the label, a separator, and the bits that are wanted.
-    private static func derived(from key: Bytes, _ usage: UInt32, purpose: UInt8, size: Int) -> Bytes {
+    private static func deriveKey(from key: Bytes, _ usage: UInt32, purpose: UInt8, size: Int) -> Bytes {
         let input = Bytes.encoding { w in
             w.writeU32(UInt32(1).byteSwapped)
             w.writeU32(usage.byteSwapped)
@@ -37,7 +37,7 @@ public struct KerberosCipher: Sendable {
     /// The sealed text.
     public func seal(_ plain: Bytes, confounder: Bytes) -> Bytes {
         precondition(confounder.count == Self.confounderSize, "a confounder of \(confounder.count) bytes")
-        let encrypted = cipher(Bytes(confounder.array + plain.array), encrypts: true)
+        let encrypted = applyCipher(Bytes(confounder.array + plain.array), encrypts: true)
         return Bytes(encrypted.array + tag(of: encrypted).array)
     }
 
@@ -47,7 +47,7 @@ public struct KerberosCipher: Sendable {
         guard end >= Self.confounderSize, tag(of: sealed[0..<end]).isSameSecret(as: sealed[end..<sealed.count]) else {
             return nil
         }
-        return cipher(sealed[0..<end], encrypts: false)[Self.confounderSize..<end]
+        return applyCipher(sealed[0..<end], encrypts: false)[Self.confounderSize..<end]
     }
 
     /// The tag also covers the IV, which is all zeros.
@@ -56,7 +56,7 @@ public struct KerberosCipher: Sendable {
         return Digest.hmac(Bytes(start + encrypted.array), key: tagKey, .sha384)[0..<Self.tagSize]
     }
 
-    private func cipher(_ input: Bytes, encrypts: Bool) -> Bytes {
+    private func applyCipher(_ input: Bytes, encrypts: Bool) -> Bytes {
         var output = [UInt8](repeating: 0, count: input.count)
         let done = nacre_steal_cipher(encrypts ? 1 : 0, encryptionKey.array, input.array, input.count, &output)
         precondition(done == 1, "OpenSSL does not apply AES to \(input.count) bytes")

@@ -126,7 +126,7 @@ public final class TLSSession {
             state = .open
             return true
         case Int(nacre_tls_more): return false
-        default: throw failure()
+        default: throw recordFailure()
         }
     }
 
@@ -139,10 +139,10 @@ public final class TLSSession {
             state = .ended
             return 0
         }
-        throw failure()
+        throw recordFailure()
     }
 
-    private func failure() -> TLSError {
+    private func recordFailure() -> TLSError {
         let error = reason()
         state = .failed(error)
         return error
@@ -208,7 +208,7 @@ public final class TLSSession {
         guard let base = bytes.baseAddress else { return }
         let isWritten = nacre_tls_write(session, base.assumingMemoryBound(to: UInt8.self), bytes.count) == 1
         // The last received bytes may have broken the session.
-        if !isWritten { _ = failure() }
+        if !isWritten { _ = recordFailure() }
     }
 
     /// Renews the key when it reaches its record limit. Returns false if renewal fails, which the peer can cause; the
@@ -218,7 +218,7 @@ public final class TLSSession {
         guard records > context.recordsPerKey else { return true }
         records = count
         if nacre_tls_renew_key(session) == 1 { return true }
-        _ = failure()
+        _ = recordFailure()
         return false
     }
 
@@ -263,10 +263,10 @@ public final class TLSSession {
         callbacks.initialize(
             to: nacre_tls_questions(
                 find_key: { owner, label, count, key in
-                    TLSSession.of(owner).find(UnsafeRawBufferPointer(start: label, count: count), key)
+                    TLSSession.of(owner).findPresharedKey(UnsafeRawBufferPointer(start: label, count: count), key)
                 },
                 choose_protocol: { owner, names, count in
-                    TLSSession.of(owner).choose(UnsafeRawBufferPointer(start: names, count: count))
+                    TLSSession.of(owner).chooseProtocol(UnsafeRawBufferPointer(start: names, count: count))
                 }))
         if !withKeys { callbacks.pointee.find_key = nil }
         return UnsafePointer(callbacks)
@@ -280,7 +280,7 @@ public final class TLSSession {
         return Unmanaged.fromOpaque(owner).takeUnretainedValue()
     }
 
-    private func find(_ label: UnsafeRawBufferPointer, _ key: UnsafeMutablePointer<UInt8>?) -> Int {
+    private func findPresharedKey(_ label: UnsafeRawBufferPointer, _ key: UnsafeMutablePointer<UInt8>?) -> Int {
         let known = label.count <= TLSLimits.labelBytes ? admit?(Bytes(copying: label)) : nil
         hasUnknownLabel = known == nil
         // An unknown name fails like a wrong key, so that a peer cannot find out which names exist.
@@ -291,7 +291,7 @@ public final class TLSSession {
         return secret.count
     }
 
-    private func choose(_ names: UnsafeRawBufferPointer) -> Int32 {
+    private func chooseProtocol(_ names: UnsafeRawBufferPointer) -> Int32 {
         guard let choose else { return 0 }
         var offered: [String] = [], at = 0
         while at < names.count {

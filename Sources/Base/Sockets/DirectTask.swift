@@ -21,7 +21,7 @@ public final class DirectTask {
         return isTaken != 0
     }
 
-    /// Call this after giving a task to the event loop of the calling thread, if the task must not wait: what has
-    /// arrived may be read outside of the event loop, which then polls for more before it runs its tasks.
+    /// Call this after queuing an urgent task on the calling thread's event loop. Input can be read outside the event
+    /// loop. Without this call, the loop would then poll for more input before it runs its tasks.
     public static func eventLoopHasTask() { nacre_event_loop_has_task() }
 }

@@ -25,7 +25,7 @@ public final class AlignedMemory {
     /// receiver notices if the bytes have changed in memory since they were verified.
     public func bytes(_ range: Range<Int>, checksum: UInt32) -> Bytes {
         let bytes = bytes(range)
-        storage.keep(KnownChecksum(start: bytes.start, count: bytes.count, value: checksum))
+        storage.storeChecksum(KnownChecksum(start: bytes.start, count: bytes.count, value: checksum))
         return bytes
     }
 }

@@ -1,4 +1,5 @@
-/// Something that programs below a certain `FormatLevel` cannot read. The raw value is its name in a refusal.
+/// A feature whose data cannot be read by programs below a certain `FormatLevel`. The raw value describes the feature
+/// in error messages.
 package enum ClusterFeature: String, CaseIterable, Sendable {
     case formerImageNames = "a former name of an image"
     case snapshotListings = "a listing of the objects of snapshots"
@@ -47,7 +48,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
 
     case fileSystems = "a file system"
 
-    /// Log entries name the blocks that they change. Recovery and exports send only what differs from another version.
+    /// Log entries list the blocks that they change. Recovery and exports send only the blocks that differ from another
+    /// version.
     case deltaTransfers = "a transfer of changed blocks"
     case writeRefusals = "a replica's refusal of a write"
     case primaryHandover = "the handover of a full primary"
@@ -62,7 +64,8 @@ package enum ClusterFeature: String, CaseIterable, Sendable {
     case reopenedSessions = "the reopening of an image"
     /// The trash lists the images that are in groups.
     case groupsInTrash = "a mark of a grouped image"
-    /// Backups name their pool's run and their origins, and schedules can verify them and expire those of removed images.
+    /// A backup records its origin and the pool-wide backup run that it belongs to. Schedules can verify backups, and
+    /// expire the backups of removed images.
     case poolBackups = "this option of a backup schedule"
     /// The copy of a removed image has a note that lets the mirror remove it from the trash.
     case expiringCopies = "the expiry of a copy"

@@ -1,4 +1,5 @@
-/// A pool of a file system. Its name and its application show that, so an OSD needs only its map to know.
+/// A pool that belongs to a file system. It is recognized by its name and application, so an OSD can identify it from
+/// the OSD map alone.
 package struct FileSystemPool: Hashable, Sendable {
     package enum Role: String, CaseIterable, Sendable {
         case metadata = "meta"

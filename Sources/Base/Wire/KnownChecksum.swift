@@ -8,7 +8,7 @@ struct KnownChecksum {
 
 extension ByteStorage {
     /// Stores the checksum in the last bytes of the allocation, which must be reserved for it.
-    func keep(_ checksum: KnownChecksum) {
+    func storeChecksum(_ checksum: KnownChecksum) {
         checksumAddress.storeBytes(of: checksum, as: KnownChecksum.self)
         withUnsafeMutablePointerToHeader { $0.pointee |= .min }
     }

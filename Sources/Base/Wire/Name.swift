@@ -1,8 +1,8 @@
 import Glibc
 
-/// The name of a pool, an image, a snapshot or an attribute. Two names are equal when their bytes are. A `String`
-/// compares by meaning, where `é` as one character equals `é` as two. Files, `rbd` and the names of objects distinguish
-/// them, so a search for one of them could return the other.
+/// The name of a pool, an image, a snapshot or an attribute. Names are compared byte by byte. A `String` uses Unicode
+/// equivalence instead, so a precomposed `é` equals a decomposed `é`. File names, `rbd` and object names distinguish
+/// the two forms. With `String`, a search for one form could return the other.
 public struct Name: Sendable {
     /// The name for messages and files; never to be compared.
     public let text: String

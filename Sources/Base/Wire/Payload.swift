@@ -1,5 +1,5 @@
-/// A message as bytes. Most of them are copied into one buffer, but long runs between them stay where they are. So the
-/// data of large reads and writes is not copied once more on its way to a socket.
+/// The bytes of a message. Short fields are copied into one buffer. Long byte ranges, called runs, are referenced in
+/// place. This saves a copy when the data of large reads and writes is sent to a socket.
 public struct Payload: Sendable {
     /// Referenced bytes, which belong before the copied byte at `position`.
     struct Run {
@@ -11,7 +11,7 @@ public struct Payload: Sendable {
     /// payload.
     public static let shortestRun = 16 << 10
     public static let mostRuns = 16
-    /// The copied bytes between two runs are a part too.
+    /// The maximum number of parts: all runs, plus the copied bytes before, between and after them.
     public static let mostParts = 2 * mostRuns + 1
 
     let copied: Bytes

@@ -191,7 +191,8 @@ extension ScheduleRow {
 /// A line of `backup schedule status`.
 private struct StatusRow: Report {
     var schedule: ScheduleRow
-    /// The oldest of the images' last completed runs. Images without a completed run are ignored.
+    /// The time of the last completed run of the image that is furthest behind. Images without a completed run are
+    /// ignored.
     var last: String?
     /// The time of the next run, or of an incomplete one.
     var next: String

@@ -61,7 +61,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
             if let file { (target.accessKey, target.secretKey) = (file.accessKey, file.secretKey) }
             target.endpoint = endpoint ?? target.endpoint ?? file?.endpoint
             target.region = region ?? target.region ?? file?.region
-            if let caFile { target.caCertificate = try Self.certificates(in: caFile) }
+            if let caFile { target.caCertificate = try Self.readCertificates(in: caFile) }
             guard target.accessKey != nil, let url = target.endpoint else {
                 throw CommandError(errno: EINVAL, "\(target.location) needs --endpoint URL and --credentials FILE")
             }
@@ -71,7 +71,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
             }
         }
 
-        private static func certificates(in path: String) throws(CommandError) -> String {
+        private static func readCertificates(in path: String) throws(CommandError) -> String {
             let text = try LocalFile.text(path, atMost: 1 << 20, what: "a file of certificates")
             guard text.contains("-----BEGIN CERTIFICATE-----") else {
                 throw CommandError(errno: EINVAL, "\(path) has no certificate: give a file in the PEM format")
@@ -101,7 +101,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
         @Flag(help: "Only list and restore; never write to the target.") var readOnly = false
         @OptionGroup var clientOptions: ClientOptions
 
-        private struct Added: Report {
+        private struct AddedTargetReport: Report {
             var target: BackupTargetReport
             /// The key that `--encrypt` has generated.
             var key: String?
@@ -116,7 +116,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
         func run() async throws {
             let isNewKey = encrypt && !readOnly && keyFile.map { Glibc.access($0, F_OK) != 0 } ?? true
             try await clientOptions.rbd { cluster in
-                var target = BackupTargetRecord(name: name, location: try normalLocation())
+                var target = BackupTargetRecord(name: name, location: try canonicalLocation())
                 try access.apply(to: &target)
                 target.isReadOnly = readOnly
                 target.encryptionKey = isNewKey ? BackupKey.generate().text : try keyFile.map(BackupKeyFile.read)
@@ -138,7 +138,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
                     throw BackupError(errno: error.errno, "\(error). If you only want to restore, add --read-only")
                 }
                 // Print the key first, in case the monitors' reply is lost.
-                let added = Added(
+                let added = AddedTargetReport(
                     target: BackupTargetReport(target), key: isNewKey && keyFile == nil ? target.encryptionKey : nil)
                 clientOptions.output.show(added, as: XMLNames("target")) { added in
                     added.key.map {
@@ -150,9 +150,9 @@ struct BackupTargetCommand: AsyncParsableCommand {
             }
         }
 
-        /// The location as a canonical URL or absolute path. Services have another working directory, and two spellings
-        /// must not become two targets.
-        private func normalLocation() throws(CommandError) -> String {
+        /// The location as a canonical URL or absolute path. A relative path would fail in services, which have another
+        /// working directory. Also, two spellings of one location must not become two targets.
+        private func canonicalLocation() throws(CommandError) -> String {
             if location.lowercased().hasPrefix("s3://") {
                 return "s3://" + location.dropFirst("s3://".count).split(separator: "/").joined(separator: "/")
             }
@@ -181,7 +181,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await clientOptions.administrate { monitors in
+            try await clientOptions.withAdministration { monitors in
                 let targets: [BackupTargetReport] = try await monitors.report("backup target ls")
                 monitors.output.show(targets, as: XMLNames("targets", "target")) { targets in
                     TextFormat.table(
@@ -210,11 +210,11 @@ struct BackupTargetCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await clientOptions.administrate { monitors in
+            try await clientOptions.withAdministration { monitors in
                 guard let key = try await monitors.backupTarget(named: name).encryptionKey else {
                     throw CommandError(errno: ENOENT, "the target '\(name)' is not encrypted, so it has no key")
                 }
-                monitors.output.show(Bare(["key": key])) { _ in key }
+                monitors.output.show(SingleValueReport(["key": key])) { _ in key }
             }
         }
     }

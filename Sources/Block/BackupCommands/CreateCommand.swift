@@ -43,7 +43,7 @@ struct CreateCommand: BackupSubcommand {
             } catch let error as BackupError {
                 throw error.withContext(scope.subject)
             }
-            let results = try await progress.result(of: "Backing up") { [backupName, full] in
+            let results = try await progress.runWithResult(of: "Backing up") { [backupName, full] in
                 try await backups.create(scope, name: backupName, isFull: full, progress: $0) { copy in
                     Notice.printMessage("'\(copy)' is left out: back it up at its primary site")
                 }

@@ -29,9 +29,9 @@ struct ExportCommand: BackupSubcommand {
 
     func perform() async throws {
         let image = try ImageSpec(withoutSnapshot: spec)
-        let (target, catalog) = try await source.catalog(for: .image(image), clientOptions)
+        let (target, catalog) = try await source.openAndReadCatalog(for: .image(image), clientOptions)
         let backup = try catalog.backup(of: Name(image.description), name: selector.at, id: selector.imageId)
-        let skipped = try await progress.result(of: "Exporting backup") { [file, skipDamaged] report in
+        let skipped = try await progress.runWithResult(of: "Exporting backup") { [file, skipDamaged] report in
             let output = try OutputFile(file)
             var skipped: [BackupError] = []
             func skip(_ range: Range<UInt64>, _ error: BackupError) {

@@ -35,13 +35,13 @@ struct RemoveCommand: BackupSubcommand {
                 as BackupError
                 where error.errno == ENOENT
             {
-                // An interrupted command may have removed only the manifest.
+                // An interrupted command may have removed the manifest and left its blocks, so collect garbage anyway.
                 try await progress.runInterruptible("Collecting") { _ in
                     try await target.collectGarbage(for: image, in: catalog)
                 }
                 throw error
             }
-            let damaged = try await progress.result(of: "Removing backup") { _ in
+            let damaged = try await progress.runWithResult(of: "Removing backup") { _ in
                 try await Backups(connection.cluster, target).remove(selected)
             }
             clientOptions.output.show(BackupRow.rows(selected, from: catalog), as: XMLNames("backups")) { _ in

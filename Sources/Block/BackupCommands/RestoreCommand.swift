@@ -48,14 +48,14 @@ struct RestoreCommand: BackupSubcommand {
 
     func perform() async throws {
         let scope = try scope.scope(image: spec), isPool = self.scope.pool != nil
-        let (target, catalog) = try await source.catalog(for: scope, clientOptions)
-        let plan = try plan(scope, catalog)
+        let (target, catalog) = try await source.openAndReadCatalog(for: scope, clientOptions)
+        let plan = try makePlan(scope, catalog)
         if plan.images.isEmpty { return try fail(with: plan.failures) }
         // Report these errors now, because restoring the other images may take hours.
         for error in plan.failures { Notice.printMessage(error.description) }
         var result = RestoreResult()
         try await clientOptions.withCluster { connection in
-            result = try await progress.result(of: "Restoring") { [dataPool] report in
+            result = try await progress.runWithResult(of: "Restoring") { [dataPool] report in
                 try await Backups(connection.cluster, target).restore(
                     plan.images, groups: plan.groups, dataPool: dataPool, skipsConflicts: isPool, progress: report)
             }
@@ -65,7 +65,7 @@ struct RestoreCommand: BackupSubcommand {
         let failures = plan.images.compactMap { result.failures[$0.backup] }
         if done.isEmpty { return try fail(with: failures) }
         let rows = done.map {
-            Restored(
+            RestoredImage(
                 image: Name($0.destination.description), backup: BackupRow($0.backup),
                 doneBefore: result.doneBefore.contains($0.backup))
         }
@@ -88,7 +88,7 @@ struct RestoreCommand: BackupSubcommand {
             ])
     }
 
-    private struct Restored: Codable {
+    private struct RestoredImage: Codable {
         var image: Name
         var backup: BackupRow
         var doneBefore: Bool
@@ -98,13 +98,13 @@ struct RestoreCommand: BackupSubcommand {
         var images: [Restoration]
         /// The new groups, with the names of their images.
         var groups: [ImageSpec: [Name]] = [:]
-        /// Why images of a pool have no backup to restore.
+        /// The errors for the pool's images that have no backup to restore.
         var failures: [BackupError] = []
         var groupFailures: [BackupError] = []
         var unlistedFailures = 0
     }
 
-    private func plan(_ scope: BackupScope, _ catalog: BackupCatalog) throws -> Plan {
+    private func makePlan(_ scope: BackupScope, _ catalog: BackupCatalog) throws -> Plan {
         let (name, id) = (selector.at, selector.imageId)
         switch scope {
         case .image(let spec):

@@ -29,9 +29,9 @@ struct SourceOptions: ParsableArguments {
     /// Opens the target. Connects to the cluster only if the target is given by name.
     func open(_ clientOptions: ClientOptions) async throws -> BackupTarget {
         let ofS3 = [("endpoint", endpoint), ("region", region), ("credentials", credentials), ("ca-file", caFile)]
-        if credentials == nil { try refuse([("profile", profile)], "it needs --credentials FILE") }
+        if credentials == nil { try rejectIfGiven([("profile", profile)], "it needs --credentials FILE") }
         guard target.contains("/") || target == "." || target == ".." else {
-            try refuse(
+            try rejectIfGiven(
                 ofS3 + [("key-file", keyFile)],
                 "the cluster knows the settings of '\(target)': leave it out, or give a URL or a path such as ./\(target)"
             )
@@ -40,7 +40,7 @@ struct SourceOptions: ParsableArguments {
             guard let opened else { preconditionFailure("the connection has ended without an error") }
             return opened
         }
-        if !target.contains("://") { try refuse(ofS3, "'\(target)' is a directory: leave it out") }
+        if !target.contains("://") { try rejectIfGiven(ofS3, "'\(target)' is a directory: leave it out") }
         var settings = TargetSettings(name: target, location: target)
         let file = try credentials.map { try CredentialsFile(path: $0, profile: profile) }
         (settings.endpoint, settings.region) = (endpoint ?? file?.endpoint, region ?? file?.region)
@@ -53,8 +53,8 @@ struct SourceOptions: ParsableArguments {
         return try await BackupTarget.open(settings)
     }
 
-    /// Opens the target, and lists it. A failure names what the command was looking for.
-    func catalog(for scope: BackupScope, _ clientOptions: ClientOptions) async throws -> (BackupTarget, BackupCatalog) {
+    /// Opens the target, and lists its backups. Error messages are prefixed with the requested image, group or pool.
+    func openAndReadCatalog(for scope: BackupScope, _ clientOptions: ClientOptions) async throws -> (BackupTarget, BackupCatalog) {
         do {
             let target = try await open(clientOptions)
             return (target, try await target.catalog())
@@ -63,7 +63,7 @@ struct SourceOptions: ParsableArguments {
         }
     }
 
-    private func refuse(_ options: [(String, String?)], _ reason: String) throws {
+    private func rejectIfGiven(_ options: [(String, String?)], _ reason: String) throws {
         guard let (name, _) = options.first(where: { $0.1 != nil }) else { return }
         throw CommandError(errno: EINVAL, "--\(name) has no effect, because \(reason)")
     }
@@ -79,7 +79,7 @@ struct BackupSelector: ParsableArguments {
     var imageId: String?
 
     /// The backups that match the options and the image, if one is given. Throws if a filter matches nothing.
-    func matches(in catalog: BackupCatalog, image spec: String?) throws -> BackupCatalog {
+    func matchingBackups(in catalog: BackupCatalog, image spec: String?) throws -> BackupCatalog {
         let image = try spec.map(Name.init(ofImage:))
         let found = catalog.matching(image: image, name: at, id: imageId)
         guard found.backups.isEmpty, found.damaged.isEmpty, image != nil || at != nil || imageId != nil else {
@@ -141,7 +141,7 @@ extension Name {
 
 extension ProgressOptions {
     /// Like `runInterruptible`, with a result.
-    func result<Output: Sendable>(
+    func runWithResult<Output: Sendable>(
         of name: String, _ body: @escaping @Sendable (Progress?) async throws -> Output
     ) async throws -> Output {
         let output = Mutex<Output?>(nil)

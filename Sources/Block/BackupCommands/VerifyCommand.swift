@@ -21,10 +21,10 @@ struct VerifyCommand: BackupSubcommand {
     func perform() async throws {
         let target = try await source.open(clientOptions)
         let catalog = try await target.catalog()
-        let selected = try selector.matches(in: catalog, image: spec)
+        let selected = try selector.matchingBackups(in: catalog, image: spec)
         // An empty target is an error, because its path may be mistyped.
         if selected.backups.isEmpty, selected.damaged.isEmpty { throw catalog.missing("any image", name: nil, id: nil) }
-        let failures = try await progress.result(of: "Verifying") { report in
+        let failures = try await progress.runWithResult(of: "Verifying") { report in
             try await target.verify(selected.backups) { report?($0 << 20, $1 << 20) }
         }
         var rows = selected.backups.map(BackupRow.init)

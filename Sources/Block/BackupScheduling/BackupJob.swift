@@ -23,7 +23,7 @@ package struct BackupJob: Sendable {
 
 /// The newest backups and the problems after a complete run. It is stored, so that every service can report it.
 package struct BackupOutcome: Report, Hashable, Sendable {
-    package struct Newest: Codable, Hashable, Sendable {
+    package struct NewestBackup: Codable, Hashable, Sendable {
         package var image: String
         /// The time of its newest backup, in seconds since 1970.
         package var time: UInt64
@@ -31,7 +31,7 @@ package struct BackupOutcome: Report, Hashable, Sendable {
         package init(image: String, time: UInt64) { (self.image, self.time) = (image, time) }
     }
 
-    package var newest: [Newest] = []
+    package var newest: [NewestBackup] = []
     package var problems: [ServiceReport.Problem] = []
     /// The scheduled time of the last run that has found all blocks intact.
     package var verified: UInt64?

@@ -27,8 +27,8 @@ struct BackupPass: Sendable {
 
     /// Returns true if due jobs are left.
     func run() async -> Bool {
-        // A host that cannot reach the target claims nothing, and leaves the work to the others.
-        guard let backups = await open() else { return false }
+        // If this host cannot reach the target, it claims no jobs, so that other hosts can run them.
+        guard let backups = await openTarget() else { return false }
         let jobs = await dueJobs(), end = ContinuousClock.now + Self.duration
         for (schedule, job, all) in jobs {
             guard !Task.isCancelled, .now < end else { return true }
@@ -42,7 +42,7 @@ struct BackupPass: Sendable {
             }
             for failure in failures where !Task.isCancelled { log("\(job.label) to \(target): \(failure)") }
             onEvent(.ended(isFailure: !failures.isEmpty && !Task.isCancelled))
-            if !failures.isEmpty, await open() == nil { return false }
+            if !failures.isEmpty, await openTarget() == nil { return false }
         }
         for schedule in Dictionary(jobs.map { ($0.schedule.record.id, $0.schedule) }, uniquingKeysWith: { $1 }).values {
             do {
@@ -70,9 +70,10 @@ struct BackupPass: Sendable {
         guard let retention = schedule.record.keepRemovedSeconds else { return }
         let removed = try await backups.backupsOfRemovedImages(
             in: schedule.poolSpec, except: schedule.otherNamespaces, schedule: schedule.tag, keep: schedule.keep)
-        let (times, now) = (try await schedule.removalTimes(of: Set(removed.keys)), UInt64(Images.systemTime().seconds))
+        let (times, now) = (try await schedule.updateRemovalTimes(of: Set(removed.keys)), UInt64(Images.systemTime().seconds))
         for (id, catalog) in removed {
-            // A copy of this cluster may still make backups of the image.
+            // A copy of this cluster may still back up the image. So count the retention from the removal or the newest
+            // backup, whichever is later.
             let last = catalog.backups.map(\.head.time).reduce(times[id] ?? now, max)
             guard last + retention <= now, catalog.backups.allSatisfy({ $0.head.lockedUntil ?? 0 <= now }) else {
                 continue
@@ -83,9 +84,9 @@ struct BackupPass: Sendable {
         }
     }
 
-    private func open() async -> Backups? {
+    private func openTarget() async -> Backups? {
         do {
-            let record: BackupTargetRecord = try await cluster.report(BackupTargetRecord.fetchCommand, ["name": target])
+            let record: BackupTargetRecord = try await cluster.fetchReport(BackupTargetRecord.fetchCommand, ["name": target])
             let opened = try await BackupTarget.open(try TargetSettings(record))
             try await opened.requireWritable()
             onEvent(.targetOpened(problem: nil))
@@ -170,7 +171,7 @@ struct BackupPass: Sendable {
         }
     }
 
-    /// A schedule that was removed meanwhile must remove nothing more.
+    /// Whether the schedule still exists. A schedule that was removed during the pass must not delete any more backups.
     private func exists(_ schedule: BackupSchedule) async throws -> Bool {
         try await cluster.backupScheduleRecords().contains { $0.id == schedule.record.id }
     }
@@ -186,7 +187,8 @@ struct BackupPass: Sendable {
         )
     }
 
-    /// The backup is complete even if old ones could not be removed. The next run tries that again.
+    /// Converts the results of pruning to the run's outcome. The backup counts as complete even if pruning failed, and
+    /// the next run prunes again.
     private func outcome(of results: [PruneResult]) -> BackupOutcome {
         var outcome = BackupOutcome()
         for result in results {

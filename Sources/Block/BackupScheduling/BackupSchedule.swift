@@ -25,7 +25,7 @@ package struct BackupSchedule: Sendable {
     private let siblings: [BackupScheduleRecord]
 
     private static let (progressPrefix, outcomePrefix, removedPrefix) = ("progress/", "outcome/", "removed/")
-    /// The least time, in seconds, after which an incomplete run is late.
+    /// The minimum time in seconds before an incomplete run counts as late.
     private static let grace: UInt64 = 600
 
     package init(_ record: BackupScheduleRecord, among all: [BackupScheduleRecord], in pool: Images) throws(RBDError) {
@@ -40,11 +40,12 @@ package struct BackupSchedule: Sendable {
     private var object: ObjectName { ObjectName("nacre_backup_schedule." + record.id) }
     package var poolSpec: PoolSpec { PoolSpec(pool: record.pool, namespace: record.namespace) }
 
-    /// The tag on this schedule's backups. A schedule prunes only backups with its tag, including those of a schedule
-    /// that it replaced.
+    /// The tag on this schedule's backups. A schedule prunes only backups with its tag. This includes the backups of an
+    /// earlier schedule that it replaced.
     package var tag: String { record.subject.map { $0.isGroup ? "group" : "image" } ?? "pool" }
 
-    /// The name of the backups of a run. An image may also be backed up with its group at the same time.
+    /// The name of a run's backups. A group's schedule adds a suffix, because an image can be backed up alone and with
+    /// its group at the same time.
     package func backupName(for time: UInt64) -> Name {
         Name(ImageSnapshot.name(for: time).text + (record.subject?.isGroup == true ? BackupCatalog.groupSuffix : ""))
     }
@@ -104,7 +105,8 @@ package struct BackupSchedule: Sendable {
                 guard let subject = try await subject(of: sibling) else { continue }
                 if subject.isGroup { otherGroups.insert(subject.name) } else { others.insert(subject.name) }
             }
-            // Services of earlier releases would delete a group's progress as stale.
+            // Groups get their own jobs only if the format level allows it, because services of earlier releases would
+            // delete a group's progress as stale.
             let hasGroupJobs = await pool.pool.level.supports(.poolBackups)
             for name in try await groups.list() where hasGroupJobs || otherGroups.contains(name) {
                 let grouped = try await groups.images(of: name)
@@ -122,7 +124,8 @@ package struct BackupSchedule: Sendable {
 
     // MARK: Progress
 
-    /// The schedule's jobs. With `updating`, stores the progress of new jobs, and forgets those that are gone.
+    /// The schedule's jobs. With `updating`, also stores progress entries for new jobs, and deletes the entries of jobs
+    /// that no longer exist.
     package func jobs(updating: Bool = false) async throws -> [BackupJob] {
         // Read the progress first: an entry that is newer than the list of images would look stale.
         let entries = try await pool.entries(of: object, prefix: .empty, "a schedule of backups") { $0 }
@@ -132,7 +135,7 @@ package struct BackupSchedule: Sendable {
             let key = "\(member.images.namespace)/\(member.id)", progressKey = Bytes(Self.progressPrefix + key)
             let outcome = values.removeValue(forKey: Self.outcomePrefix + key).flatMap { try? BackupOutcome(json: $0) }
             var value = values.removeValue(forKey: Self.progressPrefix + key)
-            if value == nil { value = try await firstProgress(of: member, under: progressKey, storing: updating) }
+            if value == nil { value = try await makeInitialProgress(of: member, under: progressKey, storing: updating) }
             guard let value else { continue }
             let poolSpec = PoolSpec(pool: record.pool, namespace: member.images.namespace)
             jobs.append(
@@ -150,9 +153,9 @@ package struct BackupSchedule: Sendable {
         return jobs
     }
 
-    /// Nothing is due before the schedule was added, or before the image was created. Nil for an image that is being
-    /// created or removed.
-    private func firstProgress(of member: Member, under key: Bytes, storing: Bool) async throws -> Bytes? {
+    /// The initial progress of a new job. No run is due for a time before the schedule was added or the image was
+    /// created. Returns nil for an image that is being created or removed.
+    private func makeInitialProgress(of member: Member, under key: Bytes, storing: Bool) async throws -> Bytes? {
         var start = record.since
         if !member.isGroup {
             guard let header = try await member.images.header(of: member.id, member.name), !header.isBeingRemoved
@@ -170,7 +173,7 @@ package struct BackupSchedule: Sendable {
     package func isDue(_ job: BackupJob) -> Bool { job.progress.due(times, at: UInt64(pool.now().seconds)) != nil }
 
     /// Claims the job if it is due, and runs `body` with the scheduled time. Returns the failures. A failed run is
-    /// retried after a pause, and another service repeats one that is cancelled.
+    /// retried after a pause. A cancelled run is repeated by another service.
     package func runIfDue(
         _ job: BackupJob, _ body: @escaping @Sendable (UInt64) async throws -> BackupOutcome?
     ) async throws(RBDError) -> [RBDError] {
@@ -189,7 +192,7 @@ package struct BackupSchedule: Sendable {
 
     /// Returns when each image was first found to be removed. Stores the time for new ids, and deletes the entries of
     /// all other images.
-    func removalTimes(of ids: Set<String>) async throws -> [String: UInt64] {
+    func updateRemovalTimes(of ids: Set<String>) async throws -> [String: UInt64] {
         let entries = try await pool.entries(of: object, prefix: Bytes(Self.removedPrefix), "a schedule of backups") {
             $0
         }

@@ -3,9 +3,9 @@ import RBD
 import Reports
 import Synchronization
 
-/// Runs the schedules of backups, together with the services of other hosts, and reports to the monitors.
+/// Runs the backup schedules, together with the services of other hosts, and reports to the monitors.
 ///
-/// Each target has a task of its own, so one that hangs delays neither the others nor the reports.
+/// Each target has its own task, so a hung target does not delay other targets or the reports.
 package final class BackupService: Sendable {
     private let cluster: Cluster
     private let name: String
@@ -20,7 +20,7 @@ package final class BackupService: Sendable {
         (self.cluster, self.name, self.log) = (cluster, name, log)
     }
 
-    /// Returns when the task is cancelled. Another service repeats the backups that were running then.
+    /// Runs until the task is cancelled. Another service repeats the interrupted backups.
     package func run() async {
         var sent: (problems: [ServiceReport.Problem], time: ContinuousClock.Instant)?
         await cluster.jobs.run("backup schedules", every: Self.period) {

@@ -35,7 +35,7 @@ struct BackupServiceState {
             .compactMap(\.value.pass)
     }
 
-    /// Starts a pass for each target that needs one and has none.
+    /// Starts a pass for each target that is due, unless a pass is already running for that target.
     mutating func startPasses(at now: UInt64, _ start: (String, [BackupScheduleRecord]) -> Task<Void, Never>) {
         for (name, own) in Dictionary(grouping: records, by: \.target) where targets[name]?.pass == nil {
             if let last = targets[name]?.lastPass, last.records == own, Self.isRecent(last.start, now),
@@ -99,7 +99,7 @@ struct BackupServiceState {
             ]
         }
         report.problems += scan.problems
-        report.samples += scan.ages(at: now)
+        report.samples += scan.backupAgeSamples(at: now)
         return report
     }
 }

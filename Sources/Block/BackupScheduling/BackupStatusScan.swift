@@ -26,7 +26,7 @@ struct BackupStatusScan: Sendable {
         }
     }
 
-    func ages(at now: UInt64) -> [ServiceReport.Sample] {
+    func backupAgeSamples(at now: UInt64) -> [ServiceReport.Sample] {
         newest.map { .init(.backupAge, image: $0.image, target: $0.target, now - min(now, $0.time)) }
     }
 }

@@ -6,7 +6,7 @@ import Wire
 extension Cluster {
     /// The schedules that the monitors keep.
     package func backupScheduleRecords() async throws -> [BackupScheduleRecord] {
-        try await report("backup schedule ls")
+        try await fetchReport("backup schedule ls")
     }
 
     package func backupSchedule(_ record: BackupScheduleRecord, among all: [BackupScheduleRecord]) async throws
@@ -15,7 +15,7 @@ extension Cluster {
         try BackupSchedule(record, among: all, in: try await images(in: PoolSpec(pool: record.pool)))
     }
 
-    func report<Reply: Report>(_ commandLine: String, _ arguments: [String: String] = [:]) async throws -> Reply {
+    func fetchReport<Reply: Report>(_ commandLine: String, _ arguments: [String: String] = [:]) async throws -> Reply {
         let reply = try await command(commandLine.split(separator: " ").map(String.init), arguments: arguments)
         guard reply.errno == 0 else { throw RBDError(errno: reply.errno, reply.message) }
         return try Reply(json: reply.output)

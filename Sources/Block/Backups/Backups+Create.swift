@@ -21,15 +21,18 @@ extension Backups {
     /// The maximum number of tries for a backup whose snapshot another worker removes.
     private static let tries = 3
 
-    /// Makes backups. One image's failure does not stop the others. Without a name, a backup is named by its time. An
-    /// image that has a backup of this name gets no other, so an interrupted call can be repeated. With `isFull`, all
-    /// data is sent again. `pool` identifies the pool run that this call belongs to. A pool's non-primary mirror images
-    /// are skipped and passed to `skipped`, unless the pool has no other images.
+    /// Makes backups. One image's failure does not stop the others.
+    ///
+    /// The default backup name is the backup's time. An image that already has a backup with the given name is not
+    /// backed up again, so an interrupted call can be repeated.
+    ///
+    /// With `isFull`, all data is sent again. `pool` identifies the pool run that this call belongs to. A pool's
+    /// non-primary mirror images are skipped and passed to `skipped`, unless the pool has no other images.
     package func create(
         _ scope: BackupScope, name: Name?, run: ScheduledRun? = nil, isFull: Bool = false, pool: BackedUpPool? = nil,
         progress: Progress? = nil, skipped: (ImageSpec) -> Void = { _ in }
     ) async throws -> [BackupResult] {
-        if let name { try Self.check(name) }
+        if let name { try Self.validateBackupName(name) }
         try await requireLevel()
         var found = try await Self.images(in: scope, of: cluster, for: target.name)
         let copies = found.filter { (try? $0.image.get())?.info.header.mirror?.role ?? .primary != .primary }.map(
@@ -57,14 +60,14 @@ extension Backups {
             job.position = results.count
             guard let group = groups[spec] else {
                 results.append(
-                    try await result(of: spec, job, after: results.last) { try await backUp(try image.get(), job, &$0) }
+                    try await captureResult(of: spec, job, after: results.last) { try await backUp(try image.get(), job, &$0) }
                 )
                 continue
             }
             guard !results.contains(where: { $0.image == spec }) else { continue }
             let members = found.filter { groups[$0.spec] == group }
             var done: [BackupResult] = []
-            let whole = try await result(of: group, job, after: results.last) { _ in
+            let whole = try await captureResult(of: group, job, after: results.last) { _ in
                 done = try await backUpGroup(Name(group.description), try members.map { try $0.image.get() }, job)
             }
             results +=
@@ -87,7 +90,7 @@ extension Backups {
         return found
     }
 
-    private static func check(_ name: Name) throws {
+    private static func validateBackupName(_ name: Name) throws {
         guard (1...BackupLimits.nameBytes).contains(name.utf8.count) else {
             throw BackupError.invalid("a backup name of \(name.utf8.count) bytes: give 1 to \(BackupLimits.nameBytes)")
         }
@@ -109,15 +112,16 @@ extension Backups {
         var snapshot: Name?
         var group: BackedUpGroup?
         var pool: BackedUpPool?
-        /// False while the cluster's level does not allow a backup to name its pool and its origins.
+        /// True if the cluster's format level allows a backup to record its pool and its origins.
         var recordsLineage = false
 
         /// Whether a backup is the result of an earlier call with the same name and run. Two schedules may use the same
         /// name.
         func matches(_ head: BackupHead) -> Bool { head.name == name && (run == nil || head.run == run) }
 
-        /// The given name, or one such as `2027-01-31-120000` that none of these backups has.
-        func name(besides backups: [StoredBackup]) -> Name {
+        /// The name that the caller gave. Without one, generates a name such as `2027-01-31-120000` that is unused in
+        /// `backups`.
+        func chooseName(besides backups: [StoredBackup]) -> Name {
             let text = S3Timestamp(milliseconds: time * 1000).text.prefix(19)
             let plain = text.replacing("T", with: "-").replacing(":", with: "")
             var (selected, number) = (Name(String(plain)), 1)
@@ -129,7 +133,7 @@ extension Backups {
         }
 
         /// Reports the progress of the current image. All images have equal weight.
-        func report(_ done: UInt64, _ total: UInt64) {
+        func reportProgress(_ done: UInt64, _ total: UInt64) {
             let share: UInt64 = 1 << 20
             progress?(
                 UInt64(position) * share + UInt64(Double(done) / Double(total) * Double(share)), UInt64(count) * share)
@@ -138,7 +142,7 @@ extension Backups {
 
     /// Runs `body` for one image, and stores any error in the result. Once the target is unavailable, the remaining
     /// images fail immediately.
-    private func result(
+    private func captureResult(
         of spec: ImageSpec, _ job: Job, after last: BackupResult?, _ body: (inout BackupResult) async throws -> Void
     ) async throws -> BackupResult {
         var result = BackupResult(image: spec)
@@ -156,12 +160,12 @@ extension Backups {
     }
 
     private func backUp(_ image: ClusterImage, _ job: Job, _ result: inout BackupResult) async throws {
-        let backups = try await prepare(image)
+        let backups = try await listBackupsAndCleanUp(image)
         if let done = backups.last(where: { job.matches($0.head) }) {
             (result.backup, result.alreadyExisted) = (done, true)
             return
         }
-        let name = job.name(besides: backups)
+        let name = job.chooseName(besides: backups)
         if let wanted = job.snapshot {
             let snapshot = try image.images.find(wanted, image.info)
             return try await write(name, of: image, at: snapshot, token: nil, job, &result)
@@ -182,7 +186,7 @@ extension Backups {
     }
 
     /// Returns the image's backups, and removes the hidden snapshots that killed workers have left.
-    private func prepare(_ image: ClusterImage) async throws -> [StoredBackup] {
+    private func listBackupsAndCleanUp(_ image: ClusterImage) async throws -> [StoredBackup] {
         let backups = try await ImageBackups(of: image, at: target).catalog().backups
         try? await image.removeSnapshots { own in
             Array(own.map(\.token).filter { $0 != backups.last?.head.token }.dropLast(Self.spareSnapshots))
@@ -192,7 +196,7 @@ extension Backups {
 
     private func takeSnapshots(of members: [ClusterImage], _ token: String) async throws -> [ImageSnapshot] {
         var infos: [ImageInfo] = []
-        for member in members { infos.append(try await member.current()) }
+        for member in members { infos.append(try await member.readCurrentInfo()) }
         return try await members[0].images.takeSealedSnapshots(
             of: infos, as: ImageSnapshot.name(for: .backup, token: token))
     }
@@ -215,11 +219,11 @@ extension Backups {
         }
         if job.snapshot != nil { subject.snapshotTime = UInt64(snapshot.created.seconds) }
         let written = try await SnapshotSource.with(snapshot, of: image) { source in
-            func upload() async throws -> ImageBackups.Written {
+            func upload() async throws -> ImageBackups.WriteResult {
                 try await ImageBackups(of: image, at: target).write(
                     subject, from: source, isFull: job.isFull,
                     isDone: { job.matches($0) && (job.group == nil || $0.token == token) },
-                    progress: job.report, sent: { result.bytesSent += UInt64($0) })
+                    progress: job.reportProgress, sent: { result.bytesSent += UInt64($0) })
             }
             do { return try await upload() } catch let error as BackupError where error.errno == ENOSPC {
                 guard (try? await abandonUnfinishedOfRemovedImages()) == true else { throw error }
@@ -229,7 +233,8 @@ extension Backups {
         (result.backup, result.alreadyExisted, result.findings) = (
             written.backup, written.alreadyExisted, written.findings
         )
-        // Remove obsolete snapshots, but not newer ones of other workers. If this fails, the next backup removes them.
+        // Remove obsolete snapshots, but keep the newer snapshots of other workers. If this fails, the next backup
+        // cleans up.
         try? await image.removeSnapshots { own in
             if written.alreadyExisted {
                 return own.map(\.token).filter { $0 == token && $0 != written.backup.head.token }
@@ -238,14 +243,14 @@ extension Backups {
         }
     }
 
-    /// The images of a group are backed up from snapshots with one token. If some were done before a failure, the
-    /// snapshots of the others stay, and a repeated call continues with them.
+    /// Backs up a group's images from snapshots that share one token. If the call fails after some images are done, the
+    /// remaining images keep their snapshots. A repeated call continues from these snapshots.
     private func backUpGroup(_ group: Name, _ members: [ClusterImage], _ job: Job) async throws -> [BackupResult] {
         precondition(!members.isEmpty, "group \(group) is backed up without images")
         var job = job
         job.group = BackedUpGroup(name: group, images: members.map(\.name))
         var backups: [[StoredBackup]] = []
-        for member in members { backups.append(try await prepare(member)) }
+        for member in members { backups.append(try await listBackupsAndCleanUp(member)) }
         func made(_ index: Int, _ token: String?) -> StoredBackup? { backups[index].last { $0.head.token == token } }
         let begun = backups.joined().map(\.head).filter { job.matches($0) && $0.group == job.group }
         func remaining(_ head: BackupHead) -> [Int] { members.indices.filter { made($0, head.token) == nil } }
@@ -253,7 +258,7 @@ extension Backups {
             remaining(head).allSatisfy { ClusterImage.snapshot(head.token ?? "", in: members[$0].info.header) != nil }
         }
         let (name, token) = (
-            job.name(besides: Array(backups.joined())), resumed?.token ?? ClusterImage.newToken(for: target.name)
+            job.chooseName(besides: Array(backups.joined())), resumed?.token ?? ClusterImage.newToken(for: target.name)
         )
         job.time = resumed?.time ?? target.environment.now()
         var results: [BackupResult] = []
@@ -262,8 +267,8 @@ extension Backups {
             if resumed == nil {
                 _ = try await takeSnapshots(of: members, token)
             } else {
-                // Fetch the newest map. It blocklists the writers that another process fenced when it took the
-                // snapshots.
+                // Fetch the newest map. Another process may have fenced writers when it took the snapshots, and this
+                // map has their blocklist entries.
                 _ = try await cluster.command(["osd", "stat"])
             }
             for (index, member) in members.enumerated() {
@@ -272,8 +277,8 @@ extension Backups {
                     results.append(BackupResult(image: member.spec, backup: done, alreadyExisted: true))
                     continue
                 }
-                let result = try await result(of: member.spec, job, after: results.last) { result in
-                    guard let snapshot = ClusterImage.snapshot(token, in: try await member.current().header) else {
+                let result = try await captureResult(of: member.spec, job, after: results.last) { result in
+                    guard let snapshot = ClusterImage.snapshot(token, in: try await member.readCurrentInfo().header) else {
                         throw BackupError(errno: ESTALE, "its snapshot was removed meanwhile: try again")
                     }
                     try await write(name, of: member, at: snapshot, token: token, job, &result)

@@ -3,7 +3,7 @@ import RADOS
 import RBD
 import Wire
 
-/// A backup, and the image that it becomes.
+/// A backup, and the image to restore it to.
 package struct Restoration: Sendable {
     package var backup: StoredBackup
     package var destination: ImageSpec
@@ -33,13 +33,11 @@ extension Backups {
     /// The maximum number of predecessors that are stored for an image.
     private static let originLimit = 32
 
-    /// Creates images from backups. An image cannot be opened before it is complete, and none is overwritten. Repeating
-    /// an interrupted call continues it. A backup that cannot be read does not stop the others.
+    /// Creates images from backups. An image cannot be opened before it is complete, and existing images are never
+    /// overwritten. Repeating an interrupted call resumes it. An unreadable backup does not stop the other restores.
     ///
-    /// - Parameters:
-    ///   - groups: the groups to create, each with its images.
-    ///   - dataPool: the pool for their data, instead of the one that they had.
-    ///   - skipsObstacles: whether an existing image or a missing data pool fails only that image, not the whole call.
+    /// `groups` lists the groups to create, each with its images. `dataPool` replaces the images' original data pool.
+    /// With `skipsObstacles`, an existing image or a missing data pool fails only that image, not the whole call.
     package func restore(
         _ all: [Restoration], groups: [ImageSpec: [Name]] = [:], dataPool: Name? = nil, skipsConflicts: Bool = false,
         progress: Progress? = nil
@@ -64,7 +62,7 @@ extension Backups {
             { result.groupFailures.append(error) }
         }
         if let last = all.last, missing.isEmpty, result.failures.isEmpty, unjoined.values.allSatisfy(\.isEmpty) {
-            guard all.count > 1 else { throw Self.exists(last) }
+            guard all.count > 1 else { throw Self.alreadyExistsError(last) }
             throw BackupError(
                 errno: EEXIST,
                 "all \(all.count) images were restored before, and keep their present data: give another name with --as"
@@ -108,7 +106,7 @@ extension Backups {
             // An interrupted call may have completed some of the images.
             let images = try await cluster.images(in: restoration.destination.place)
             return try await images.isFilled(from: restoration.source, id: existing.id, existing.name)
-                ? nil : Self.exists(restoration)
+                ? nil : Self.alreadyExistsError(restoration)
         }
         guard let name = dataPool ?? restoration.backup.head.image.dataPool,
             try await !cluster.pools().contains(where: { $0.name == name })
@@ -119,7 +117,7 @@ extension Backups {
         )
     }
 
-    private static func exists(_ restoration: Restoration) -> BackupError {
+    private static func alreadyExistsError(_ restoration: Restoration) -> BackupError {
         BackupError(
             errno: EEXIST,
             "image '\(restoration.destination)' already exists: give another name with --as, or remove it first")
@@ -176,9 +174,9 @@ extension Backups {
             ) {
                 incomplete throws(RBDError) in
                 do {
-                    try await fill(spec.image, in: pool, from: restoration.backup, incomplete, progress)
+                    try await writeBlocks(spec.image, in: pool, from: restoration.backup, incomplete, progress)
                     try await recordOrigins(of: restoration, id: incomplete.id, in: images)
-                    try await complete(spec.image, in: incomplete.images, properties)
+                    try await finishRestore(spec.image, in: incomplete.images, properties)
                 } catch {
                     failed = BackupError(error)
                     throw RBDError(errno: EIO, "\(error)")
@@ -202,7 +200,7 @@ extension Backups {
             restoration.destination.image)
     }
 
-    private func fill(
+    private func writeBlocks(
         _ name: Name, in pool: RADOSPool, from backup: StoredBackup, _ incomplete: ImportProgress,
         _ progress: (UInt64, UInt64) -> Void
     ) async throws {
@@ -210,7 +208,8 @@ extension Backups {
         try await AsyncImage.writing(to: name, in: pool, as: incomplete.images.actor) { writer in
             try await incomplete.advance(to: incomplete.offset)
             try await target.read(backup, from: incomplete.offset, progress: progress) { offset, content in
-                // An interrupted command can have written only the same bytes, so zeros need no discard.
+                // Zero ranges need no discard, because an interrupted restore can only have written the same bytes
+                // here.
                 try await writer.write(offset: offset, content, withoutZerosOf: ImageLimits.sparseBlock, isNew: true)
                 count += 1
                 guard count % Self.blocksPerRecord == 0 else { return }
@@ -221,7 +220,7 @@ extension Backups {
     }
 
     /// The metadata comes last, because it may limit the rate of writes.
-    private func complete(_ name: Name, in images: Images, _ properties: ImageProperties) async throws {
+    private func finishRestore(_ name: Name, in images: Images, _ properties: ImageProperties) async throws {
         try await images.setMetadata(properties.metadata.map { Metadata(key: $0.key, value: $0.value) }, of: name)
         if !properties.features.contains(ImageFeature.exclusiveLock.name) {
             try await images.setFeatures([.exclusiveLock], false, of: name)

@@ -31,9 +31,9 @@ package struct Backups: Sendable {
 
     package init(_ cluster: Cluster, _ target: BackupTarget) { (self.cluster, self.target) = (cluster, target) }
 
-    /// Removes the backups of a schedule that have expired under `keep`, but never the newest of an image. Then frees
-    /// the space that no backup needs. One image's failure does not stop the others. The newest backup at or before the
-    /// time `sparing` is kept too.
+    /// Removes the schedule's backups that have expired under `keep`, and then collects garbage. Always keeps each
+    /// image's newest backup, and its newest backup at or before the time `sparing`. One image's failure does not stop
+    /// the others.
     package func prune(_ scope: BackupScope, schedule: String, keep: Retention, now: UInt64, sparing: UInt64? = nil)
         async throws
         -> [PruneResult]

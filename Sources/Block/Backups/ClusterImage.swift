@@ -8,7 +8,7 @@ import Wire
 struct ClusterImage: ImageRecordStore {
     let spec: ImageSpec
     let pool: RADOSPool
-    /// The image when it was looked up.
+    /// The image's state at the time of the lookup.
     let info: ImageInfo
     let clusterID: String
     let targetName: String
@@ -24,12 +24,12 @@ struct ClusterImage: ImageRecordStore {
     func replaceRecord(_ old: Bytes?, with new: Bytes) async throws -> Bool {
         if try await images.replaceAnnotation(recordKey, old, with: new, ofID: info.id, info.name) { return true }
         // Throws if the image was removed.
-        _ = try await current()
+        _ = try await readCurrentInfo()
         return false
     }
 
     /// The image as it is now, even after a rename.
-    func current() async throws -> ImageInfo {
+    func readCurrentInfo() async throws -> ImageInfo {
         guard let header = try await images.header(of: info.id, info.name), !header.isBeingRemoved else {
             throw BackupError(errno: ENOENT, "the image was removed meanwhile")
         }
@@ -47,9 +47,10 @@ struct ClusterImage: ImageRecordStore {
         return all.isEmpty ? nil : all
     }
 
-    /// The properties of the image at a snapshot. The metadata is the current one, because snapshots do not include it.
+    /// The properties of the image at a snapshot. Snapshots do not include metadata, so the image's current metadata is
+    /// used.
     func properties(at snapshot: ImageSnapshot, in cluster: Cluster) async throws -> ImageProperties {
-        let (info, layout) = (try await current(), info.header.layout)
+        let (info, layout) = (try await readCurrentInfo(), info.header.layout)
         var properties = ImageProperties(name: name, size: snapshot.size.rawValue)
         (properties.order, properties.stripeUnit) = (layout.order, layout.stripeUnit)
         properties.stripeCount = layout.stripeCount
@@ -74,9 +75,9 @@ struct ClusterImage: ImageRecordStore {
         header.snapshots.first { $0.name == ImageSnapshot.name(for: .backup, token: token) && !$0.isBeingRemoved }
     }
 
-    /// Passes this target's hidden snapshots to `choose`, oldest first, and removes those that it returns.
+    /// Removes the snapshots that `choose` selects. `choose` receives this target's hidden snapshots, oldest first.
     func removeSnapshots(_ choose: ([(token: String, id: SnapID)]) -> [String]) async throws {
-        let info = try await current()
+        let info = try await readCurrentInfo()
         let own = info.header.snapshots.filter { $0.service == .backup }.map { (String($0.name.text.suffix(32)), $0) }
             .filter { $0.0.hasPrefix(Self.tokenPrefix(targetName)) }
         let selected = Set(choose(own.map { ($0, $1.id) }))

@@ -13,7 +13,7 @@ struct SnapshotSource: BackupSource {
     static func with<Output>(
         _ snapshot: ImageSnapshot, of owner: ClusterImage, _ body: (SnapshotSource) async throws -> Output
     ) async throws -> Output {
-        let info = try await owner.current()
+        let info = try await owner.readCurrentInfo()
         return try await AsyncImage.with(info.name, at: snapshot.name, in: owner.pool) { image in
             try image.expect(info)
             // Check the id, because another snapshot may have taken the name since the lookup.
@@ -72,7 +72,7 @@ struct SnapshotSource: BackupSource {
     }
 
     func requireSnapshots(base token: String?) async throws {
-        let header = try await owner.current().header
+        let header = try await owner.readCurrentInfo().header
         guard header.snapshots.contains(where: { $0.id == snapshot.id && !$0.isBeingRemoved }),
             token.map({ ClusterImage.snapshot($0, in: header) != nil }) ?? true
         else { throw Self.removed }

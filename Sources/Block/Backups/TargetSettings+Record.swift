@@ -1,7 +1,7 @@
 import Reports
 
 extension TargetSettings {
-    /// The settings of a target that the monitors keep.
+    /// Builds the settings from a target's record, which the monitors store.
     package init(_ record: BackupTargetRecord) throws {
         self.init(name: record.name, location: record.location)
         (endpoint, region, certificate) = (record.endpoint, record.region, record.caCertificate)

@@ -11,7 +11,7 @@ package enum OwnershipClass {
         classes.register(BlockOwnership.className, "take", changes: true) { context, input throws(ClassFailure) in
             let (range, fillings): (Range<UInt64>, [BlockOwnership.Filling])
             do { (range, fillings) = try BlockOwnership.decodeTake(by: input) } catch { throw .errno(Errno.invalid) }
-            let before = try own(context)
+            let before = try readOwnedBlocks(context)
             guard !before.isWhole else { return .empty }
             var after = before
             for filling in fillings {
@@ -32,12 +32,12 @@ package enum OwnershipClass {
         }
         classes.register(BlockOwnership.className, "get", changes: false) { context, _ throws(ClassFailure) in
             try context.perform(.assertExists)
-            let own = try own(context)
+            let own = try readOwnedBlocks(context)
             return .encoding { own.encode(into: &$0) }
         }
     }
 
-    private static func own(_ context: any ObjectContext) throws(ClassFailure) -> OwnBlocks {
+    private static func readOwnedBlocks(_ context: any ObjectContext) throws(ClassFailure) -> OwnBlocks {
         let stored: Bytes
         do throws(ClassFailure) {
             stored = try context.perform(.getAttribute(name: OwnBlocks.attribute))

@@ -43,8 +43,7 @@ public enum ImageLimits {
     /// How many times the header is polled after a release request, `noticePauseMilliseconds` apart, before the request
     /// is repeated.
     static let ownerPolls = 100
-    /// How many times the header is polled while a Ceph command holds an image that it took from a client that has
-    /// since reconnected.
+    /// How many times a reconnected client polls the header while it waits for a Ceph command that has taken its image.
     static let commandPolls = 250
     /// How many notifications a session may leave unanswered before the removal of its attachment blocklists it.
     package static let fencingNotices = 2
@@ -108,8 +107,8 @@ public enum ImageLimits {
     public static let endedExclusionSeconds: UInt64 = 3600
     /// The delay before a takeover is retried, in milliseconds.
     public static let retryMilliseconds = 500
-    /// How many clients without a watch, suspended or dead, a header may list as having the image open. The next client
-    /// that opens it blocklists the excess.
+    /// The maximum number of open-handle records without a watch in a header. They belong to suspended or dead clients.
+    /// The next client that opens the image blocklists the excess clients.
     public static let silentOpeners = 64
     /// How long commands wait for a disconnected client before they take its image over, in seconds. A gateway restarts
     /// within this time.
@@ -119,7 +118,7 @@ public enum ImageLimits {
     /// How often gateways check for due schedules, in seconds.
     public static let scheduleCheckSeconds = 60
     package static let maxScheduleIntervalSeconds: UInt64 = 366 * 86_400
-    /// How often a gateway that executes a scheduled run sends a heartbeat, and how long without one until another
+    /// The heartbeat interval of a gateway that executes a scheduled run, and the timeout after which another gateway
     /// takes over. Both in seconds.
     package static let scheduleHeartbeatSeconds = 30
     package static let scheduleTimeoutSeconds: UInt64 = 120

@@ -24,8 +24,8 @@ package enum FormatLimits {
     /// The maximum lengths of a metadata key and value in bytes.
     package static let metadataKeyBytes = 255
     package static let metadataValueBytes = 64 << 10
-    /// How many slow requests an open image keeps, for how many nanoseconds, and after how long a pending request is
-    /// listed with them.
+    /// The number of slow requests that an open image keeps. The next two values are their lifetime in nanoseconds, and
+    /// the age at which a pending request is also listed.
     package static let slowRequests = 8
     package static let slowRequestRetentionNanoseconds: UInt64 = 600_000_000_000
     package static let slowPendingNanoseconds: UInt64 = 100_000_000

@@ -8,7 +8,7 @@ package enum ImageActor: Hashable, Sendable {
     case migration
     /// The mirror, when it changes roles or its own snapshots.
     case mirror
-    /// The mirror job with this id. It may change only a copy whose header names it.
+    /// The mirror job with this id. It may change a copy only if the copy's header records this job as its worker.
     case mirrorWorker(UInt64)
     /// librbd or the kernel's client, through the OSD's class `rbd`.
     case cephClient

@@ -8,7 +8,7 @@ public struct ImageAttachment: Hashable, Sendable {
     public let holder: Name
     /// True if the holder may only read.
     public let isReadOnly: Bool
-    /// True once a removal has begun. The holder may start no write, but earlier ones may still arrive.
+    /// True once a removal has begun. The holder must not start new writes, but its earlier writes might still arrive.
     public fileprivate(set) var isBeingRemoved = false
 }
 

@@ -35,13 +35,14 @@ public enum ImageFeature: UInt64, CaseIterable, Sendable {
     package static let ownBlocks: UInt64 = 1 << 62
     /// The bits in the header of a clone.
     package static let cloneBits = layering.rawValue | ownBlocks
-    /// The bits of a clone that copies up whole objects, as Ceph clients do. Releases that would write single blocks
-    /// there do not know the second bit.
+    /// The bits of a clone that copies up whole objects, as Ceph clients do. The `operations` bit keeps out earlier
+    /// releases, which do not know it and would write single blocks.
     package static let wholeObjectCloneBits = layering.rawValue | operations.rawValue
 
     /// A bit that RBD does not have: the image has no `exclusive-lock`. Headers without it have the lock.
     package static let withoutLock: UInt64 = 1 << 61
-    /// A bit that RBD does not have: librbd is filling the image from outside the cluster, and only it finds the data.
+    /// A bit that RBD does not have: librbd is importing the image from outside the cluster, and only librbd can locate
+    /// the data.
     package static let importing: UInt64 = 1 << 60
     /// A bit that RBD does not have: the header has an `ImageMirror`, which earlier releases would ignore.
     package static let mirrored: UInt64 = 1 << 59

@@ -31,7 +31,8 @@ package struct ImageMirror: Hashable, Sendable {
     package var term: UInt64
     /// The generation of the `WitnessSetting` that all writers of the primary have applied; 0 for none.
     package var witness: UInt64 = 0
-    /// The snapshot that a promotion uses: a copy's newest complete one, or a demoted image's last one.
+    /// The snapshot that a promotion uses. For a copy, this is the newest complete snapshot. For a demoted image, it is
+    /// the final snapshot.
     package var base: Name?
     /// The only job that may write to a copy; 0 for none.
     package var worker: UInt64 = 0
@@ -99,7 +100,8 @@ extension ImageNaming {
     package static let mirrorOffset = Bytes("nacre_mirror_offset")
     /// The mirrored images, the schedules and the services of a pool or namespace.
     package static let mirrorDirectory = ObjectName("nacre_mirror")
-    /// In `mirrorDirectory`: when a service last knew that no image here had been taken over, in seconds since 1970.
+    /// In `mirrorDirectory`: the last time that a service confirmed that the other site had not taken over any image
+    /// here. In seconds since 1970.
     package static let mirrorPresence = Bytes("present")
 
     /// Header: a service's annotation of a snapshot. It is removed with the snapshot.

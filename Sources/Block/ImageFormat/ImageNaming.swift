@@ -59,11 +59,12 @@ package enum ImageNaming {
     package static let removing = Bytes("nacre_removing")
     /// Header: the holder of the image's `ChangeLease`, as the client instance and the cookie of its watch.
     package static let changing = Bytes("nacre_resizing")
-    /// Header: the image was made smaller, and some clients that were suspended may not have been blocklisted yet.
+    /// Header: the image was shrunk, and some suspended clients might still need to be blocklisted.
     package static let shrinking = Bytes("nacre_shrinking")
     /// Header: the image is being rolled back to this snapshot, and cannot be opened during that.
     package static let rollingBack = Bytes("nacre_rolling_back")
-    /// Header: a number that every rollback replaces, including a repeated one; absent before the first.
+    /// Header: a number that changes with every rollback, even a retried rollback. Absent if the image was never rolled
+    /// back.
     package static let lastRollback = Bytes("nacre_last_rollback")
     /// Header: the owner of the image (`ImageOwner`).
     package static let owner = Bytes("nacre_owner")
@@ -102,7 +103,8 @@ package enum ImageNaming {
 
     /// Asks a Ceph client that owns the image to release it. Nacre clients reread the header.
     package static let imageWanted = Bytes("image wanted")
-    /// The reply of a client that does not own the image. An owner that keeps it replies as to `headerChanged`.
+    /// The reply to `imageWanted` from a client that does not own the image. An owner that keeps the image replies with
+    /// `headerChanged`.
     package static let imageNotOwned = Bytes("image not owned")
     /// Announces the end of a command for which Ceph clients have paused their writes.
     package static let imageFree = Bytes("image free")

@@ -1,7 +1,8 @@
 import Protocol
 import Wire
 
-/// The snapshot that an image was cloned from, and how much of it shows through. Stored as in RBD's headers.
+/// The snapshot that an image was cloned from, and the range that the image inherits from it. Stored as in RBD's
+/// headers.
 public struct ImageParent: Hashable, Sendable {
     /// The parent's pool and namespace.
     public var pool: PoolID
@@ -10,7 +11,7 @@ public struct ImageParent: Hashable, Sendable {
     public var id: String
     /// The parent's snapshot.
     public var snap: SnapID
-    /// The length of the image prefix that reads from the parent wherever the image has no data of its own.
+    /// Below this offset, the image reads from its parent wherever it has no data of its own.
     public var overlap: ByteCount
 
     package init(pool: PoolID, namespace: Name, id: String, snap: SnapID, overlap: ByteCount) {

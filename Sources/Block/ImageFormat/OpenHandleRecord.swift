@@ -11,16 +11,16 @@ package struct OpenHandleRecord: Hashable, Sendable {
     package var peers: [String]
     /// The number of the attachment under which the client writes.
     package var attachment: UInt64?
-    /// True if a command has blocklisted the client only to end its requests in transit, so that it may continue as a
-    /// new instance.
+    /// True if the client may reopen the image as a new instance, because a command blocklisted it only to stop its
+    /// in-flight requests.
     package var mayReopen = false
 
     package init(client: UInt64, mayHaveWritten: Bool, peers: [String], attachment: UInt64? = nil) {
         (self.client, self.mayHaveWritten, self.peers, self.attachment) = (client, mayHaveWritten, peers, attachment)
     }
 
-    /// True for a Ceph client with a key that may write; its name is the only peer. It writes only while it owns the
-    /// image, unless the image has no `exclusive-lock`.
+    /// True for a Ceph client whose key permits writes. `peers` then holds only the client's name. Such a client writes
+    /// only while it owns the image, unless the image has no `exclusive-lock`.
     package var isOfCeph: Bool { peers.first.map(CephClientName.matches) ?? false }
 
     /// Earlier releases stored only the client, and wrote without a takeover.

@@ -11,7 +11,8 @@ package enum MirrorLimits {
     static let schedules = 64
     /// The maximum number of mirror snapshots that the other site has not copied yet.
     static let waitingRounds = 8
-    /// How many images of a pool or namespace one service copies at a time, and how many others it reconciles.
+    /// The maximum numbers of concurrent copy jobs and of other concurrent reconciliations, per service and pool or
+    /// namespace.
     static let (copies, reconciliations) = (4, 16)
     /// How often a service reads the directories of both sites.
     static let pollSeconds = 1
@@ -29,7 +30,7 @@ package enum MirrorLimits {
     static let (conflictSeconds, conflictRetrySeconds): (UInt64, UInt64) = (10, 2)
     /// How often a copy job stores a checkpoint.
     static let checkpointSeconds = 5.0
-    /// How long a clone waits for the copy of its parent, before it is copied with all its data.
+    /// How long a clone waits for its parent to be copied. After this time, the clone is copied in full.
     static let parentSeconds: UInt64 = 900
     /// How long a promotion waits for the last snapshot of a demoted image, if the copy makes no progress.
     static let demotionSeconds = 60

@@ -14,7 +14,7 @@ package struct PoolMirror: Sendable {
 
     package init(_ sites: any MirrorSites) { (self.sites, local) = (sites, sites.local()) }
 
-    /// The same mirror, which uses the local images on behalf of another actor.
+    /// Returns this mirror with a different actor for access to the local images.
     func acting(as actor: ImageActor) -> PoolMirror {
         var mirror = self
         mirror.actor = actor

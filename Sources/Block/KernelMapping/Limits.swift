@@ -19,8 +19,8 @@ package enum MappingLimits {
     static let maxGateways = 8
     /// After this much silence, the kernel probes the host of a gateway.
     static let keepAliveIdleSeconds: Int32 = 10
-    /// If a connection accepts no more bytes, or does not answer probes, for this long, the kernel gives it up, and it
-    /// is replaced.
+    /// The kernel drops a connection that accepts no bytes, or answers no probes, for this long. The connection is then
+    /// replaced.
     static let sendTimeoutMilliseconds = 60_000
     /// How often to check the size of an export, because NBD cannot announce a change.
     static let sizePollMilliseconds = 1000

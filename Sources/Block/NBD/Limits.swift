@@ -16,8 +16,8 @@ public enum Limits {
     /// Longest option payload that is kept in memory, in bytes: the longest name with a few thousand information
     /// requests. Longer payloads are read and discarded.
     public static let optionPayloadBytes = 16 * 1024
-    /// Most consecutive options that ask for no export and no names. Options that ask for these are not limited:
-    /// clients that list exports ask about each.
+    /// The maximum number of consecutive options that request neither an export nor the export list. Other options are
+    /// not limited, because clients that list exports query every export.
     public static let idleOptions = 1024
     /// Contexts that a client may choose for one export.
     public static let metaContexts = 32
@@ -56,7 +56,8 @@ public enum Limits {
     public static let connections = 16_384
     /// How many excess clients at a time are told why they are refused. Any further connections are just closed.
     public static let refusedConnections = 64
-    /// How many abandoned connections, whose last requests are still in flight, may exist for each allowed connection.
+    /// The maximum number of abandoned connections, as a multiple of the connection limit. An abandoned connection has
+    /// lost its client, but still has requests in flight.
     static let abandonedPerConnection = 4
     /// Requests are no longer accepted when a socket has more unsent bytes than `high`, until it has fewer than `low`.
     public static let unsentBytes = (low: 1024 * 1024, high: 4 * 1024 * 1024)
@@ -74,7 +75,8 @@ public enum Limits {
     static let keepAliveSeconds = (idle: 10, interval: 5)
     /// A client whose machine has answered no probe for this many seconds counts as dead if its export is needed.
     public static let silenceSeconds: UInt32 = 30
-    /// Otherwise, its connection is kept for this many seconds: a paused `nbd-client` could not reconnect.
+    /// How many seconds a silent client's connection is kept if no other client needs its export. This is long, because
+    /// a paused `nbd-client` could not reconnect.
     static let keptSilenceSeconds = 7 * 86_400
     /// Longest file of pre-shared keys, in bytes.
     public static let keyFileBytes = 1024 * 1024

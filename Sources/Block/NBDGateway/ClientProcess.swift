@@ -55,7 +55,7 @@ package struct ClientProcess: Hashable, Sendable {
         let link = "socket:[\(socket)]"
         for process in entries("/proc").compactMap({ pid_t($0) }) {
             let files = "/proc/\(process)/fd"
-            if entries(files).contains(where: { target("\(files)/\($0)") == link }) { return process }
+            if entries(files).contains(where: { readLink("\(files)/\($0)") == link }) { return process }
         }
         return nil
     }
@@ -116,7 +116,7 @@ package struct ClientProcess: Hashable, Sendable {
         return names
     }
 
-    private static func target(_ path: String) -> String? {
+    private static func readLink(_ path: String) -> String? {
         var text = [UInt8](repeating: 0, count: 64)
         let count = text.withUnsafeMutableBytes {
             readlink(path, $0.baseAddress!.assumingMemoryBound(to: CChar.self), $0.count)
@@ -134,7 +134,7 @@ actor ClientProcesses {
     private static let exitTimeout = Duration.milliseconds(300)
     private static let exitPollInterval = Duration.milliseconds(20)
 
-    func joined(_ client: String) {
+    func addClient(_ client: String) {
         found = found.filter { $0.value?.hasEnded != true }
         found[client] = .some(ClientProcess(of: client))
     }

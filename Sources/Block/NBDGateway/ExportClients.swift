@@ -14,29 +14,29 @@ struct ExportClients {
 
     private(set) var all: [ExportClient] = []
     private(set) var departure = Departure.clean
-    /// A lost connection had used the image.
+    /// True if a connection was lost after it had sent requests.
     private(set) var hasLostClient = false
     private var hasDroppedClient = false
 
     /// One name for each connection.
     var names: [String] { all.map(\.name) }
 
-    mutating func joined(_ client: ExportClient) {
+    mutating func add(_ client: ExportClient) {
         all.append(client)
         (departure, hasDroppedClient) = (.clean, false)
     }
 
-    mutating func left(_ client: ExportClient) { all.removeAll { $0 === client } }
+    mutating func remove(_ client: ExportClient) { all.removeAll { $0 === client } }
 
-    /// The supervisor of a kernel device offers it connections that it may not need: the loss of an unused one does not
-    /// matter.
+    /// Records a lost connection. A connection that never sent a request does not count, because the device supervisor
+    /// also offers the kernel connections that it does not need.
     mutating func connectionLost(hasAsked: Bool) {
         hasLostClient = hasLostClient || hasAsked
         // An unused connection may have replaced a used one.
         if hasLostClient { departure = hasDroppedClient ? .dropped : .lost }
     }
 
-    /// The connections that a request concerns. Unless it only lists them, the caller must close them.
+    /// Returns the connections that `request` selects. The caller must close them, unless the request is `.list`.
     mutating func select(for request: ClientRequest) -> [ExportClient] {
         let selected =
             switch request {

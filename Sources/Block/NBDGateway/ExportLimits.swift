@@ -81,12 +81,12 @@ final class ExportLimits: @unchecked Sendable {
     }
 
     /// Calls `body` as soon as the limits allow, with the nanoseconds that it has waited.
-    func pass(isRead: Bool, length: UInt64, _ body: @escaping (UInt64) -> Void) {
+    func throttle(isRead: Bool, length: UInt64, _ body: @escaping (UInt64) -> Void) {
         let arrived = Self.now
         guard gate?.admit({ body($0 - arrived) }, isRead: isRead, length: length, now: arrived) == false else {
             return body(0)
         }
-        wait()
+        scheduleTimer()
     }
 
     /// The next request that may proceed, and the current time.
@@ -100,10 +100,10 @@ final class ExportLimits: @unchecked Sendable {
         timer = nil
         while let (body, now) = next() { body(now) }
         if gate?.isOpen == true { gate = nil }
-        wait()
+        scheduleTimer()
     }
 
-    private func wait() {
+    private func scheduleTimer() {
         guard let time = gate?.wakeUp else { return }
         // A timer that was set for a long-delayed read may fire too late for a later write, so an earlier deadline
         // replaces it.

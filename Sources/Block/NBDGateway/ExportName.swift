@@ -6,7 +6,7 @@ import Wire
 ///
 /// `/etc/nbdtab` cannot hold `,` and `=`, so `@@` and `:` may stand for them.
 package struct ExportName: Hashable, Sendable {
-    /// What a client says about itself.
+    /// The options that a client appends to the export name.
     package struct Options: Hashable, Sendable {
         /// `attachment=NUMBER`
         package var attachment: UInt64?
@@ -27,7 +27,7 @@ package struct ExportName: Hashable, Sendable {
 
     private static let separator = "@@"
 
-    /// A name that has no options, whatever it contains.
+    /// Takes the name literally, without parsing options.
     package init(plain name: String) { base = name }
 
     /// Throws for an option that is not understood.

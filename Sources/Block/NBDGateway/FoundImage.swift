@@ -55,18 +55,19 @@ struct FoundImage: Sendable {
         if let number = options.attachment, number > attachments.lastNumber {
             throw OpenFailure(.refused, "'\(spec)' has no attachment \(number): see 'nacre rbd attachment ls'")
         }
-        // A client whose attachment was removed gets errors. It would not reconnect to an export that has changed.
+        // If the attachment was removed, the export stays writable and the client gets errors instead. The client would
+        // refuse to reconnect to an export that has become read-only.
         let mayOnlyRead = options.attachment.map { attachments[$0]?.isReadOnly == true } ?? attachments.areRequired
         isReadOnly = alias?.isReadOnly == true || mayOnlyRead || info.header.mirror.map { $0.role != .primary } == true
         identity = try await ImageIdentity(info, at: snapshot?.id, of: images.poolID, in: cluster)
-        guard known?.identity ?? identity == identity else { throw Self.isRenamed(spec) }
+        guard known?.identity ?? identity == identity else { throw Self.renameInProgressError(spec) }
     }
 
     /// True if the client presents an attachment that was removed.
     var isDetached: Bool { options.attachment.map { info.header.attachments[$0]?.isBeingRemoved ?? true } ?? false }
 
-    /// The image for a requested name. This also finds an image that has been renamed, while clients may return that
-    /// know it by its former name.
+    /// Looks up an image by name. A renamed image is also found by its former name, as long as clients may reconnect
+    /// with that name.
     private static func image(
         _ name: Name, of images: Images
     ) async throws -> (images: Images, info: ImageInfo, isFormer: Bool) {
@@ -92,7 +93,7 @@ struct FoundImage: Sendable {
         return (identity, who.count == 2 ? who[1] : nil, parts.count == 2 ? Name(parts[1]) : "")
     }
 
-    static func isRenamed(_ spec: ImageSpec) -> OpenFailure {
+    static func renameInProgressError(_ spec: ImageSpec) -> OpenFailure {
         OpenFailure(.unavailable, "'\(spec)' is being renamed: try again")
     }
 }

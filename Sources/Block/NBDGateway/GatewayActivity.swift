@@ -3,8 +3,7 @@ import Protocol
 import RBD
 import Synchronization
 
-/// The clients that a gateway serves on all its event loops, and the images that it has taken over from others, for
-/// reports.
+/// Collects data for a gateway's reports: the clients on all its event loops, and its takeovers of images.
 public final class GatewayActivity: Sendable {
     private struct State {
         var loops: [LoopActivity] = []
@@ -18,7 +17,7 @@ public final class GatewayActivity: Sendable {
     init() {}
 
     /// Registers another event loop under this number.
-    func begin(_ number: Int, on loop: any EventLoop) -> LoopActivity {
+    func registerLoop(_ number: Int, on loop: any EventLoop) -> LoopActivity {
         let use = LoopActivity(number, on: loop, for: self)
         state.withLock { $0.loops.append(use) }
         return use
@@ -27,14 +26,14 @@ public final class GatewayActivity: Sendable {
     /// Calls `body` with every change from now on, on any thread.
     package func onChange(_ body: @escaping @Sendable () -> Void) { state.withLock { $0.onChange = body } }
 
-    func changed() { state.withLock(\.onChange)() }
+    func notifyChange() { state.withLock(\.onChange)() }
 
     func recordTakeover(_ spec: ImageSpec, from former: ImageOwner) {
         state.withLock { state in
             if state.takeovers.count == MonitorLimits.gatewayTakeovers { state.takeovers.removeFirst() }
             state.takeovers.append(.init(image: spec.description, previousOwner: ImageSpec.displayName(former.name)))
         }
-        changed()
+        notifyChange()
     }
 
     func recordEvent(_ spec: ImageSpec, _ text: String) {
@@ -42,7 +41,7 @@ public final class GatewayActivity: Sendable {
             if state.events.count == MonitorLimits.gatewayTakeovers { state.events.removeFirst() }
             state.events.append(.init(image: spec.description, text: text))
         }
-        changed()
+        notifyChange()
     }
 
     /// Adds the clients, their loads and troubles, and the lines for the cluster's log to a gateway's report.
@@ -81,7 +80,7 @@ public final class GatewayActivity: Sendable {
     }
 
     /// The number of each loop, and the percentage of time that it was recently busy.
-    func busy() async -> [(number: Int, busy: Int)] { await queryAllLoops { ($0.number, $0.busy) } }
+    func loopUtilization() async -> [(number: Int, busy: Int)] { await queryAllLoops { ($0.number, $0.busy) } }
 
     /// Asks all loops, except those that have ended.
     private func queryAllLoops<Reply: Sendable>(_ query: @escaping @Sendable (LoopActivity) -> Reply) async -> [Reply] {

@@ -1,7 +1,7 @@
 import RBD
 import Synchronization
 
-/// What the exports of a gateway have in common: whether it is stopping, and where they report.
+/// The state that all exports of a gateway share: the shutdown flag and the logs.
 final class GatewayContext: Sendable {
     private let stopping = Atomic(false)
     private let use: GatewayActivity
@@ -9,7 +9,7 @@ final class GatewayContext: Sendable {
 
     init(_ use: GatewayActivity, log: @escaping @Sendable (String) -> Void) { (self.use, self.log) = (use, log) }
 
-    /// True once the server disconnects clients that did not ask for it.
+    /// True once the server is shutting down and disconnects its clients.
     var isStopping: Bool { stopping.load(ordering: .relaxed) }
     func willStop() { stopping.store(true, ordering: .relaxed) }
 
@@ -19,8 +19,9 @@ final class GatewayContext: Sendable {
         use.recordEvent(spec, text)
     }
 
-    /// Logs what has happened to a writer. The cluster's log gets each displacement once: from the gateway of the new
-    /// owner, or from this one if there is none, or if it takes that owner for the same writer.
+    /// Logs an ownership event of a writer. Each displacement appears once in the cluster log. Normally, the new
+    /// owner's gateway reports it. This gateway reports it if there is no such gateway, or if the new owner counts as
+    /// the same writer.
     func record(_ event: OwnershipEvent, of user: ImageUser, about spec: ImageSpec) {
         // The device has reconnected.
         if case .lost(let owner?) = event, owner.seat == user.seat, user.connection != nil { return }

@@ -7,8 +7,8 @@ struct GatewayLoop: Sendable {
     let cluster: Cluster
     let use: LoopActivity
 
-    /// A pool of the first loop's connection, as this loop's connection sees it.
-    func own(_ pool: RADOSPool) async throws -> RADOSPool { number == 0 ? pool : try await pool.through(cluster) }
+    /// Converts a pool handle of the first loop into a handle that uses this loop's cluster connection.
+    func localHandle(_ pool: RADOSPool) async throws -> RADOSPool { number == 0 ? pool : try await pool.through(cluster) }
 }
 
 /// The event loops on which a gateway opens images. The first one always runs, and others start on demand. All
@@ -27,7 +27,7 @@ public actor GatewayLoops {
 
     /// Starts with the loop of `first`. Up to `most` loops are used, and `connect` makes the connections of the others.
     public init(_ first: Cluster, atMost most: Int = 1, connect: @escaping @Sendable () async throws -> Cluster) {
-        self.first = GatewayLoop(number: 0, cluster: first, use: use.begin(0, on: first.loop))
+        self.first = GatewayLoop(number: 0, cluster: first, use: use.registerLoop(0, on: first.loop))
         self.connect = connect
         selector = LoopSelector(atMost: most)
     }
@@ -35,14 +35,14 @@ public actor GatewayLoops {
     /// Uses only the event loop of this connection.
     public init(_ cluster: Cluster) { self.init(cluster) { cluster } }
 
-    /// The loop for an image of this pool. Followed by one `close`.
-    func open(in pool: RADOSPool) async -> GatewayLoop {
-        for (number, busy) in await use.busy() { selector.measured(number, busy: busy) }
+    /// Chooses the loop for an image of this pool. Balance each call with one call of `releaseLoop`.
+    func acquireLoop(in pool: RADOSPool) async -> GatewayLoop {
+        for (number, busy) in await use.loopUtilization() { selector.measured(number, busy: busy) }
         let number = selector.open()
         guard number > 0 else { return first }
         do {
             let loop = try await loop(number)
-            _ = try await loop.own(pool)
+            _ = try await loop.localHandle(pool)
             return loop
         } catch {
             // Fall back to the first loop, which reports the error if the pool is gone.
@@ -55,7 +55,7 @@ public actor GatewayLoops {
         if let known = others[number] { return try await known.value }
         let beginning = Task { [connect, use] in
             let cluster = try await connect()
-            return GatewayLoop(number: number, cluster: cluster, use: use.begin(number, on: cluster.loop))
+            return GatewayLoop(number: number, cluster: cluster, use: use.registerLoop(number, on: cluster.loop))
         }
         others[number] = beginning
         do {
@@ -70,7 +70,7 @@ public actor GatewayLoops {
     }
 
     /// An image of this loop was closed.
-    func close(_ loop: GatewayLoop) { selector.close(loop.number) }
+    func releaseLoop(_ loop: GatewayLoop) { selector.close(loop.number) }
 
     /// Ends all connections, when no image is open any more.
     public func shutdown() async {

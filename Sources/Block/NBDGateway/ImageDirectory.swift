@@ -53,8 +53,8 @@ public final class ImageDirectory: ExportDirectory {
         do {
             let found = try await find(name)
             let key = await key(of: found, for: peer)
-            // A gateway that refuses takeovers also admits only one writable client itself, as another gateway would
-            // refuse the second one.
+            // A gateway that refuses takeovers admits only one writable client. This is consistent with a second client
+            // being refused at another gateway.
             let isAlone = user.yields && key.writer != nil
             if isAlone { try await Images(pool: found.pool).dropDeadClients(of: found.info) }
             let taken: @Sendable (ImageExport) async -> any Error = { export in await export.busyFailure }
@@ -65,7 +65,7 @@ public final class ImageDirectory: ExportDirectory {
                     throw error
                 }
             }
-            await disk.expect(
+            await disk.prepareForClient(
                 peer, isDevice: found.options.connection != nil,
                 waitsForSpace: waitsForSpace || found.options.waitsForSpace)
             if found.isFormerName { await disk.image.isUsed(byFormerName: found.spec.image, of: found.requestedPool) }
@@ -92,10 +92,10 @@ public final class ImageDirectory: ExportDirectory {
         (reader.peer, reader.reopens) = (peer, true)
         let (user, spec) = (key.writer?.user(at: user, peer: peer) ?? reader, found.spec)
         let image = try await ImageSession<ExportReply>.open(
-            found.name, at: spec.snapshot, in: try await shared.loop.own(found.pool), for: user,
+            found.name, at: spec.snapshot, in: try await shared.loop.localHandle(found.pool), for: user,
             report: { [gateway] in gateway.record($0, of: user, about: spec) }, receiver: { ExportReceiver($0) })
         do {
-            guard image.info.id == found.info.id else { throw FoundImage.isRenamed(spec) }
+            guard image.info.id == found.info.id else { throw FoundImage.renameInProgressError(spec) }
             try await shared.limits.add(image)
             return try await image.loop.submit { [gateway, sharedImages] in
                 ImageExport(found, key: key, image: image, isSingleConnection: isAlone, at: shared, of: gateway) {
@@ -129,8 +129,8 @@ public final class ImageDirectory: ExportDirectory {
         var names = policy.listedNames
         guard policy.listsImages else { return names }
         var refusal: (any Error)?
-        /// Pools that this gateway's key may not access are left out.
-        func allowed<Value>(_ body: () async throws -> [Value]) async throws -> [Value] {
+        /// Skips pools that deny access to this gateway's key.
+        func skippingDenied<Value>(_ body: () async throws -> [Value]) async throws -> [Value] {
             do { return try await body() } catch let error as RBDError {
                 guard error.errno == Errno.notPermitted else { throw error }
                 refusal = error
@@ -141,9 +141,9 @@ public final class ImageDirectory: ExportDirectory {
             var hasSeenAny = false
             for pool in try await cluster.pools() where pool.application == Self.application {
                 let whole = try await cluster.pool(named: pool.name)
-                for namespace in try await [""] + allowed({ try await Namespaces(pool: whole).list() }) {
+                for namespace in try await [""] + skippingDenied({ try await Namespaces(pool: whole).list() }) {
                     let location = PoolSpec(pool: pool.name, namespace: namespace)
-                    names += try await allowed {
+                    names += try await skippingDenied {
                         let images = try await Images(pool: cluster.pool(location)).list()
                         hasSeenAny = true
                         return images.map { "\(location)/\($0)" }
@@ -158,7 +158,8 @@ public final class ImageDirectory: ExportDirectory {
     }
 
     public func close(_ export: ImageExport) async {
-        // The export's clients may reconnect with stale caches, after other clients have continued without them.
+        // Keep a blocklisted export, so that it continues to refuse its clients. They may reconnect with stale caches
+        // after other clients have changed the image.
         guard await !export.image.isShutOut() else { return }
         await disks.release(export, export.key)
     }

@@ -55,29 +55,31 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         (spec, isDetached, limits, use) = (found.spec, found.isDetached, shared.limits, shared.loop.use)
         (self.key, self.image, self.isSingleConnection) = (key, image, isSingleConnection)
         (self.gateway, self.closed) = (gateway, closed)
-        image.takeCommands()
+        image.enableDelegatedCommands()
         image.objectLister = { images, info in try? await images.objectsToDiscard(of: info) }
         image.onClientRequest = { [weak self] in self?.respond($0) ?? ServedClients() }
         image.onLoss = { [weak self] in self?.handleLostOwnership() }
-        // If the device uses this connection after all, it reconnects with a higher number.
+        // A newer connection of the device has replaced this one. If the device still uses this one, it reconnects with
+        // a higher connection number.
         image.onSuperseded = { [weak self] in self?.disconnectAll() }
     }
 
-    /// A connection is about to join. If it waits for space, all connections of the export do from now on.
-    func expect(_ peer: String, isDevice: Bool, waitsForSpace: Bool) async {
+    /// Prepares for a new connection. If the client asks to wait for space, this applies to all connections of the
+    /// export from now on.
+    func prepareForClient(_ peer: String, isDevice: Bool, waitsForSpace: Bool) async {
         guard isDevice || waitsForSpace else { return }
         try? await image.loop.submit { [self] in
             if isDevice { devices.insert(peer) }
             guard waitsForSpace, waiting == nil else { return }
             waiting = WaitingWrites(image)
-            // The clients repeat these writes at the next gateway.
+            // On shutdown, disconnect the clients, so that they resend the waiting writes to the next gateway.
             waiting?.onProbe = { [weak self, gateway] in if gateway.isStopping { self?.disconnectAll() } }
         }.get()
     }
 
     /// The addresses of the NBD clients that use the export, one for each connection. Read it on the event loop.
     package var clients: [String] { connections.names }
-    /// True if a change has recently failed because these clients may not write.
+    /// True if a write has recently failed because these clients are not allowed to write.
     var isRefusingWrites: Bool { image.timeSinceRefusal.map { $0 < Self.refusalNanoseconds } ?? false }
     var isWaitingForSpace: Bool { waiting?.isWaiting ?? false }
 
@@ -109,7 +111,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     public func read(offset: UInt64, length: Int, reply: PendingReply) {
         guard limits.gate == nil else {
-            return limits.pass(isRead: true, length: UInt64(length)) { [image] waited in
+            return limits.throttle(isRead: true, length: UInt64(length)) { [image] waited in
                 image.late(by: waited) { image.read(offset: offset, length: length, reply: .read(reply)) }
             }
         }
@@ -118,20 +120,21 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     public func write(offset: UInt64, data: Bytes, fua: Bool, reply: PendingReply) {
         guard limits.gate == nil, waiting == nil else {
-            return passChange(offset, UInt64(data.count), bytes: UInt64(data.count), reply) { [image] in
+            return throttleChange(offset, UInt64(data.count), bytes: UInt64(data.count), reply) { [image] in
                 image.write(offset: offset, data: data, reply: $0)
             }
         }
         image.write(offset: offset, data: data, reply: .change(reply))
     }
 
-    /// Executes a change as soon as the limits allow it, if its client is still connected. `bytes` count against them.
-    private func passChange(
+    /// Executes a change as soon as the rate limits allow, if its client is still connected. `bytes` is charged to the
+    /// limits.
+    private func throttleChange(
         _ offset: UInt64, _ length: UInt64, bytes: UInt64, _ reply: PendingReply,
         _ submit: @escaping (ExportReply) -> Void
     ) {
         if let waiting, limits.gate == nil { return waiting.begin(offset..<offset + length, reply, submit) }
-        limits.pass(isRead: false, length: bytes) { [image, waiting] waited in
+        limits.throttle(isRead: false, length: bytes) { [image, waiting] waited in
             guard reply.isAwaited else { return reply.fail(.inputOutput) }
             image.late(by: waited) { waiting?.begin(offset..<offset + length, reply, submit) ?? submit(.change(reply)) }
         }
@@ -143,7 +146,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     public func trim(offset: UInt64, length: UInt64, fua: Bool, reply: PendingReply) {
         // A request that transfers no data counts towards IOPS limits only.
-        passChange(offset, length, bytes: 0, reply) { [image] in
+        throttleChange(offset, length, bytes: 0, reply) { [image] in
             image.discard(offset: offset, length: length, reply: $0)
         }
     }
@@ -152,7 +155,7 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
         let keepsSpace = options.contains(.noHole)
         // Keeping the space requires writing the zeros, which is no faster than a write.
         if keepsSpace, options.contains(.fast) { return reply.fail(.notSupported) }
-        passChange(offset, length, bytes: keepsSpace ? length : 0, reply) { [image] in
+        throttleChange(offset, length, bytes: keepsSpace ? length : 0, reply) { [image] in
             image.writeZeroes(offset: offset, length: length, keepsSpace: keepsSpace, reply: $0)
         }
     }
@@ -165,23 +168,23 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
     // MARK: Clients
 
     public func joined(by client: ExportClient) {
-        connections.joined(client)
-        use.changed(self)
-        Task { [processes, name = client.name] in await processes.joined(name) }
+        connections.add(client)
+        use.clientsDidChange(self)
+        Task { [processes, name = client.name] in await processes.addClient(name) }
         image.isUsed(by: clients)
     }
 
     public func left(by client: ExportClient) {
-        connections.left(client)
+        connections.remove(client)
         if !devices.isEmpty, !clients.contains(client.name) { devices.remove(client.name) }
-        use.changed(self)
+        use.clientsDidChange(self)
         image.isUsed(by: clients)
     }
 
     public func writerJoined() { writers += 1 }
 
-    /// Releases the image after its last writer, so that readers do not keep it from other hosts. After the last
-    /// client, the image is closed anyway.
+    /// Releases ownership of the image when the last writer leaves, so that remaining readers do not block other hosts.
+    /// If no client remains, the image is closed anyway.
     public func writerLeft() {
         writers -= 1
         if writers == 0, connections.all.count > 1, !connections.hasLostClient, !gateway.isStopping { image.release() }

@@ -32,9 +32,9 @@ final class LoopActivity: @unchecked Sendable {
     }
 
     /// The clients of an export have changed.
-    func changed(_ export: ImageExport) {
+    func clientsDidChange(_ export: ImageExport) {
         exports[ObjectIdentifier(export)] = export.clients.isEmpty ? nil : export
-        use.changed()
+        use.notifyChange()
     }
 
     /// The statistics of the images that are in use.

@@ -14,7 +14,8 @@ package actor SharedDisks<Key: Hashable & Sendable, Disk: SharedDisk> {
     }
 
     private var entries: [Key: Entry] = [:]
-    /// Users of disks that are gone. These disks are no longer in `entries`, so that a new one can have the key.
+    /// The user counts of disks whose `isGone` returned true. These disks were removed from `entries`, so that a new
+    /// disk can reuse the key.
     private var detached: [ObjectIdentifier: Int] = [:]
 
     package init() {}

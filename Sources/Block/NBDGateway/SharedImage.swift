@@ -9,7 +9,7 @@ final class SharedImage: SharedDisk {
 
     init(in pool: RADOSPool, on loops: GatewayLoops) async {
         self.loops = loops
-        loop = await loops.open(in: pool)
+        loop = await loops.acquireLoop(in: pool)
         limits = ExportLimits(on: loop.cluster.loop)
     }
 
@@ -17,6 +17,6 @@ final class SharedImage: SharedDisk {
 
     func close() async {
         _ = try? await loop.cluster.loop.submit { [limits] in limits.stop() }.get()
-        await loops.close(loop)
+        await loops.releaseLoop(loop)
     }
 }

@@ -1,7 +1,7 @@
-/// The changes of an export that have found no space, and are tried again until they succeed. No I/O.
+/// The writes of an export that failed for lack of space. They are retried until they succeed. This type does no I/O.
 ///
-/// Overlapping changes keep their order. One change at a time probes for space, so that a full cluster is not flooded.
-/// Each success lets two more follow.
+/// Overlapping writes keep their order. One write at a time probes for space, so that a full cluster is not flooded.
+/// Each success starts two more retries.
 package struct SpaceWait<Change> {
     package struct Entry {
         /// Counts the changes in the order of their arrival.
@@ -29,19 +29,20 @@ package struct SpaceWait<Change> {
         return nil
     }
 
-    package mutating func foundNoSpace(_ entry: Entry) {
+    package mutating func queueForRetry(_ entry: Entry) {
         guard running.remove(entry.number) == nil else { return }
         waiting.insert(entry, at: waiting.firstIndex { $0.number > entry.number } ?? waiting.count)
     }
 
-    /// A change has ended in any other way. Returns the changes to start.
+    /// Records that a change has ended with any result other than lack of space. Returns the changes to start next.
     package mutating func ended(_ entry: Entry) -> [Entry] {
         guard !running.isEmpty, running.remove(entry.number) != nil else { return [] }
         waiting.removeAll { $0.number == entry.number }
         return [next(), next()].compactMap(\.self)
     }
 
-    /// The change that probes for space now, if none is running. They take turns, since only some PGs may be full.
+    /// Returns the next change to retry as a probe for space; nil while a retry is running. The changes take turns,
+    /// because perhaps only some PGs are full.
     package mutating func probe() -> Entry? { running.isEmpty ? next() : nil }
 
     /// Removes and returns the changes that are not running and match.

@@ -3,8 +3,8 @@ import NIOCore
 import Protocol
 import RBD
 
-/// Makes the changes of an export wait for space instead of failing; the order is that of `SpaceWait`. The image does not
-/// know of a change while it waits, so commands and takeovers do not wait for it. Confined to the image's event loop.
+/// Makes an export's writes wait for space instead of failing. `SpaceWait` determines their order. A waiting write is
+/// not in flight at the image, so it does not delay commands or takeovers. Confined to the image's event loop.
 final class WaitingWrites {
     struct Change {
         let reply: PendingReply
@@ -36,14 +36,14 @@ final class WaitingWrites {
         if case .failed(let errno) = outcome, ExportReply.failure(errno) == .noSpace,
             entry.range.upperBound <= image.size
         {
-            wait.foundNoSpace(entry)
+            wait.queueForRetry(entry)
             return scheduleProbe()
         }
         ExportReply.change(entry.change.reply).finish(outcome)
         for next in wait.ended(entry) { retry(next) }
     }
 
-    /// The client of an abandoned change may have repeated it elsewhere.
+    /// Retries a change, unless its client has gone: the client may have resent the change elsewhere.
     private func retry(_ entry: SpaceWait<Change>.Entry) {
         entry.change.reply.isAwaited ? start(entry) : finish(entry, .failed(errno: Errno.inputOutput))
     }

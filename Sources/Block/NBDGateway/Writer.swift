@@ -6,7 +6,8 @@ package struct Writer: Hashable, Sendable {
     /// See `Seat`.
     package private(set) var seat: String
     package let attachment: UInt64?
-    /// Each connection of a device is a writer of its own, so that a takeover ends the writes of earlier ones.
+    /// Each connection of a device counts as a separate writer, so that its takeover fences the writes of the device's
+    /// earlier connections.
     package private(set) var connection: DeviceConnection?
     /// The address of a client on another machine.
     private var machine: String?
@@ -14,8 +15,9 @@ package struct Writer: Hashable, Sendable {
     /// The addresses from which clients on the gateway's host connect.
     private static let ownAddresses = ["127.0.0.1", "::1"]
 
-    /// The writer of a connection from `peer`. `gateway` is the user that stands for the clients on the gateway's host.
-    /// `isShared` is true if the clients do not displace each other, and `numbersConnections` if the header may list devices.
+    /// Determines the writer for a connection from `peer`. `gateway` is the user that represents the clients on the
+    /// gateway's host. `isShared` is true if clients do not displace each other. `numbersConnections` is true if the
+    /// image header is allowed to list devices.
     package init(
         _ options: ExportName.Options, from peer: String, at gateway: ImageUser, isShared: Bool,
         numbersConnections: Bool
@@ -27,7 +29,7 @@ package struct Writer: Hashable, Sendable {
             seat = Seat.device(connection.device)
             if numbersConnections { self.connection = connection }
         } else if attachment != nil {
-            // Its holder is one writer from every address.
+            // All clients with the same attachment count as one writer, regardless of their addresses.
         } else if let client = options.client {
             seat = client
         } else if !gateway.yields, let address = PeerName.address(in: peer), !Self.ownAddresses.contains(address) {

@@ -16,7 +16,7 @@ enum Limits {
     static let messageBytes = 4096
     /// Regions of memory, each with a file: the most that one message can contain.
     static let maxMemoryRegions = 8
-    /// How long a queue pauses after requests for four times its size were taken at once.
+    /// How long a queue pauses after one turn has taken four times as many requests as the queue has entries.
     static let pauseMicroseconds: Int64 = 50
     /// How often to check whether the disk's size has changed.
     static let sizePollSeconds: Int64 = 1

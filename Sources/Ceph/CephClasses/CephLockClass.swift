@@ -12,7 +12,7 @@ enum CephLockClass {
 
     static func register(in classes: inout ObjectClasses) {
         classes.register(name, "lock", changes: true) { context, input throws(ClassFailure) in
-            let request = try request(input)
+            let request = try decodeRequest(input)
             if let lock = try ImageLock(request.name, of: context) {
                 let isOwnership = request.tag == ImageLock.tag
                 let other = isOwnership ? try state(request.name, context) : try lock.state
@@ -22,16 +22,16 @@ enum CephLockClass {
             return try run("lock", request.encoded, on: context)
         }
         classes.register(name, "unlock", changes: true) { context, input throws(ClassFailure) in
-            let (name, cookie) = try arguments(input) { r throws(WireError) in
+            let (name, cookie) = try decodeArguments(input) { r throws(WireError) in
                 (try ObjectLock.name(&r), try ObjectLock.name(&r))
             }
             if let lock = try ImageLock(name, of: context), try lock.isOwnedByCaller(cookie) {
                 return try lock.unlock()
             }
-            return try run("unlock", names([name, cookie]), on: context)
+            return try run("unlock", encodeNames([name, cookie]), on: context)
         }
         classes.register(name, "set_cookie", changes: true) { context, input throws(ClassFailure) in
-            let (held, new) = try arguments(input) { r throws(WireError) in (try holding(&r), try ObjectLock.name(&r)) }
+            let (held, new) = try decodeArguments(input) { r throws(WireError) in (try readClaim(&r), try ObjectLock.name(&r)) }
             if let lock = try ImageLock(held.name, of: context), try lock.isOwnedByCaller(held.cookie) {
                 return try lock.changeCookie(to: new)
             }
@@ -43,7 +43,7 @@ enum CephLockClass {
             return try context.perform(.setAttribute(name: ObjectLock.attribute(of: held.name), value: state.encoded))
         }
         classes.register(name, "break_lock", changes: true) { context, input throws(ClassFailure) in
-            let (name, holder, cookie) = try arguments(input) { r throws(WireError) in
+            let (name, holder, cookie) = try decodeArguments(input) { r throws(WireError) in
                 (try ObjectLock.name(&r), try CephEntity(from: &r), try ObjectLock.name(&r))
             }
             if let lock = try ImageLock(name, of: context), try !lock.state.holders.isEmpty {
@@ -65,14 +65,14 @@ enum CephLockClass {
 
     private static func registerReading(in classes: inout ObjectClasses) {
         classes.register(name, "get_info", changes: false) { context, input throws(ClassFailure) in
-            let name = try arguments(input) { r throws(WireError) in try ObjectLock.name(&r) }
+            let name = try decodeArguments(input) { r throws(WireError) in try ObjectLock.name(&r) }
             try context.perform(.assertExists)
             return encode(try reportedState(name, context))
         }
         classes.register(name, "list_locks", changes: false) { context, _ throws(ClassFailure) in
             try context.perform(.assertExists)
             let output = try run("list_locks", .empty, on: context)
-            var names = try stored(output) { r throws(WireError) in
+            var names = try decodeStored(output) { r throws(WireError) in
                 try r.readArray(atMost: OperationLimits.attributes) { r throws(WireError) in try ObjectLock.name(&r) }
             }
             if let lock = try ImageLock(ImageLock.name, of: context), !names.contains(ImageLock.name) {
@@ -81,7 +81,7 @@ enum CephLockClass {
             return .encoding { w in w.versioned(1) { w in w.writeArray(names) { $0.writeName($1) } } }
         }
         classes.register(name, "assert_locked", changes: false) { context, input throws(ClassFailure) in
-            let held = try arguments(input) { r throws(WireError) in try holding(&r) }
+            let held = try decodeArguments(input) { r throws(WireError) in try readClaim(&r) }
             guard held.index(in: try reportedState(held.name, context), of: context.client) != nil else {
                 throw .errno(Errno.busy)
             }
@@ -100,7 +100,7 @@ enum CephLockClass {
     // MARK: Encoding
 
     /// A caller's claim to hold a lock.
-    private struct Holding {
+    private struct LockClaim {
         let name: Name
         let kind: UInt8
         let cookie: Name
@@ -113,13 +113,13 @@ enum CephLockClass {
         }
     }
 
-    private static func holding(_ r: inout ByteReader) throws(WireError) -> Holding {
-        Holding(
+    private static func readClaim(_ r: inout ByteReader) throws(WireError) -> LockClaim {
+        LockClaim(
             name: try ObjectLock.name(&r), kind: try r.readU8(), cookie: try ObjectLock.name(&r),
             tag: try ObjectLock.name(&r))
     }
 
-    private static func arguments<Value>(
+    private static func decodeArguments<Value>(
         _ input: Bytes, _ body: (inout ByteReader) throws(WireError) -> Value
     ) throws(ClassFailure) -> Value {
         try decodeInput(input) { r throws(WireError) in
@@ -127,8 +127,8 @@ enum CephLockClass {
         }
     }
 
-    private static func request(_ input: Bytes) throws(ClassFailure) -> ObjectLock.Request {
-        try arguments(input) { r throws(WireError) in
+    private static func decodeRequest(_ input: Bytes) throws(ClassFailure) -> ObjectLock.Request {
+        try decodeArguments(input) { r throws(WireError) in
             let name = try ObjectLock.name(&r)
             guard let kind = ObjectLock.Kind(rawValue: try r.readU8()) else { throw WireError("unknown kind of lock") }
             var request = ObjectLock.Request(name, kind, cookie: try ObjectLock.name(&r))
@@ -141,7 +141,7 @@ enum CephLockClass {
         }
     }
 
-    private static func names(_ names: [Name]) -> Bytes { .encoding { w in for name in names { w.writeName(name) } } }
+    private static func encodeNames(_ names: [Name]) -> Bytes { .encoding { w in for name in names { w.writeName(name) } } }
 
     /// Runs a method of Nacre's own `lock` class.
     private static func run(

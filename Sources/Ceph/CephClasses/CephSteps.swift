@@ -76,8 +76,9 @@ package enum CephSteps {
 
     // MARK: Comparisons
 
-    /// ECANCELED unless `number` compares in this way to the decimal number at the start of the attribute; EINVAL if
-    /// there is none. A missing or empty attribute counts as 0.
+    /// Compares `number` with the decimal number at the start of the attribute. Fails with ECANCELED if the comparison
+    /// is false, and with EINVAL if the attribute does not start with a number. A missing or empty attribute counts as
+    /// 0.
     package static func compare(_ number: UInt64, _ comparison: Comparison, attribute name: Name) -> ObjectOperation {
         call("compare_number") { w in
             w.writeU64(number)
@@ -126,7 +127,8 @@ package enum CephSteps {
 
     // MARK: Sizes and contents
 
-    /// EFBIG if the object has bytes from this offset on, which a read that ends there would leave out.
+    /// Fails with EFBIG if the object is longer than `offset`. A read that ends at `offset` would miss the remaining
+    /// bytes.
     package static func assertSize(atMost offset: UInt64) -> ObjectOperation { call("ends") { $0.writeU64(offset) } }
 
     /// Extends the object to `offset` if it is shorter.
@@ -164,7 +166,7 @@ package enum CephSteps {
             return .empty
         }
         classes.register(className, "clear_attributes", changes: true) { context, _ throws(ClassFailure) in
-            let attributes = try stored(try context.perform(.getAttributes)) { r throws(WireError) in
+            let attributes = try decodeStored(try context.perform(.getAttributes)) { r throws(WireError) in
                 try r.readArray(atMost: OperationLimits.attributes) { r throws(WireError) in try Attribute(from: &r) }
             }
             for attribute in attributes { try context.perform(.removeAttribute(name: attribute.name)) }
@@ -174,9 +176,9 @@ package enum CephSteps {
 
     // MARK: Clones by blocks
 
-    /// ENOENT if the object has no block of its own in the range, as if it did not exist. EOPNOTSUPP if it has only
-    /// some, because Ceph's clients would read the rest as zeros.
-    package static func assertOwn(offset: UInt64, length: UInt32) -> ObjectOperation {
+    /// Fails with ENOENT if no block in the range has been copied up, as if the object did not exist. Fails with
+    /// EOPNOTSUPP if only some have been, because Ceph's clients would read the other blocks as zeros.
+    package static func assertBlocksCopiedUp(offset: UInt64, length: UInt32) -> ObjectOperation {
         call("own") { w in
             w.writeU64(offset)
             w.writeU32(length)

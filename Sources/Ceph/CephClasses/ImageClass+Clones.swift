@@ -16,7 +16,7 @@ extension ImageClass {
     // MARK: In the clone
 
     private mutating func registerParents() {
-        changes("parent_attach") { context, input throws(ClassFailure) in
+        registerWrite("parent_attach") { context, input throws(ClassFailure) in
             let (parent, isAgain) = try decodeInput(input) { r throws(WireError) in
                 let place = try r.versioned("parent", supported: 1) { r, _ throws(WireError) in
                     (
@@ -44,7 +44,7 @@ extension ImageClass {
             try Self.reattachSnapshots(to: parent, context)
             return .empty
         }
-        changes("parent_detach") { context, _ throws(ClassFailure) in
+        registerWrite("parent_detach") { context, _ throws(ClassFailure) in
             let header = try StoredHeader(context)
             guard try header.parent != nil else { throw .errno(Errno.noEntry) }
             try context.remove([ImageNaming.parent])
@@ -54,7 +54,7 @@ extension ImageClass {
             return .empty
         }
         // The operation features are derived from the header, so nothing is stored.
-        changes("op_features_set") { context, input throws(ClassFailure) in
+        registerWrite("op_features_set") { context, input throws(ClassFailure) in
             _ = try decodeInput(input) { r throws(WireError) in (try r.readU64(), try r.readU64()) }
             _ = try StoredHeader(context)
             return .empty
@@ -79,7 +79,7 @@ extension ImageClass {
     /// flattened anything, so the earlier snapshots still need their parent.
     private static func reattachSnapshots(to parent: ImageParent, _ context: any ObjectContext) throws(ClassFailure) {
         guard let value = try context.value(ImageNaming.detached) else { return }
-        let detached = try stored(value) { r throws(WireError) in
+        let detached = try decodeStored(value) { r throws(WireError) in
             try r.readArray(atMost: SnapLimits.contextSnaps) { r throws(WireError) in
                 try ImageSnapshot(decoding: try r.readBytes(atMost: StorageLimits.omapValue))
             }
@@ -109,7 +109,7 @@ extension ImageClass {
     }
 
     private mutating func registerChildren() {
-        changes("child_attach") { context, input throws(ClassFailure) in
+        registerWrite("child_attach") { context, input throws(ClassFailure) in
             let child = try Self.child(input), key = ImageNaming.childKey(child)
             let header = try StoredHeader(context)
             // Refuse a parent with `ownBlocks`: reads of its partly copied-up objects would fail later.
@@ -125,13 +125,13 @@ extension ImageClass {
             ])
             return .empty
         }
-        changes("child_detach") { context, input throws(ClassFailure) in
+        registerWrite("child_detach") { context, input throws(ClassFailure) in
             let key = ImageNaming.childKey(try Self.child(input))
             guard try context.value(key) != nil else { throw .errno(Errno.noEntry) }
             try context.remove([key])
             return .empty
         }
-        reads("children_list") { context, input throws(ClassFailure) in
+        registerRead("children_list") { context, input throws(ClassFailure) in
             let entries = try context.entries(prefix: ImageNaming.children(of: try Self.snap(input)))
             guard !entries.isEmpty else { throw .errno(Errno.noEntry) }
             var children: [ImageChild] = []
@@ -159,11 +159,11 @@ extension ImageClass {
 
     /// Copy-up does nothing if the object exists already.
     private mutating func registerCopying() {
-        changes("copyup") { context, input throws(ClassFailure) in
+        registerWrite("copyup") { context, input throws(ClassFailure) in
             if try context.status() == nil { try context.perform(.writeFull(data: input)) }
             return .empty
         }
-        changes("sparse_copyup") { context, input throws(ClassFailure) in
+        registerWrite("sparse_copyup") { context, input throws(ClassFailure) in
             if try context.status() != nil { return .empty }
             let (extents, data) = try decodeInput(input) { r throws(WireError) in
                 let extents = try r.readArray(atMost: Self.maxCopiedExtents) { r throws(WireError) in

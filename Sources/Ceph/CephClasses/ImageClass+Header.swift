@@ -18,7 +18,7 @@ extension ImageClass {
     // MARK: Creation
 
     private mutating func registerCreation() {
-        changes("create") { context, input throws(ClassFailure) in
+        registerWrite("create") { context, input throws(ClassFailure) in
             let (size, order, features, prefix, pool) = try decodeInput(input) { r throws(WireError) in
                 let (size, order, features) = (try r.readU64(), try r.readU8(), try r.readU64())
                 let prefix = try r.readString(atMost: FormatLimits.prefixBytes)
@@ -51,8 +51,8 @@ extension ImageClass {
         }
         // A client that asks for an object map creates it with the image. Images have no object map here, so this does
         // nothing.
-        changes("object_map_resize") { _, _ in .empty }
-        changes("set_stripe_unit_count") { context, input throws(ClassFailure) in
+        registerWrite("object_map_resize") { _, _ in .empty }
+        registerWrite("set_stripe_unit_count") { context, input throws(ClassFailure) in
             let (unit, count) = try decodeInput(input) { r throws(WireError) in (try r.readU64(), try r.readU64()) }
             let header = try StoredHeader(context)
             let size = UInt64(1) << UInt64(try header.order)
@@ -72,7 +72,7 @@ extension ImageClass {
     // MARK: Sizes
 
     private mutating func registerSizes() {
-        reads("get_size") { context, input throws(ClassFailure) in
+        registerRead("get_size") { context, input throws(ClassFailure) in
             let snap = try Self.snap(input), header = try StoredHeader(context)
             let size = try snap == .head ? header.size : context.snapshot(snap).size
             let order = try header.order
@@ -81,7 +81,7 @@ extension ImageClass {
                 w.writeU64(size.rawValue)
             }
         }
-        changes("set_size") { context, input throws(ClassFailure) in
+        registerWrite("set_size") { context, input throws(ClassFailure) in
             let size = ByteCount(try decodeInput(input) { r throws(WireError) in try r.readU64() })
             guard FormatLimits.size.contains(size) else { throw .errno(Errno.invalid) }
             let header = try StoredHeader(context)
@@ -103,8 +103,8 @@ extension ImageClass {
     // MARK: Features
 
     private mutating func registerFeatures() {
-        reads("get_all_features") { context, _ in ImageNaming.number(HeaderFeatures.offered(at: context.level)) }
-        reads("get_features") { context, input throws(ClassFailure) in
+        registerRead("get_all_features") { context, _ in ImageNaming.number(HeaderFeatures.offered(at: context.level)) }
+        registerRead("get_features") { context, input throws(ClassFailure) in
             let (_, isReadOnly) = try decodeInput(input) { r throws(WireError) in
                 (try r.readU64(), try r.remaining > 0 ? r.readU8() != 0 : false)
             }
@@ -117,13 +117,13 @@ extension ImageClass {
                 w.writeU64(features & needed)
             }
         }
-        changes("set_features") { context, input throws(ClassFailure) in
+        registerWrite("set_features") { context, input throws(ClassFailure) in
             let (value, mask) = try decodeInput(input) { r throws(WireError) in (try r.readU64(), try r.readU64()) }
             let header = try StoredHeader(context)
             let changed = try (value ^ header.reportedFeatures(context)) & mask
             let (lock, deep) = (ImageFeature.exclusiveLock.rawValue, ImageFeature.deepFlatten.rawValue)
             guard changed != 0 else { return .empty }
-            // Existing snapshots may not have their parent's data.
+            // Refuse to enable `deep-flatten`, because existing snapshots might lack their parent's data.
             guard changed & value & deep == 0 else { throw .errno(Errno.invalid) }
             guard changed & ~(lock | deep) == 0, context.level.supports(.optionalImageFeatures),
                 try !header.hasOwnBlocks
@@ -139,17 +139,17 @@ extension ImageClass {
             try context.set(ImageNaming.features, ImageNaming.number(features))
             return .empty
         }
-        reads("op_features_get") { context, _ throws(ClassFailure) in
+        registerRead("op_features_get") { context, _ throws(ClassFailure) in
             ImageNaming.number(try StoredHeader(context).operationFeatures(context))
         }
         // The flags concern object maps, which do not exist here.
-        reads("get_flags") { context, input throws(ClassFailure) in
+        registerRead("get_flags") { context, input throws(ClassFailure) in
             _ = try StoredHeader(context)
             let snap = try Self.snap(input)
             if snap != .head { _ = try context.snapshot(snap) }
             return ImageNaming.number(0)
         }
-        reads("get_stripe_unit_count") { context, _ throws(ClassFailure) in
+        registerRead("get_stripe_unit_count") { context, _ throws(ClassFailure) in
             let values = try context.values([ImageNaming.stripeUnit, ImageNaming.stripeCount])
             guard let unit = values[ImageNaming.stripeUnit], let count = values[ImageNaming.stripeCount] else {
                 throw .errno(Errno.notExecutable)
@@ -161,10 +161,10 @@ extension ImageClass {
     // MARK: Single fields
 
     private mutating func registerFields() {
-        reads("get_object_prefix") { context, _ throws(ClassFailure) in
+        registerRead("get_object_prefix") { context, _ throws(ClassFailure) in
             try StoredHeader(context).required(ImageNaming.objectPrefix)
         }
-        reads("get_data_pool") { context, _ throws(ClassFailure) in
+        registerRead("get_data_pool") { context, _ throws(ClassFailure) in
             _ = try StoredHeader(context)
             return try context.value(ImageNaming.dataPool) ?? .encoding { $0.writeI64(-1) }
         }
@@ -172,18 +172,18 @@ extension ImageClass {
             ("create", ImageNaming.created), ("access", ImageNaming.accessed), ("modify", ImageNaming.modified),
         ]
         for (name, key) in times {
-            reads("get_\(name)_timestamp") { context, _ throws(ClassFailure) in
+            registerRead("get_\(name)_timestamp") { context, _ throws(ClassFailure) in
                 _ = try StoredHeader(context)
                 return try context.value(key) ?? Bytes(repeating: 0, count: 8)
             }
             if name == "create" { continue }
-            changes("set_\(name)_timestamp") { context, _ throws(ClassFailure) in
+            registerWrite("set_\(name)_timestamp") { context, _ throws(ClassFailure) in
                 _ = try StoredHeader(context)
                 try context.set(key, context.timestamp)
                 return .empty
             }
         }
-        reads("parent_get") { context, _ throws(ClassFailure) in
+        registerRead("parent_get") { context, _ throws(ClassFailure) in
             var parent = try StoredHeader(context).parent
             // After a flatten, older snapshots still have the parent.
             if parent == nil { parent = try context.snapshots().lazy.compactMap(\.parent).first }
@@ -191,16 +191,16 @@ extension ImageClass {
                 w.writeCephParent(parent)
             }
         }
-        reads("parent_overlap_get") { context, input throws(ClassFailure) in
+        registerRead("parent_overlap_get") { context, input throws(ClassFailure) in
             let snap = try Self.snap(input), header = try StoredHeader(context)
             let parent = try snap == .head ? header.parent : context.snapshot(snap).parent
             return .encoding(capacity: 9) { w in w.writeOptional(parent) { $0.writeU64($1.overlap.rawValue) } }
         }
-        reads("image_group_get") { context, _ throws(ClassFailure) in
+        registerRead("image_group_get") { context, _ throws(ClassFailure) in
             _ = try StoredHeader(context)
             var (id, pool) = ("", Int64(-1))
             if let group = try context.value(ImageNaming.group) {
-                (id, pool) = try stored(group) { r throws(WireError) in
+                (id, pool) = try decodeStored(group) { r throws(WireError) in
                     try r.versioned("group of an image", supported: 1) { r, _ throws(WireError) in
                         (try r.readString(atMost: FormatLimits.idBytes), try r.readI64())
                     }
@@ -218,18 +218,18 @@ extension ImageClass {
     // MARK: Metadata
 
     private mutating func registerMetadata() {
-        reads("metadata_list") { context, input throws(ClassFailure) in
+        registerRead("metadata_list") { context, input throws(ClassFailure) in
             let (after, limit) = try decodeInput(input) { r throws(WireError) in
                 (try r.readBytes(atMost: StorageLimits.omapKey), try r.readU64())
             }
             let entries = try context.entries(after: after, prefix: ImageNaming.metadataPrefix, limit: limit)
             return .encoding { $0.writeArray(entries) { $1.encode(into: &$0) } }
         }
-        reads("metadata_get") { context, input throws(ClassFailure) in
+        registerRead("metadata_get") { context, input throws(ClassFailure) in
             guard let value = try context.value(try Self.metadataKey(input)) else { throw .errno(Errno.noEntry) }
             return .encoding { $0.writeBytes(value) }
         }
-        changes("metadata_set") { context, input throws(ClassFailure) in
+        registerWrite("metadata_set") { context, input throws(ClassFailure) in
             let entries = try decodeInput(input) { r throws(WireError) in
                 try r.readArray(atMost: 4096) { r throws(WireError) in
                     KeyValue(
@@ -240,7 +240,7 @@ extension ImageClass {
             try context.set(entries)
             return .empty
         }
-        changes("metadata_remove") { context, input throws(ClassFailure) in
+        registerWrite("metadata_remove") { context, input throws(ClassFailure) in
             try context.remove([try Self.metadataKey(input)])
             return .empty
         }

@@ -5,10 +5,11 @@ import Storage
 import Wire
 
 /// Images that librbd fills from a file or a server while they are in use: `rbd migration prepare --import-only`. Until
-/// that is committed, only librbd finds their data. It does not migrate between images of this cluster.
+/// the import is committed, only librbd can find the image's data. librbd migrations between images of this cluster are
+/// not supported.
 extension ImageClass {
     mutating func registerImports() {
-        changes("migration_set") { context, input throws(ClassFailure) in
+        registerWrite("migration_set") { context, input throws(ClassFailure) in
             let source = try decodeInput(input) { r throws(WireError) in try ImportSource(from: &r) }
             let header = try StoredHeader(context)
             guard source.isOutside, context.level.supports(.externalImports) else { throw .errno(Errno.notSupported) }
@@ -20,8 +21,8 @@ extension ImageClass {
             ])
             return .empty
         }
-        reads("migration_get") { context, _ throws(ClassFailure) in try Self.source(context).encoded }
-        changes("migration_set_state") { context, input throws(ClassFailure) in
+        registerRead("migration_get") { context, _ throws(ClassFailure) in try Self.source(context).encoded }
+        registerWrite("migration_set_state") { context, input throws(ClassFailure) in
             var source = try Self.source(context)
             (source.state, source.comment) = try decodeInput(input) { r throws(WireError) in
                 (try r.readU8(), try r.readBytes(atMost: ImportSource.maxTextBytes))
@@ -29,14 +30,14 @@ extension ImageClass {
             try context.set(ImageNaming.migration, source.encoded)
             return .empty
         }
-        changes("migration_remove") { context, _ throws(ClassFailure) in
+        registerWrite("migration_remove") { context, _ throws(ClassFailure) in
             let features = try StoredHeader(context).features & ~ImageFeature.importing
             try context.remove([ImageNaming.migration])
             try context.set(ImageNaming.features, ImageNaming.number(features))
             return .empty
         }
         // A writer uses this to find out whether the older versions of an object have been imported.
-        reads("assert_snapc_seq") { context, input throws(ClassFailure) in
+        registerRead("assert_snapc_seq") { context, input throws(ClassFailure) in
             let (sequence, state) = try decodeInput(input) { r throws(WireError) in
                 (SnapID(try r.readU64()), try r.readU8())
             }
@@ -52,7 +53,7 @@ extension ImageClass {
         guard try StoredHeader(context).isImporting, let value = try context.value(ImageNaming.migration) else {
             throw .errno(Errno.invalid)
         }
-        return try stored(value) { r throws(WireError) in try ImportSource(from: &r) }
+        return try decodeStored(value) { r throws(WireError) in try ImportSource(from: &r) }
     }
 }
 

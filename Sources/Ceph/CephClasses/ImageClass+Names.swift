@@ -19,13 +19,13 @@ extension ImageClass {
     // MARK: rbd_id.NAME
 
     private mutating func registerIDs() {
-        reads("get_id") { context, _ throws(ClassFailure) in
+        registerRead("get_id") { context, _ throws(ClassFailure) in
             let values = try context.values([ImageNaming.claimedID, ImageNaming.creating, ImageNaming.renaming])
             // The name is still being claimed, or is only the old name of a renamed image.
             guard let id = values[ImageNaming.claimedID], values.count == 1 else { throw .errno(Errno.noEntry) }
             return ImageNaming.string(String(id))
         }
-        changes("set_id") { context, input throws(ClassFailure) in
+        registerWrite("set_id") { context, input throws(ClassFailure) in
             let id = try decodeInput(input) { r throws(WireError) in try r.readString(atMost: FormatLimits.idBytes) }
             guard !id.isEmpty else { throw .errno(Errno.invalid) }
             try context.perform(.assertExists)
@@ -45,7 +45,7 @@ extension ImageClass {
     }
 
     private mutating func registerDirectory() {
-        changes("dir_add_image") { context, input throws(ClassFailure) in
+        registerWrite("dir_add_image") { context, input throws(ClassFailure) in
             let (name, id) = try Self.decodeNameAndID(input)
             guard !name.isEmpty, !id.isEmpty else { throw .errno(Errno.invalid) }
             try context.perform(.create(exclusive: false))
@@ -58,13 +58,13 @@ extension ImageClass {
             try context.set([KeyValue(keys[0], ImageNaming.string(id)), KeyValue(keys[1], ImageNaming.string(name))])
             return .empty
         }
-        changes("dir_remove_image") { context, input throws(ClassFailure) in
+        registerWrite("dir_remove_image") { context, input throws(ClassFailure) in
             let (name, id) = try Self.decodeNameAndID(input)
             try Self.check(name, id, in: context)
             try context.remove([ImageNaming.nameKey(name), ImageNaming.idKey(id)])
             return .empty
         }
-        changes("dir_rename_image") { context, input throws(ClassFailure) in
+        registerWrite("dir_rename_image") { context, input throws(ClassFailure) in
             let (old, new, id) = try decodeInput(input) { r throws(WireError) in
                 (
                     try r.readName(atMost: FormatLimits.nameBytes), try r.readName(atMost: FormatLimits.nameBytes),
@@ -94,7 +94,7 @@ extension ImageClass {
     }
 
     private mutating func registerDirectoryLists() {
-        reads("dir_list") { context, input throws(ClassFailure) in
+        registerRead("dir_list") { context, input throws(ClassFailure) in
             let (after, limit) = try decodeInput(input) { r throws(WireError) in
                 (try r.readBytes(atMost: FormatLimits.nameBytes), try r.readU64())
             }
@@ -107,12 +107,12 @@ extension ImageClass {
                 }
             }
         }
-        reads("dir_get_id") { context, input throws(ClassFailure) in
+        registerRead("dir_get_id") { context, input throws(ClassFailure) in
             let name = try decodeInput(input) { r throws(WireError) in try r.readName(atMost: FormatLimits.nameBytes) }
             guard let id = try context.value(ImageNaming.nameKey(name)) else { throw .errno(Errno.noEntry) }
             return id
         }
-        reads("dir_get_name") { context, input throws(ClassFailure) in
+        registerRead("dir_get_name") { context, input throws(ClassFailure) in
             let id = try decodeInput(input) { r throws(WireError) in try r.readString(atMost: FormatLimits.idBytes) }
             guard let name = try context.value(ImageNaming.idKey(id)) else { throw .errno(Errno.noEntry) }
             return name
@@ -137,32 +137,32 @@ extension ImageClass {
     }
 
     private mutating func registerNamespaces() {
-        reads("namespace_list") { context, input throws(ClassFailure) in
+        registerRead("namespace_list") { context, input throws(ClassFailure) in
             let (after, limit) = try decodeInput(input) { r throws(WireError) in
                 (try r.readBytes(atMost: FormatLimits.namespaceBytes), try r.readU64())
             }
             let entries = try context.entries(after: after, prefix: ImageNaming.nameKey(""), limit: limit)
             return .encoding { $0.writeArray(entries) { $0.writeBytes($1.key) } }
         }
-        changes("namespace_add") { context, input throws(ClassFailure) in
+        registerWrite("namespace_add") { context, input throws(ClassFailure) in
             let key = try Self.namespaceKey(input)
             try context.perform(.create(exclusive: false))
             guard try context.value(key) == nil else { throw .errno(Errno.exists) }
             try context.set(key, .empty)
             return .empty
         }
-        changes("namespace_remove") { context, input throws(ClassFailure) in
+        registerWrite("namespace_remove") { context, input throws(ClassFailure) in
             let key = try Self.namespaceKey(input)
             guard try context.value(key) != nil else { throw .errno(Errno.noEntry) }
             try context.remove([key])
             return .empty
         }
-        reads("dir_state_assert") { context, input throws(ClassFailure) in
+        registerRead("dir_state_assert") { context, input throws(ClassFailure) in
             let isClosed = try context.value(ImageNaming.closed) != nil
             guard try Self.state(input) == (isClosed ? .closed : .ready) else { throw .errno(Errno.noEntry) }
             return .empty
         }
-        changes("dir_state_set") { context, input throws(ClassFailure) in
+        registerWrite("dir_state_set") { context, input throws(ClassFailure) in
             switch try Self.state(input) {
             case .ready:
                 try context.perform(.create(exclusive: false))
@@ -180,7 +180,7 @@ extension ImageClass {
     // MARK: The trash
 
     private mutating func registerTrash() {
-        changes("trash_add") { context, input throws(ClassFailure) in
+        registerWrite("trash_add") { context, input throws(ClassFailure) in
             let (id, entry) = try decodeInput(input) { r throws(WireError) in
                 (try r.readString(atMost: FormatLimits.idBytes), try r.readRaw(r.remaining))
             }
@@ -193,18 +193,18 @@ extension ImageClass {
             try context.set(ImageNaming.idKey(id), entry.compacted())
             return .empty
         }
-        changes("trash_remove") { context, input throws(ClassFailure) in
+        registerWrite("trash_remove") { context, input throws(ClassFailure) in
             let id = try decodeInput(input) { r throws(WireError) in try r.readString(atMost: FormatLimits.idBytes) }
             guard try context.value(ImageNaming.idKey(id)) != nil else { throw .errno(Errno.noEntry) }
             try context.remove([ImageNaming.idKey(id)])
             return .empty
         }
-        reads("trash_get") { context, input throws(ClassFailure) in
+        registerRead("trash_get") { context, input throws(ClassFailure) in
             let id = try decodeInput(input) { r throws(WireError) in try r.readString(atMost: FormatLimits.idBytes) }
             guard let entry = try context.value(ImageNaming.idKey(id)) else { throw .errno(Errno.noEntry) }
             return entry
         }
-        reads("trash_list") { context, input throws(ClassFailure) in
+        registerRead("trash_list") { context, input throws(ClassFailure) in
             let (after, limit) = try decodeInput(input) { r throws(WireError) in
                 (try r.readBytes(atMost: FormatLimits.idBytes), try r.readU64())
             }
@@ -216,7 +216,7 @@ extension ImageClass {
                 }
             }
         }
-        changes("trash_state_set") { context, input throws(ClassFailure) in
+        registerWrite("trash_state_set") { context, input throws(ClassFailure) in
             let (id, new, expected) = try decodeInput(input) { r throws(WireError) in
                 (try r.readString(atMost: FormatLimits.idBytes), try r.readU8(), try r.readU8())
             }
@@ -238,6 +238,6 @@ extension ImageClass {
             "get_children", "mirror_mode_get", "mirror_uuid_get", "mirror_image_get", "mirror_peer_list",
             "mirror_image_remove",
         ]
-        for method in absent { reads(method) { _, _ throws(ClassFailure) in throw .errno(Errno.noEntry) } }
+        for method in absent { registerRead(method) { _, _ throws(ClassFailure) in throw .errno(Errno.noEntry) } }
     }
 }

@@ -16,7 +16,7 @@ extension ImageClass {
     // MARK: Queries
 
     private mutating func registerSnapContext() {
-        reads("get_snapcontext") { context, _ throws(ClassFailure) in
+        registerRead("get_snapcontext") { context, _ throws(ClassFailure) in
             let sequence = try StoredHeader(context).snapshotSequence
             let keys = try context.entries(prefix: ImageNaming.snapshotPrefix).map(\.key)
             let snaps = keys.reversed().compactMap { UInt64(String($0), radix: 16) }
@@ -25,7 +25,7 @@ extension ImageClass {
                 w.writeArray(snaps) { $0.writeU64($1) }
             }
         }
-        reads("snapshot_get") { context, input throws(ClassFailure) in
+        registerRead("snapshot_get") { context, input throws(ClassFailure) in
             let snapshot = try context.snapshot(try Self.snap(input))
             let children = try context.entries(prefix: ImageNaming.children(of: snapshot.id)).count
             return .encoding { w in
@@ -40,16 +40,16 @@ extension ImageClass {
                 }
             }
         }
-        reads("get_snapshot_name") { context, input throws(ClassFailure) in
+        registerRead("get_snapshot_name") { context, input throws(ClassFailure) in
             let snap = try Self.snap(input)
             guard snap != .head else { throw .errno(Errno.invalid) }
             return ImageNaming.string(try context.snapshot(snap).name)
         }
-        reads("snapshot_get_limit") { context, _ throws(ClassFailure) in
+        registerRead("snapshot_get_limit") { context, _ throws(ClassFailure) in
             _ = try StoredHeader(context)
             return try context.value(ImageNaming.snapshotLimit) ?? ImageNaming.number(.max)
         }
-        changes("snapshot_set_limit") { context, input throws(ClassFailure) in
+        registerWrite("snapshot_set_limit") { context, input throws(ClassFailure) in
             let limit = try decodeInput(input) { r throws(WireError) in try r.readU64() }
             _ = try StoredHeader(context)
             guard limit != .max else {
@@ -98,7 +98,7 @@ extension ImageClass {
     // MARK: Changes
 
     private mutating func registerSnapshotChanges() {
-        changes("snapshot_add") { context, input throws(ClassFailure) in
+        registerWrite("snapshot_add") { context, input throws(ClassFailure) in
             let (name, id, place) = try decodeInput(input) { r throws(WireError) in
                 let (name, id) = (try r.readName(atMost: FormatLimits.snapshotNameBytes), SnapID(try r.readU64()))
                 let place =
@@ -115,7 +115,7 @@ extension ImageClass {
             guard !all.contains(where: { $0.name == name }) else { throw .errno(Errno.exists) }
             let limit = try context.value(ImageNaming.snapshotLimit)
             let most = try limit.map { value throws(ClassFailure) in
-                try stored(value) { r throws(WireError) in try r.readU64() }
+                try decodeStored(value) { r throws(WireError) in try r.readU64() }
             }
             guard all.count(where: { $0.service == nil }) < most ?? .max, all.count < SnapLimits.contextSnaps else {
                 throw .errno(Errno.quota)
@@ -131,7 +131,7 @@ extension ImageClass {
             ])
             return .empty
         }
-        changes("snapshot_remove") { context, input throws(ClassFailure) in
+        registerWrite("snapshot_remove") { context, input throws(ClassFailure) in
             let snapshot = try context.snapshot(try Self.snap(input))
             let children = try context.entries(prefix: ImageNaming.children(of: snapshot.id), limit: 1)
             guard !snapshot.isProtected, children.isEmpty else { throw .errno(Errno.busy) }
@@ -141,7 +141,7 @@ extension ImageClass {
             ])
             return .empty
         }
-        changes("snapshot_trash_add") { context, input throws(ClassFailure) in
+        registerWrite("snapshot_trash_add") { context, input throws(ClassFailure) in
             var snapshot = try context.snapshot(try Self.snap(input))
             guard !snapshot.isProtected else { throw .errno(Errno.busy) }
             guard !snapshot.isHidden else { throw .errno(Errno.exists) }
@@ -149,7 +149,7 @@ extension ImageClass {
             try context.set(ImageNaming.snapshotKey(snapshot.id), snapshot.encoded)
             return .empty
         }
-        changes("snapshot_rename") { context, input throws(ClassFailure) in
+        registerWrite("snapshot_rename") { context, input throws(ClassFailure) in
             let (id, name) = try decodeInput(input) { r throws(WireError) in
                 (SnapID(try r.readU64()), try r.readName(atMost: FormatLimits.snapshotNameBytes))
             }
@@ -167,13 +167,13 @@ extension ImageClass {
     private static let protectedStatus: UInt8 = 2
 
     private mutating func registerProtection() {
-        reads("get_protection_status") { context, input throws(ClassFailure) in
+        registerRead("get_protection_status") { context, input throws(ClassFailure) in
             let snapshot = try context.snapshot(try Self.snap(input))
             return .encoding(capacity: 1) { $0.writeU8(snapshot.isProtected ? Self.protectedStatus : 0) }
         }
         // When it unprotects a snapshot, a client looks for clones that are not listed here. All of Nacre's clones are
         // listed.
-        changes("set_protection_status") { context, input throws(ClassFailure) in
+        registerWrite("set_protection_status") { context, input throws(ClassFailure) in
             let (id, status) = try decodeInput(input) { r throws(WireError) in (SnapID(try r.readU64()), try r.readU8())
             }
             guard status <= Self.protectedStatus else { throw .errno(Errno.invalid) }

@@ -45,7 +45,7 @@ struct ImageLock {
     private var holder: ObjectLock.Holder? {
         get throws(ClassFailure) {
             if let change = try changeHolder { return change }
-            // Ceph's clients write only as owners.
+            // Skip Ceph's clients, because they write only while they own the image.
             let openings = try context.openings().filter { !$0.record.isOfCeph }
             if let owner = try header.owner {
                 if let own = try ownLock?.holders.first { return own }
@@ -73,7 +73,7 @@ struct ImageLock {
     private var changeHolder: ObjectLock.Holder? {
         get throws(ClassFailure) {
             guard let change = header[ImageNaming.changing] ?? header[ImageNaming.hold] else { return nil }
-            let (client, cookie) = try stored(change) { r throws(WireError) in (try r.readU64(), try r.readU64()) }
+            let (client, cookie) = try decodeStored(change) { r throws(WireError) in (try r.readU64(), try r.readU64()) }
             return holder(client, cookie)
         }
     }

@@ -31,7 +31,7 @@ package enum ImageNotices {
     }
 
     /// The answer of the Nacre client that accepted a command; see `DelegatedCommand`.
-    package static func agreement(among answers: some Sequence<Bytes>) -> Bytes? {
+    package static func acceptingAnswer(among answers: some Sequence<Bytes>) -> Bytes? {
         answers.first { CephNotice.errno(ofAnswer: $0) != nil }
     }
 

@@ -10,15 +10,15 @@ import Wire
 package enum ImageRequests {
     /// The steps to append to a request. Outputs are matched to steps by index, so nothing may be inserted between
     /// them. `mayWrite` returns whether the client's key allows changes to the object.
-    package static func additions(
+    package static func extraSteps(
         to steps: [ObjectOperation], on object: Bytes, mayWrite: () -> Bool
     ) throws(WireError) -> [ObjectOperation] {
         if isData(object) {
-            return steps.contains(where: \.isWrite) && steps.allSatisfy(discards) ? [.tryWhenFull] : []
+            return steps.contains(where: \.isWrite) && steps.allSatisfy(isDiscard) ? [.tryWhenFull] : []
         }
         if begins(object, with: ImageNaming.idPrefix) {
             var claims: [ObjectOperation] = []
-            for step in steps { if let claim = try claim(step) { claims.append(claim) } }
+            for step in steps { if let claim = try stepToStoreID(step) { claims.append(claim) } }
             return claims
         }
         // Moving an image to the trash is part of freeing space.
@@ -45,7 +45,7 @@ package enum ImageRequests {
 
     /// True for steps that only do a copy-up. Clients send them without a snapshot context, so that the data becomes
     /// part of all snapshots.
-    package static func onlyCopyUp(_ steps: [ObjectOperation]) -> Bool {
+    package static func isCopyUpOnly(_ steps: [ObjectOperation]) -> Bool {
         guard case .call(let call)? = steps.first, call.className == ImageClass.name,
             ["copyup", "sparse_copyup"].contains(call.method)
         else { return false }
@@ -70,7 +70,7 @@ package enum ImageRequests {
     // MARK: Full clusters
 
     /// True for the steps of a discard. In a clone, it leaves an empty object.
-    private static func discards(_ step: ObjectOperation) -> Bool {
+    private static func isDiscard(_ step: ObjectOperation) -> Bool {
         switch step {
         case .stat, .assertExists, .create, .truncate, .zero, .remove: true
         case .call(let call): call.className == CephSteps.className
@@ -92,7 +92,7 @@ package enum ImageRequests {
     // MARK: Names and openings
 
     /// Nacre's guards compare only omap values, so a write of the id also stores it in the omap.
-    private static func claim(_ step: ObjectOperation) throws(WireError) -> ObjectOperation? {
+    private static func stepToStoreID(_ step: ObjectOperation) throws(WireError) -> ObjectOperation? {
         let data: Bytes
         switch step {
         case .write(0, let written), .writeFull(let written): data = written

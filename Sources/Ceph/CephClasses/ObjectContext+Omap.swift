@@ -11,7 +11,7 @@ extension ObjectContext {
     /// The values of the keys that exist.
     func values(_ keys: [Bytes]) throws(ClassFailure) -> [Bytes: Bytes] {
         let output = try perform(.getOmap(keys: keys))
-        let entries = try stored(output) { r throws(WireError) in
+        let entries = try decodeStored(output) { r throws(WireError) in
             try r.readArray(atMost: keys.count) { r throws(WireError) in try KeyValue(from: &r) }
         }
         return Dictionary(entries.map { ($0.key, $0.value) }) { $1 }
@@ -26,7 +26,7 @@ extension ObjectContext {
         while found.count < wanted {
             let count = UInt32(clamping: min(wanted - found.count, Int(OperationLimits.listing)))
             let output = try perform(.listOmap(after: last, prefix: prefix, limit: count))
-            let (page, isDisconnected) = try stored(output) { r throws(WireError) in
+            let (page, isDisconnected) = try decodeStored(output) { r throws(WireError) in
                 (
                     try r.readArray(atMost: Int(count)) { r throws(WireError) in try KeyValue(from: &r) },
                     try r.readBool()
@@ -47,7 +47,7 @@ extension ObjectContext {
 }
 
 /// Decodes stored data; EIO if it is malformed.
-func stored<Value>(
+func decodeStored<Value>(
     _ bytes: Bytes, _ body: (inout ByteReader) throws(WireError) -> Value
 ) throws(ClassFailure) -> Value {
     var reader = ByteReader(bytes)
@@ -69,12 +69,12 @@ struct ImageClass {
     var classes: ObjectClasses
 
     /// Registers a read-only method.
-    mutating func reads(_ method: String, _ body: @escaping ObjectClasses.Body) {
+    mutating func registerRead(_ method: String, _ body: @escaping ObjectClasses.Body) {
         classes.register(Self.name, method, changes: false, body)
     }
 
     /// Registers a method that changes its object.
-    mutating func changes(_ method: String, _ body: @escaping ObjectClasses.Body) {
+    mutating func registerWrite(_ method: String, _ body: @escaping ObjectClasses.Body) {
         classes.register(Self.name, method, changes: true, body)
     }
 }

@@ -20,7 +20,7 @@ extension ObjectContext {
 
     /// The clients whose watches have not expired.
     func watchers() throws(ClassFailure) -> [Watcher] {
-        try stored(try perform(.listWatchers)) { r throws(WireError) in
+        try decodeStored(try perform(.listWatchers)) { r throws(WireError) in
             try r.readArray(atMost: OperationLimits.watchers) { r throws(WireError) in try Watcher(from: &r) }
         }
     }
@@ -29,6 +29,6 @@ extension ObjectContext {
     func snapshotSequence() throws(ClassFailure) -> SnapID? {
         let output: Bytes
         do throws(ClassFailure) { output = try perform(.listSnaps) } catch .errno(Errno.noEntry) { return nil }
-        return try stored(output) { r throws(WireError) in try ObjectSnapshots(from: &r).sequence }
+        return try decodeStored(output) { r throws(WireError) in try ObjectSnapshots(from: &r).sequence }
     }
 }

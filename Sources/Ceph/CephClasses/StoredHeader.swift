@@ -28,13 +28,13 @@ struct StoredHeader {
     }
 
     private func number(_ key: Bytes) throws(ClassFailure) -> UInt64 {
-        try stored(try required(key)) { r throws(WireError) in try r.readU64() }
+        try decodeStored(try required(key)) { r throws(WireError) in try r.readU64() }
     }
 
     var size: ByteCount { get throws(ClassFailure) { ByteCount(try number(ImageNaming.size)) } }
     var order: UInt8 {
         get throws(ClassFailure) {
-            try stored(try required(ImageNaming.order)) { r throws(WireError) in try r.readU8() }
+            try decodeStored(try required(ImageNaming.order)) { r throws(WireError) in try r.readU8() }
         }
     }
     /// The stored feature bits.
@@ -49,7 +49,7 @@ struct StoredHeader {
     var parent: ImageParent? {
         get throws(ClassFailure) {
             guard let value = values[ImageNaming.parent] else { return nil }
-            return try stored(value) { r throws(WireError) in try ImageParent(from: &r) }
+            return try decodeStored(value) { r throws(WireError) in try ImageParent(from: &r) }
         }
     }
 
@@ -64,7 +64,7 @@ struct StoredHeader {
         if values[ImageNaming.parent] != nil { features |= HeaderFeatures.isClone }
         if values[ImageNaming.group] != nil { features |= HeaderFeatures.isInGroup }
         for entry in try context.entries(prefix: ImageNaming.snapshotPrefix) {
-            let snapshot = try stored(entry.value) { r throws(WireError) in
+            let snapshot = try decodeStored(entry.value) { r throws(WireError) in
                 try ImageSnapshot(decoding: try r.readRaw(r.remaining))
             }
             if snapshot.isHidden || snapshot.service != nil { features |= HeaderFeatures.hasRemovedSnapshots }
@@ -90,7 +90,7 @@ struct StoredHeader {
     var neededToRead: UInt64 {
         get throws(ClassFailure) {
             guard let move = values[ImageNaming.move] else { return HeaderFeatures.neededToRead }
-            let isOld = try stored(move) { r throws(WireError) in
+            let isOld = try decodeStored(move) { r throws(WireError) in
                 try r.versioned("move of an image", supported: 1) { r, _ throws(WireError) in try r.readBool() }
             }
             return HeaderFeatures.neededToRead | (isOld ? 0 : ImageFeature.ownBlocks)
@@ -142,7 +142,8 @@ struct StoredHeader {
 enum HeaderFeatures {
     /// The features that new images can have.
     static let creatable = ImageFeature.bits(of: [.layering, .exclusiveLock, .deepFlatten, .striping, .dataPool])
-    /// The features that a client must support to read the image. No Ceph client can ask a witness.
+    /// The features that a client must support to read the image. `witnessed` is included to keep Ceph's clients out,
+    /// because they cannot query a witness.
     static let neededToRead =
         ImageFeature.bits(of: [.layering, .striping, .dataPool, .migrating]) | ImageFeature.witnessed
     /// The features that a client must support to write to the image.

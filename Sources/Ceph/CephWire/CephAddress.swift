@@ -82,7 +82,7 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
     public init(from reader: inout ByteReader) throws(WireError) {
         let marker = try reader.readU8()
         switch marker {
-        case 0: self = try Self.legacy(from: &reader)
+        case 0: self = try Self.readLegacy(from: &reader)
         case 1:
             self = try reader.versioned("address", supported: 1) { r, _ throws(WireError) in
                 let kind = Kind(rawValue: try r.readU32()) ?? .none
@@ -95,7 +95,7 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    private static func legacy(from reader: inout ByteReader) throws(WireError) -> CephAddress {
+    private static func readLegacy(from reader: inout ByteReader) throws(WireError) -> CephAddress {
         _ = try reader.readRaw(3)
         let nonce = try reader.readU32()
         let (host, port) = try socketAddress(in: try reader.readRaw(128), familyIsSwapped: true)

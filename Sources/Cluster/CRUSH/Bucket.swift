@@ -35,8 +35,8 @@ public struct Bucket: Hashable, Sendable {
         /// All items have the same weight. The choice follows a permutation that the input shuffles. Cheap, but nearly
         /// everything moves when an item is added.
         case uniform = 1
-        /// The items form a chain from the last to the first. Each is chosen with a probability of its weight among
-        /// itself and the items before it. Good when items are only ever added at the end.
+        /// The items are tried from the last to the first. An item's probability is its weight divided by the total
+        /// weight of that item and all earlier items. Good when items are only ever added at the end.
         case list = 2
         /// A binary tree of weights over the positions of the items.
         case tree = 3

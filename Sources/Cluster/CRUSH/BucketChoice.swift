@@ -34,7 +34,7 @@ struct BucketChoice {
     func choose(_ node: Layout.Node, _ bucket: ItemID, _ attempt: UInt32, position: Int) -> ItemID {
         if node.kind == .straw2, arguments == nil {
             let first = Int(node.firstBlock)
-            return straw2(node, hashed: first, weights: first, attempt)
+            return chooseStraw2(node, hashed: first, weights: first, attempt)
         }
         return chooseSlowPath(node, bucket, attempt, position: position)
     }
@@ -44,10 +44,10 @@ struct BucketChoice {
         _ node: Layout.Node, _ bucket: ItemID, _ attempt: UInt32, position: Int
     ) -> ItemID {
         switch node.kind {
-        case .uniform: permuted(node, bucket, attempt)
-        case .list: list(node, bucket, attempt)
-        case .tree: tree(node, bucket, attempt)
-        case .straw: straw(node, attempt)
+        case .uniform: permutedItem(node, bucket, attempt)
+        case .list: chooseFromList(node, bucket, attempt)
+        case .tree: chooseFromTree(node, bucket, attempt)
+        case .straw: chooseStraw(node, attempt)
         case .straw2: straw2WithArguments(node, bucket, attempt, position: position)
         }
     }
@@ -67,7 +67,7 @@ struct BucketChoice {
     /// branch. The quotients are whole numbers of at most 49 bits, computed by floating-point division. This is exact
     /// after truncation, since the dividends are below 2^53.
     @inline(__always)
-    private func straw2(_ node: Layout.Node, hashed: Int, weights first: Int, _ attempt: UInt32) -> ItemID {
+    private func chooseStraw2(_ node: Layout.Node, hashed: Int, weights first: Int, _ attempt: UInt32) -> ItemID {
         var best = UInt64.max
         var left = UInt32(bitPattern: node.count)
         var slot: UInt64 = 0
@@ -93,7 +93,7 @@ struct BucketChoice {
     /// The bits of a key that contain the index of the item.
     private static let slotBits: UInt64 = 15
 
-    /// As `straw2`, but with the weights and IDs from the choose arguments.
+    /// Like `chooseStraw2`, but with the weights and IDs from the choose arguments.
     private func straw2WithArguments(
         _ node: Layout.Node, _ bucket: ItemID, _ attempt: UInt32, position: Int
     ) -> ItemID {
@@ -104,11 +104,11 @@ struct BucketChoice {
             let blocks = (Int(node.count) + Self.lanes - 1) / Self.lanes
             first = Int(replacement.firstBlock) + min(position, Int(replacement.sets) - 1) * blocks
         }
-        return straw2(node, hashed: Int(replacement.firstItemBlock), weights: first, attempt)
+        return chooseStraw2(node, hashed: Int(replacement.firstItemBlock), weights: first, attempt)
     }
 
     /// The item with the longest straw, after the hash has shortened each of them; the first if several are equal.
-    private func straw(_ node: Layout.Node, _ attempt: UInt32) -> ItemID {
+    private func chooseStraw(_ node: Layout.Node, _ attempt: UInt32) -> ItemID {
         let first = Int(node.firstBlock)
         var best: UInt64 = 0
         var winner = 0
@@ -129,7 +129,7 @@ struct BucketChoice {
 
     /// Walks from the last item to the first. Each is chosen with its share of the weight of itself and the items
     /// before it.
-    private func list(_ node: Layout.Node, _ bucket: ItemID, _ attempt: UInt32) -> ItemID {
+    private func chooseFromList(_ node: Layout.Node, _ bucket: ItemID, _ attempt: UInt32) -> ItemID {
         let first = Int(node.firstBlock)
         let sums = tables + Int(node.table)
         let id = UInt32(bitPattern: bucket.rawValue)
@@ -144,7 +144,7 @@ struct BucketChoice {
 
     /// Walks from the root of the tree of weights to a leaf. If all weights are 0, this may end at a leaf that does not
     /// exist; the last existing one is then used.
-    private func tree(_ node: Layout.Node, _ bucket: ItemID, _ attempt: UInt32) -> ItemID {
+    private func chooseFromTree(_ node: Layout.Node, _ bucket: ItemID, _ attempt: UInt32) -> ItemID {
         let weights = tables + Int(node.table)
         let id = UInt32(bitPattern: bucket.rawValue)
         var half = BucketTables.nodeCount(Int(node.count)) / 2
@@ -165,7 +165,7 @@ struct BucketChoice {
     /// is found by following the exchanges backwards, without storing the permutation: the requested indices are small,
     /// like the numbers of replicas and retries.
     @inline(never)
-    func permuted(_ node: Layout.Node, _ bucket: ItemID, _ attempt: UInt32) -> ItemID {
+    func permutedItem(_ node: Layout.Node, _ bucket: ItemID, _ attempt: UInt32) -> ItemID {
         let size = UInt32(bitPattern: node.count)
         let id = UInt32(bitPattern: bucket.rawValue)
         var step = attempt % size

@@ -8,7 +8,7 @@ enum BucketTables {
         let weights = bucket.items.map(\.weight.rawValue)
         switch bucket.kind {
         case .straw: return strawVersion == 0 ? version0Straws(weights) : straws(weights)
-        case .tree: return nodes(weights)
+        case .tree: return nodeWeights(weights)
         case .uniform, .list, .straw2: return nil
         }
     }
@@ -34,7 +34,7 @@ enum BucketTables {
     }
 
     /// The weights of the nodes: an inner node has the sum of the leaves below it.
-    private static func nodes(_ weights: [UInt32]) -> [UInt32] {
+    private static func nodeWeights(_ weights: [UInt32]) -> [UInt32] {
         let count = nodeCount(weights.count)
         var nodes = [UInt32](repeating: 0, count: count)
         for (index, weight) in weights.enumerated() {
@@ -54,7 +54,7 @@ enum BucketTables {
     // MARK: Straws
 
     /// The positions by ascending weight; equal weights keep their order.
-    private static func ascending(_ weights: [UInt32]) -> [Int] {
+    private static func indicesByWeight(_ weights: [UInt32]) -> [Int] {
         weights.indices.sorted { (weights[$0], $0) < (weights[$1], $1) }
     }
 
@@ -68,7 +68,7 @@ enum BucketTables {
     /// Version 1: every item counts, except those of weight 0.
     private static func straws(_ weights: [UInt32]) -> [UInt32] {
         var lengths = [UInt32](repeating: 0, count: weights.count)
-        let order = ascending(weights).drop { weights[$0] == 0 }
+        let order = indicesByWeight(weights).drop { weights[$0] == 0 }
         var left = UInt32(order.count)
         var straw = 1.0
         var below = 0.0
@@ -90,7 +90,7 @@ enum BucketTables {
     /// Version 0: items of weight 0 and items of equal weight are counted wrongly, but existing maps depend on it.
     private static func version0Straws(_ weights: [UInt32]) -> [UInt32] {
         var lengths = [UInt32](repeating: 0, count: weights.count)
-        let order = ascending(weights)
+        let order = indicesByWeight(weights)
         var left = Int32(weights.count)
         var straw = 1.0
         var below = 0.0

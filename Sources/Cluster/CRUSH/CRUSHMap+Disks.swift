@@ -46,8 +46,8 @@ extension CRUSHMap {
         }
     }
 
-    /// Gives a disk to each OSD that has none, so that rules over disks can choose it. Such an OSD shares its disk with
-    /// no other one.
+    /// Adds a disk bucket for each OSD that has none, so that rules that choose disks can reach the OSD. Each new disk
+    /// holds one OSD.
     public mutating func completeDisks() throws(CRUSHError) {
         var draft = Draft(self)
         for holder in buckets where holder.type != diskType {
@@ -63,13 +63,13 @@ extension CRUSHMap {
 }
 
 extension Draft {
-    /// The number of the disk with this name in `holder`, which is created if it does not exist. If the name is taken
-    /// elsewhere, the disk has the first free one of `NAME.2`, `NAME.3` and so on.
+    /// Returns the ID of the named disk in `holder`, and creates the disk if necessary. If the name is taken elsewhere,
+    /// the first free name among `NAME.2`, `NAME.3` and so on is used.
     mutating func makeDisk(named name: String, in holder: ItemID) throws(CRUSHError) -> ItemID {
         let type = try makeDiskType()
         var (free, number) = (name, 1)
         while let known = bucket(named: free) {
-            if known.type == type, holders(of: known.id) == [holder] { return known.id }
+            if known.type == type, parentBuckets(of: known.id) == [holder] { return known.id }
             number += 1
             free = "\(name).\(number)"
         }

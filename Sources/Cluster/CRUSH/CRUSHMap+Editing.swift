@@ -27,7 +27,7 @@ extension CRUSHMap {
             holder = draft.makeBucket(named: host, type: level)
             draft.put(holder, in: top.id, weighing: .zero)
         }
-        // In a map with disks, rules can require different ones. So every new OSD has one.
+        // If the map has a disk level, rules can require distinct disks. So every new OSD gets a disk bucket.
         if disk != nil || diskType != nil {
             holder = try draft.makeDisk(named: "\(host)-\(disk ?? osd.description)", in: holder)
         }
@@ -46,7 +46,7 @@ extension CRUSHMap {
         if item(named: name) != nil { throw CRUSHError("the name '\(name)' is taken in the CRUSH map") }
         var draft = Draft(self)
         draft.devices.append(Device(id: osd, name: name))
-        try draft.sumUp(from: [try insert(ItemID(osd), weighing: weight, at: location, &draft)])
+        try draft.propagateWeights(from: [try insert(ItemID(osd), weighing: weight, at: location, &draft)])
         self = try draft.finish()
     }
 
@@ -73,7 +73,7 @@ extension CRUSHMap {
     /// Changes the weight of an OSD in all buckets that hold it. The weights of all buckets above change accordingly.
     public mutating func reweight(_ osd: OSDID, to weight: CRUSHWeight) throws(CRUSHError) {
         var draft = Draft(self)
-        let holders = contains(osd) ? draft.holders(of: ItemID(osd)) : []
+        let holders = contains(osd) ? draft.parentBuckets(of: ItemID(osd)) : []
         guard !holders.isEmpty else { throw CRUSHError("\(osd) is in no bucket of the CRUSH map") }
         for holder in holders { try draft.setWeight(of: ItemID(osd), in: holder, to: weight) }
         self = try draft.finish()
@@ -83,7 +83,7 @@ extension CRUSHMap {
     /// weight.
     public mutating func reweightBuckets() throws(CRUSHError) {
         var draft = Draft(self)
-        try draft.sumUp(from: buckets.map(\.id))
+        try draft.propagateWeights(from: buckets.map(\.id))
         self = try draft.finish()
     }
 
@@ -122,7 +122,7 @@ extension CRUSHMap {
         var draft = Draft(self)
         let id = draft.makeBucket(named: name, type: type)
         if !location.isEmpty {
-            try draft.sumUp(from: [try insert(id, weighing: .zero, at: location, &draft)])
+            try draft.propagateWeights(from: [try insert(id, weighing: .zero, at: location, &draft)])
         }
         self = try draft.finish()
     }
@@ -144,7 +144,7 @@ extension CRUSHMap {
         for holder in holders { draft.put(item, in: holder.id, weighing: nil) }
         let holder = try insert(item, weighing: weight, at: location, &draft)
         // Update both locations in one step, so that a bucket above both keeps its weight.
-        try draft.sumUp(from: holders.map(\.id) + [holder])
+        try draft.propagateWeights(from: holders.map(\.id) + [holder])
         self = try draft.finish()
         removeEmptyDisks(among: holders)
     }
@@ -162,7 +162,7 @@ extension CRUSHMap {
             }
         }
         var draft = Draft(self)
-        for holder in draft.holders(of: bucket.id) { try draft.setWeight(of: bucket.id, in: holder, to: nil) }
+        for holder in draft.parentBuckets(of: bucket.id) { try draft.setWeight(of: bucket.id, in: holder, to: nil) }
         draft.buckets[bucket.id] = nil
         self = try draft.finish()
     }
@@ -195,9 +195,9 @@ extension CRUSHMap {
         return bucket
     }
 
-    /// Puts an item that no bucket holds yet into the lowest bucket of a location, and returns that bucket. Does not
-    /// update the sums above. Missing buckets are created, each in the next, up to the first that exists; buckets that
-    /// are named above that one are ignored.
+    /// Puts an item without a parent into the lowest bucket of a location, and returns that bucket. Does not update the
+    /// weights of ancestors. Missing buckets are created from the bottom up, until an existing bucket is reached.
+    /// Higher levels of the location are ignored.
     private func insert(
         _ item: ItemID, weighing weight: CRUSHWeight, at location: [TypeID: String], _ draft: inout Draft
     ) throws(CRUSHError) -> ItemID {

@@ -34,7 +34,7 @@ extension CRUSHMap {
             let mark: [UInt8] = [0xef, 0xbb, 0xbf]
             var parser = try TextParser(
                 bytes.starts(with: mark) ? UnsafeRawBufferPointer(rebasing: bytes[mark.count...]) : bytes)
-            return .success(try parser.map())
+            return .success(try parser.parseMap())
         } catch {
             return .failure(error)
         }

@@ -42,7 +42,7 @@ extension CRUSHMap {
     public mutating func addReplicatedRule(
         named name: String, root: String = defaultRoot, failureDomain: TypeID, deviceClass: String? = nil
     ) throws(CRUSHError) -> RuleID {
-        let top = try start(of: name, root: root, deviceClass: deviceClass)
+        let top = try resolveRoot(of: name, root: root, deviceClass: deviceClass)
         return try addRule(
             named: name, kind: .replicated, sizes: 1...10,
             steps: Self.replicatedSteps(root: top, failureDomain: failureDomain))
@@ -54,7 +54,7 @@ extension CRUSHMap {
     public mutating func addErasureRule(
         named name: String, root: String = defaultRoot, failureDomain: TypeID, deviceClass: String? = nil
     ) throws(CRUSHError) -> RuleID {
-        let top = try start(of: name, root: root, deviceClass: deviceClass)
+        let top = try resolveRoot(of: name, root: root, deviceClass: deviceClass)
         return try addRule(
             named: name, kind: .erasure, sizes: 3...20,
             steps: Self.positionalSteps(root: top, failureDomain: failureDomain))
@@ -64,7 +64,7 @@ extension CRUSHMap {
     package mutating func addErasureRule(
         named name: String, root: String, failureDomain: TypeID, deviceClass: String?, domains: Int, osds: Int
     ) throws(CRUSHError) {
-        let top = try start(of: name, root: root, deviceClass: deviceClass)
+        let top = try resolveRoot(of: name, root: root, deviceClass: deviceClass)
         let steps: [Rule.Step] = [
             .setChooseLeafTries(5), .setChooseTries(100), .take(top),
             .chooseIndep(count: Int32(domains), type: failureDomain), .chooseIndep(count: Int32(osds), type: .osd),
@@ -82,7 +82,7 @@ extension CRUSHMap {
             try addReplicatedRule(named: name, root: root, failureDomain: failureDomain, deviceClass: deviceClass)
             return
         }
-        let top = try start(of: name, root: root, deviceClass: deviceClass)
+        let top = try resolveRoot(of: name, root: root, deviceClass: deviceClass)
         _ = try addRule(
             named: name, kind: .replicated, sizes: 3...20,
             steps: Self.positionalSteps(root: top, failureDomain: failureDomain))
@@ -96,7 +96,7 @@ extension CRUSHMap {
     }
 
     /// The item that a new rule takes.
-    private mutating func start(of rule: String, root: String, deviceClass: String?) throws(CRUSHError) -> ItemID {
+    private mutating func resolveRoot(of rule: String, root: String, deviceClass: String?) throws(CRUSHError) -> ItemID {
         if self.rule(named: rule) != nil { throw CRUSHError("the CRUSH map has a rule '\(rule)' already") }
         guard let top = bucket(named: root) else { throw CRUSHError("the CRUSH map has no bucket '\(root)'") }
         guard let deviceClass else { return top.id }

@@ -9,7 +9,7 @@ extension CRUSHMap {
         }
         var reader = CompiledReader(bytes)
         do {
-            let parts = try reader.map()
+            let parts = try reader.readMap()
             try self.init(parts)
         } catch let error as WireError {
             throw CRUSHError("at byte \(reader.offset): \(error)")
@@ -48,32 +48,32 @@ private struct CompiledReader {
     /// The byte that is read next.
     var offset: Int { size - r.remaining }
 
-    mutating func map() throws(WireError) -> CRUSHMap.Parts {
+    mutating func readMap() throws(WireError) -> CRUSHMap.Parts {
         guard try r.readU32() == CompiledMap.magic else { throw WireError("this is not a compiled CRUSH map") }
-        bucketSlots = try slots("bucket", atMost: CRUSHLimits.buckets)
-        let ruleSlots = try slots("rule", atMost: CRUSHLimits.rules)
-        _ = try slots("device", atMost: CRUSHLimits.devices)
+        bucketSlots = try readSlotCount("bucket", atMost: CRUSHLimits.buckets)
+        let ruleSlots = try readSlotCount("rule", atMost: CRUSHLimits.rules)
+        _ = try readSlotCount("device", atMost: CRUSHLimits.devices)
         var items = 0
         for slot in 0..<bucketSlots {
-            guard let bucket = try bucket(slot) else { continue }
+            guard let bucket = try readBucket(slot) else { continue }
             items += bucket.items.count
             guard items <= CRUSHLimits.items else { throw WireError("more than \(CRUSHLimits.items) items") }
             buckets.append(bucket)
         }
-        for slot in 0..<ruleSlots { if let rule = try rule(slot) { rules.append(rule) } }
-        let types = try types()
-        let devices = try names()
+        for slot in 0..<ruleSlots { if let rule = try readRule(slot) { rules.append(rule) } }
+        let types = try readTypes()
+        let devices = try readNames()
         var parts = CRUSHMap.Parts(
-            tunables: try tunables(), types: types, devices: devices, buckets: buckets, rules: rules)
+            tunables: try readTunables(), types: types, devices: devices, buckets: buckets, rules: rules)
         parts.shadowBuckets = []
-        if r.remaining > 0 { try classes(&parts) }
-        if r.remaining > 0 { parts.chooseArguments = try arguments() }
+        if r.remaining > 0 { try readClasses(&parts) }
+        if r.remaining > 0 { parts.chooseArguments = try readChooseArguments() }
         if r.remaining > 0 { try readMSRTunables() }
         try r.expectEnd()
         return parts
     }
 
-    private mutating func slots(_ subject: String, atMost limit: Int) throws(WireError) -> Int {
+    private mutating func readSlotCount(_ subject: String, atMost limit: Int) throws(WireError) -> Int {
         let count = try r.readU32()
         guard count <= limit else { throw WireError("\(count) \(subject) slots: at most \(limit)") }
         return Int(count)
@@ -81,7 +81,7 @@ private struct CompiledReader {
 
     // MARK: Buckets
 
-    private mutating func bucket(_ slot: Int) throws(WireError) -> Bucket? {
+    private mutating func readBucket(_ slot: Int) throws(WireError) -> Bucket? {
         let begin = offset
         let number = try r.readU32()
         if number == 0 { return nil }
@@ -102,14 +102,14 @@ private struct CompiledReader {
         let ids = try r.readArray(atMost: CRUSHLimits.items) { r throws(WireError) in ItemID(try r.readI32()) }
         for index in ids.indices { offsets[.item(id, index)] = first + 4 * index }
         var bucket = Bucket(id: id, name: "", type: type, kind: kind)
-        try weights(of: &bucket, ids)
+        try readWeights(of: &bucket, ids)
         guard bucket.items.lazy.map({ UInt64($0.weight.rawValue) }).reduce(0, +) == weight else {
             throw WireError("bucket \(id): its weight \(CRUSHWeight(weight)) is not the sum of its items'")
         }
         return bucket
     }
 
-    private mutating func weights(of bucket: inout Bucket, _ ids: [ItemID]) throws(WireError) {
+    private mutating func readWeights(of bucket: inout Bucket, _ ids: [ItemID]) throws(WireError) {
         func add(_ id: ItemID, _ weight: UInt32) {
             bucket.items.append(Bucket.Item(id: id, weight: CRUSHWeight(weight)))
         }
@@ -148,7 +148,7 @@ private struct CompiledReader {
 
     // MARK: Rules
 
-    private mutating func rule(_ slot: Int) throws(WireError) -> Rule? {
+    private mutating func readRule(_ slot: Int) throws(WireError) -> Rule? {
         let begin = offset
         guard try r.readU32() != 0 else { return nil }
         let id = RuleID(Int32(slot))
@@ -168,12 +168,12 @@ private struct CompiledReader {
         var rule = Rule(id: id, name: "", kind: kind, minSize: try r.readU8(), maxSize: try r.readU8(), steps: [])
         for index in 0..<count {
             offsets[.step(id, index)] = offset
-            rule.steps.append(try step(of: id))
+            rule.steps.append(try readStep(of: id))
         }
         return rule
     }
 
-    private mutating func step(of rule: RuleID) throws(WireError) -> Rule.Step {
+    private mutating func readStep(of rule: RuleID) throws(WireError) -> Rule.Step {
         let number = try r.readU32()
         let first = try r.readI32()
         let second = try r.readI32()
@@ -209,7 +209,7 @@ private struct CompiledReader {
     // MARK: Names
 
     /// Reads a table of IDs and their names, without duplicates.
-    private mutating func table(
+    private mutating func readNameTable(
         of subject: String, atMost limit: Int
     ) throws(WireError) -> [(id: Int32, name: String, start: Int)] {
         let count = Int(try r.readU32())
@@ -226,9 +226,9 @@ private struct CompiledReader {
         return result
     }
 
-    private mutating func types() throws(WireError) -> [TypeID: String] {
+    private mutating func readTypes() throws(WireError) -> [TypeID: String] {
         var types: [TypeID: String] = [:]
-        for (id, name, start) in try table(of: "type", atMost: CRUSHLimits.types) {
+        for (id, name, start) in try readNameTable(of: "type", atMost: CRUSHLimits.types) {
             guard let number = UInt16(exactly: id) else { throw WireError("type \(id): the number is out of range") }
             types[TypeID(number)] = name
             offsets[.type(TypeID(number))] = start
@@ -239,10 +239,10 @@ private struct CompiledReader {
     }
 
     /// Gives buckets and rules their names; returns the devices.
-    private mutating func names() throws(WireError) -> [Device] {
+    private mutating func readNames() throws(WireError) -> [Device] {
         var devices: [Device] = []
         let indices = Dictionary(uniqueKeysWithValues: buckets.enumerated().map { ($1.id, $0) })
-        for (id, name, start) in try table(of: "item", atMost: CRUSHLimits.devices + CRUSHLimits.buckets) {
+        for (id, name, start) in try readNameTable(of: "item", atMost: CRUSHLimits.devices + CRUSHLimits.buckets) {
             if id >= 0 {
                 devices.append(Device(id: OSDID(id), name: name))
                 offsets[.device(id)] = start
@@ -255,7 +255,7 @@ private struct CompiledReader {
         if let bucket = buckets.first(where: { $0.name.isEmpty }) {
             throw WireError("bucket \(bucket.id) has no name")
         }
-        for (id, name, _) in try table(of: "rule", atMost: CRUSHLimits.rules) {
+        for (id, name, _) in try readNameTable(of: "rule", atMost: CRUSHLimits.rules) {
             if let kind = unknownKinds[id] { throw WireError(Rule.rejectionReason(toKind: "\(kind)", of: name)) }
             guard let index = rules.firstIndex(where: { $0.id.rawValue == id }) else {
                 throw WireError("'\(name)' is the name of rule \(id), which does not exist")
@@ -271,7 +271,7 @@ private struct CompiledReader {
     // MARK: Tunables, classes, arguments
 
     /// Tunables that an old file lacks get their legacy values.
-    private mutating func tunables() throws(WireError) -> Tunables {
+    private mutating func readTunables() throws(WireError) -> Tunables {
         var tunables = Tunables.legacy
         guard r.remaining > 0 else { return tunables }
         tunables.chooseLocalTries = try r.readU32()
@@ -296,12 +296,12 @@ private struct CompiledReader {
     }
 
     /// Reads the classes of devices, and separates the administrators' buckets from their shadows.
-    private mutating func classes(_ parts: inout CRUSHMap.Parts) throws(WireError) {
+    private mutating func readClasses(_ parts: inout CRUSHMap.Parts) throws(WireError) {
         let ofItem = try r.readArray(atMost: CRUSHLimits.devices + CRUSHLimits.buckets) { r throws(WireError) in
             (try r.readI32(), try r.readI32())
         }
         var names: [Int32: String] = [:]
-        for (id, name, _) in try table(of: "device class", atMost: CRUSHLimits.classes) {
+        for (id, name, _) in try readNameTable(of: "device class", atMost: CRUSHLimits.classes) {
             names[id] = name
             parts.classes.append(DeviceClass(id: id, name: name))
         }
@@ -339,7 +339,7 @@ private struct CompiledReader {
         }
     }
 
-    private mutating func arguments() throws(WireError) -> [Int64: ChooseArguments] {
+    private mutating func readChooseArguments() throws(WireError) -> [Int64: ChooseArguments] {
         var sets: [Int64: ChooseArguments] = [:]
         let count = Int(try r.readU32())
         guard count <= CRUSHLimits.argumentSets else {

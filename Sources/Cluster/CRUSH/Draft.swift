@@ -43,7 +43,7 @@ struct Draft {
     func bucket(named name: String) -> Bucket? { buckets.values.first { $0.name == name } }
 
     /// The buckets that hold an item.
-    func holders(of item: ItemID) -> [ItemID] {
+    func parentBuckets(of item: ItemID) -> [ItemID] {
         buckets.values.filter { $0.items.contains { $0.id == item } }.map(\.id).sorted()
     }
 
@@ -58,15 +58,15 @@ struct Draft {
         return false
     }
 
-    /// Sets the weight of an item in a bucket, as `put` does, and updates everything above, as `sumUp` does.
+    /// Sets the weight of an item in a bucket with `put`, then updates all ancestors with `propagateWeights`.
     mutating func setWeight(of item: ItemID, in holder: ItemID, to weight: CRUSHWeight?) throws(CRUSHError) {
         put(item, in: holder, weighing: weight)
-        try sumUp(from: [holder])
+        try propagateWeights(from: [holder])
     }
 
     /// Makes the weight of these buckets, and of all above them, the sum of their items. Does the same for their
     /// weights in choose arguments.
-    mutating func sumUp(from changed: [ItemID]) throws(CRUSHError) {
+    mutating func propagateWeights(from changed: [ItemID]) throws(CRUSHError) {
         var parents: [ItemID: [ItemID]] = [:]
         for bucket in buckets.values {
             for child in bucket.items where child.id.isBucket { parents[child.id, default: []].append(bucket.id) }

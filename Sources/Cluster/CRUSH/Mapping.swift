@@ -235,7 +235,7 @@ private struct Mapping {
                 if size > 0 {
                     let item =
                         localFallbackTries > 0 && localFailures >= size / 2 && localFailures > localFallbackTries
-                        ? choice.permuted(node, bucket, attempt)
+                        ? choice.permutedItem(node, bucket, attempt)
                         : choice.choose(node, bucket, attempt, position: taken.count)
                     let found = item.isBucket ? choice.node(item).type : .osd
                     guard found == type else {

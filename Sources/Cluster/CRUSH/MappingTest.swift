@@ -50,7 +50,7 @@ public struct MappingTest: Sendable {
             let list = run.weights.map { String($0.rawValue, radix: 16) }.joined(separator: ",")
             remark("devices weights (hex): [\(list)]\n")
         }
-        run.all(write)
+        run.testAllRules(write)
     }
 }
 
@@ -79,7 +79,7 @@ private struct MappingTester {
         tries = test.showsChooseTries ? Array(repeating: 0, count: Int(map.tunables.chooseTotalTries) + 1) : []
     }
 
-    mutating func all(_ write: (String) -> Void) {
+    mutating func testAllRules(_ write: (String) -> Void) {
         let slots = map.rules.last.map { Int($0.id.rawValue) } ?? -1
         let first = test.rules?.lowerBound ?? 0
         for number in stride(from: max(first, 0), through: min(slots, test.rules?.upperBound ?? slots), by: 1) {
@@ -87,7 +87,7 @@ private struct MappingTester {
                 if statistics { text += "rule \(number) dne\n" }
                 continue
             }
-            attempt(rule, write)
+            testRule(rule, write)
         }
         if test.showsChooseTries {
             for (failures, count) in tries.dropLast().enumerated() {
@@ -97,17 +97,17 @@ private struct MappingTester {
         write(text)
     }
 
-    private mutating func attempt(_ rule: Rule, _ write: (String) -> Void) {
+    private mutating func testRule(_ rule: Rule, _ write: (String) -> Void) {
         let replicas = test.replicas.map { ($0.lowerBound, $0.upperBound) } ?? (Int(rule.minSize), Int(rule.maxSize))
         if statistics {
             text += "rule \(rule.id) (\(rule.name)), x = \(test.inputs.lowerBound)..\(test.inputs.upperBound)"
             text += ", numrep = \(replicas.0)..\(replicas.1)\n"
         }
-        for count in stride(from: replicas.0, through: replicas.1, by: 1) { attempt(rule, count, write) }
+        for count in stride(from: replicas.0, through: replicas.1, by: 1) { testRule(rule, count, write) }
     }
 
     /// Maps all inputs for one number of replicas.
-    private mutating func attempt(_ rule: Rule, _ count: Int, _ write: (String) -> Void) {
+    private mutating func testRule(_ rule: Rule, _ count: Int, _ write: (String) -> Void) {
         // crushtool sums the weights in 32 bits, and skips maps that then seem to have no weight.
         let total = weights.reduce(Int32(0)) { $0 &+ Int32(bitPattern: $1.rawValue) }
         guard total != 0 else { return }

@@ -46,9 +46,9 @@ struct TextParser {
 
     init(_ bytes: UnsafeRawBufferPointer) throws(CRUSHError) { lexer = try TextLexer(bytes) }
 
-    mutating func map() throws(CRUSHError) -> CRUSHMap {
+    mutating func parseMap() throws(CRUSHError) -> CRUSHMap {
         guard !lexer.next.text.isEmpty else { throw expected("a map", lexer.next) }
-        while !lexer.next.text.isEmpty { try statement() }
+        while !lexer.next.text.isEmpty { try parseStatement() }
         do {
             try resolveBuckets()
             let shadowed = try makeShadows()
@@ -60,14 +60,14 @@ struct TextParser {
         }
     }
 
-    private mutating func statement() throws(CRUSHError) {
+    private mutating func parseStatement() throws(CRUSHError) {
         switch lexer.next.text {
-        case "tunable": try tunable()
-        case "device": try device()
-        case "type": try type()
-        case "rule": try rule()
-        case "choose_args": try arguments()
-        default: try bucket()
+        case "tunable": try parseTunable()
+        case "device": try parseDevice()
+        case "type": try parseType()
+        case "rule": try parseRule()
+        case "choose_args": try parseChooseArguments()
+        default: try parseBucket()
         }
     }
 
@@ -89,14 +89,14 @@ struct TextParser {
         CRUSHError(at: token.location, "\(what) expected, not \(token.text.isEmpty ? "the end" : "'\(token.text)'")")
     }
 
-    private mutating func name(_ what: String) throws(CRUSHError) -> Word {
+    private mutating func parseName(_ what: String) throws(CRUSHError) -> Word {
         let token = try lexer.consume()
         guard !token.text.isEmpty, token.text.utf8.allSatisfy(Validation.isNameByte) else { throw expected(what, token) }
         return token
     }
 
     /// A whole number within a range, and its position.
-    private mutating func number(
+    private mutating func parseNumber(
         _ what: String, in range: ClosedRange<Int>
     ) throws(CRUSHError) -> (value: Int, location: Location) {
         let token = try lexer.consume()
@@ -112,7 +112,7 @@ struct TextParser {
     }
 
     /// A weight as Ceph's tools read it: into a 32-bit float, truncated to 16 binary places.
-    private mutating func weight() throws(CRUSHError) -> UInt32 {
+    private mutating func parseWeight() throws(CRUSHError) -> UInt32 {
         let token = try lexer.consume()
         guard token.text.utf8.allSatisfy({ "0123456789.eE+-".utf8.contains($0) }), Float(token.text) != nil else {
             throw expected("a weight", token)
@@ -126,22 +126,22 @@ struct TextParser {
 
     // MARK: Statements
 
-    private mutating func tunable() throws(CRUSHError) {
+    private mutating func parseTunable() throws(CRUSHError) {
         try expect("tunable")
-        let name = try name("the name of a tunable")
-        let (value, location) = try number("tunable \(name.text)", in: 0...Int(Int32.max))
+        let name = try parseName("the name of a tunable")
+        let (value, location) = try parseNumber("tunable \(name.text)", in: 0...Int(Int32.max))
         locations[.tunable(name.text)] = location
         do throws(CRUSHError) { try parts.tunables.set(name.text, to: UInt32(value)) } catch {
             throw CRUSHError(at: error.part == nil ? name.location : location, error.description)
         }
     }
 
-    private mutating func device() throws(CRUSHError) {
+    private mutating func parseDevice() throws(CRUSHError) {
         try expect("device")
-        let (value, location) = try number("a device number", in: 0...CRUSHLimits.devices - 1)
-        let name = try name("the name of device \(value)")
+        let (value, location) = try parseNumber("a device number", in: 0...CRUSHLimits.devices - 1)
+        let name = try parseName("the name of device \(value)")
         var device = Device(id: OSDID(Int32(value)), name: name.text)
-        if try skip("class") { device.deviceClass = try use(self.name("the class of device \(value)")) }
+        if try skip("class") { device.deviceClass = try registerClass(self.parseName("the class of device \(value)")) }
         guard locations.updateValue(location, forKey: .device(Int32(value))) == nil else {
             throw CRUSHError(at: location, "device \(value) appears twice")
         }
@@ -150,7 +150,7 @@ struct TextParser {
     }
 
     /// Records that a class exists. Its number depends on where it is first named.
-    private mutating func use(_ token: Word) throws(CRUSHError) -> String {
+    private mutating func registerClass(_ token: Word) throws(CRUSHError) -> String {
         guard classNames.insert(token.text).inserted else { return token.text }
         guard parts.classes.count < CRUSHLimits.classes else {
             throw CRUSHError(at: token.location, "more than \(CRUSHLimits.classes) device classes")
@@ -165,10 +165,10 @@ struct TextParser {
         }
     }
 
-    private mutating func type() throws(CRUSHError) {
+    private mutating func parseType() throws(CRUSHError) {
         try expect("type")
-        let (value, location) = try number("a type number", in: 0...CRUSHLimits.types - 1)
-        let name = try name("the name of type \(value)")
+        let (value, location) = try parseNumber("a type number", in: 0...CRUSHLimits.types - 1)
+        let name = try parseName("the name of type \(value)")
         let id = TypeID(UInt16(value))
         guard parts.types.updateValue(name.text, forKey: id) == nil else {
             throw CRUSHError(at: location, "type \(value) appears twice")
@@ -179,24 +179,24 @@ struct TextParser {
         locations[.type(id)] = location
     }
 
-    private mutating func bucket() throws(CRUSHError) {
-        let type = try name("a statement")
-        var bucket = RawBucket(type: type, name: try name("the name of a bucket"))
+    private mutating func parseBucket() throws(CRUSHError) {
+        let type = try parseName("a statement")
+        var bucket = RawBucket(type: type, name: try parseName("the name of a bucket"))
         try expect("{")
         while try !skip("}") {
             let token = try lexer.consume()
             switch token.text {
-            case "id": try id(of: &bucket)
+            case "id": try parseID(of: &bucket)
             case "alg":
-                let kind = try name("a kind of bucket")
+                let kind = try parseName("a kind of bucket")
                 bucket.kind = Bucket.Kind.allCases.first { $0.description == kind.text }
                 guard bucket.kind != nil else { throw CRUSHError(at: kind.location, "unknown kind '\(kind.text)'") }
             case "hash":
-                let hash = try name("a hash")
+                let hash = try parseName("a hash")
                 guard ["0", "rjenkins1"].contains(hash.text) else {
                     throw CRUSHError(at: hash.location, "hash \(hash.text): only 0 (rjenkins1) is known")
                 }
-            case "item": try item(of: &bucket)
+            case "item": try parseItem(of: &bucket)
             default: throw expected("id, alg, hash, item or '}'", token)
             }
         }
@@ -204,10 +204,10 @@ struct TextParser {
         rawBuckets.append(bucket)
     }
 
-    private mutating func id(of bucket: inout RawBucket) throws(CRUSHError) {
-        let (value, location) = try number("a bucket number", in: -CRUSHLimits.buckets...(-1))
+    private mutating func parseID(of bucket: inout RawBucket) throws(CRUSHError) {
+        let (value, location) = try parseNumber("a bucket number", in: -CRUSHLimits.buckets...(-1))
         if try skip("class") {
-            let name = try use(self.name("a device class"))
+            let name = try registerClass(self.parseName("a device class"))
             guard bucket.shadows.updateValue(ItemID(Int32(value)), forKey: name) == nil else {
                 throw CRUSHError(at: location, "class '\(name)' appears twice")
             }
@@ -217,62 +217,62 @@ struct TextParser {
         }
     }
 
-    private mutating func item(of bucket: inout RawBucket) throws(CRUSHError) {
-        var item = RawItem(name: try name("the name of an item"))
+    private mutating func parseItem(of bucket: inout RawBucket) throws(CRUSHError) {
+        var item = RawItem(name: try parseName("the name of an item"))
         itemCount += 1
         guard itemCount <= CRUSHLimits.items else {
             throw CRUSHError(at: item.name.location, "more than \(CRUSHLimits.items) items")
         }
-        if try skip("weight") { item.weight = try weight() }
-        if try skip("pos") { item.position = try number("a position", in: 0...CRUSHLimits.items) }
+        if try skip("weight") { item.weight = try parseWeight() }
+        if try skip("pos") { item.position = try parseNumber("a position", in: 0...CRUSHLimits.items) }
         bucket.items.append(item)
     }
 
-    private mutating func rule() throws(CRUSHError) {
+    private mutating func parseRule() throws(CRUSHError) {
         try expect("rule")
-        let name = try name("the name of a rule")
+        let name = try parseName("the name of a rule")
         try expect("{")
         if try !skip("ruleset") { try expect("id") }
-        let (value, location) = try number("a rule number", in: 0...CRUSHLimits.rules - 1)
+        let (value, location) = try parseNumber("a rule number", in: 0...CRUSHLimits.rules - 1)
         let id = RuleID(Int32(value))
         guard locations.updateValue(location, forKey: .rule(id)) == nil else {
             throw CRUSHError(at: location, "rule \(value) appears twice")
         }
         try expect("type")
-        let token = try self.name("the kind of the rule")
+        let token = try self.parseName("the kind of the rule")
         guard let kind = Rule.Kind.allCases.first(where: { $0.description == token.text }) else {
             throw CRUSHError(at: token.location, Rule.rejectionReason(toKind: "'\(token.text)'", of: name.text))
         }
         // Ceph 17 and later omit these, and compile them to the same values.
-        let minSize = try skip("min_size") ? UInt8(try number("min_size", in: 0...255).value) : 1
-        let maxSize = try skip("max_size") ? UInt8(try number("max_size", in: 0...255).value) : 100
+        let minSize = try skip("min_size") ? UInt8(try parseNumber("min_size", in: 0...255).value) : 1
+        let maxSize = try skip("max_size") ? UInt8(try parseNumber("max_size", in: 0...255).value) : 100
         var rule = RawRule(
             rule: Rule(id: id, name: name.text, kind: kind, minSize: minSize, maxSize: maxSize, steps: []))
         repeat {
             guard rule.steps.count < CRUSHLimits.steps else {
                 throw CRUSHError(at: lexer.next.location, "more than \(CRUSHLimits.steps) steps")
             }
-            rule.steps.append(try step())
+            rule.steps.append(try parseStep())
         } while try !skip("}")
         rawRules.append(rule)
     }
 
-    private mutating func step() throws(CRUSHError) -> RawStep {
+    private mutating func parseStep() throws(CRUSHError) -> RawStep {
         try expect("step")
         let token = try lexer.consume()
         var raw = RawStep(location: token.location)
         func value() throws(CRUSHError) -> UInt32 {
-            UInt32(try number(token.text, in: 0...Int(Int32.max)).value)
+            UInt32(try parseNumber(token.text, in: 0...Int(Int32.max)).value)
         }
         switch token.text {
         case "take":
-            raw.item = try name("an item")
-            if try skip("class") { raw.deviceClass = try name("a device class") }
+            raw.item = try parseName("an item")
+            if try skip("class") { raw.deviceClass = try parseName("a device class") }
         case "choose", "chooseleaf":
             let mode = try lexer.consume()
-            let count = Int32(try number("a count", in: -CRUSHLimits.replicas...CRUSHLimits.replicas).value)
+            let count = Int32(try parseNumber("a count", in: -CRUSHLimits.replicas...CRUSHLimits.replicas).value)
             try expect("type")
-            raw.type = try name("a type")
+            raw.type = try parseName("a type")
             switch (token.text, mode.text) {
             case ("choose", "firstn"): raw.step = .chooseFirstN(count: count, type: .osd)
             case ("choose", "indep"): raw.step = .chooseIndep(count: count, type: .osd)
@@ -294,7 +294,7 @@ struct TextParser {
 
     // MARK: Choose arguments
 
-    private mutating func arguments() throws(CRUSHError) {
+    private mutating func parseChooseArguments() throws(CRUSHError) {
         try expect("choose_args")
         let token = try lexer.consume()
         // The set for all pools is -1, which Ceph's tools write as an unsigned number.
@@ -311,15 +311,15 @@ struct TextParser {
         while try !skip("}") {
             try expect("{")
             try expect("bucket_id")
-            let (value, location) = try number("a bucket number", in: -CRUSHLimits.buckets...(-1))
+            let (value, location) = try parseNumber("a bucket number", in: -CRUSHLimits.buckets...(-1))
             let id = ItemID(Int32(value))
             locations[.replacement(set, id)] = location
             var replacement = ChooseArguments.Replacement()
-            if try skip("weight_set") { replacement.weightSets = try weightSets() }
+            if try skip("weight_set") { replacement.weightSets = try parseWeightSets() }
             if try skip("ids") {
                 try expect("[")
                 while try !skip("]") {
-                    let (value, location) = try number("an id", in: Int(Int32.min)...Int(Int32.max))
+                    let (value, location) = try parseNumber("an id", in: Int(Int32.min)...Int(Int32.max))
                     replacement.ids.append(ItemID(Int32(value)))
                     guard replacement.ids.count <= CRUSHLimits.items else {
                         throw CRUSHError(at: location, "too many ids")
@@ -334,7 +334,7 @@ struct TextParser {
         parts.chooseArguments[set] = arguments
     }
 
-    private mutating func weightSets() throws(CRUSHError) -> [[CRUSHWeight]] {
+    private mutating func parseWeightSets() throws(CRUSHError) -> [[CRUSHWeight]] {
         var sets: [[CRUSHWeight]] = []
         try expect("[")
         while try !skip("]") {
@@ -345,7 +345,7 @@ struct TextParser {
             var weights: [CRUSHWeight] = []
             while try !skip("]") {
                 let location = lexer.next.location
-                weights.append(CRUSHWeight(try weight()))
+                weights.append(CRUSHWeight(try parseWeight()))
                 guard weights.count <= CRUSHLimits.items else { throw CRUSHError(at: location, "too many weights") }
             }
             sets.append(weights)
@@ -374,7 +374,7 @@ struct TextParser {
                 throw CRUSHError(at: name.location, "bucket \(id) '\(name.text)': the number appears twice")
             }
         }
-        // Children come before parents, for items that have no weight in the text.
+        // Resolve children before parents: an item without an explicit weight takes the weight of the child bucket.
         var indices: [ItemID: Int] = [:]
         for (index, bucket) in rawBuckets.enumerated() { indices[bucket.id ?? .none] = index }
         var weights: [ItemID: UInt32] = [:]
@@ -394,7 +394,7 @@ struct TextParser {
         guard let type = typeNumbers[raw.type.text] else {
             throw CRUSHError(at: raw.type.location, "there is no type '\(raw.type.text)'")
         }
-        let order = try self.order(of: raw)
+        let order = try self.orderedItems(of: raw)
         var items: [Bucket.Item] = []
         for (position, item) in order.enumerated() {
             guard let number = itemNumbers[item.name.text] else {
@@ -412,7 +412,7 @@ struct TextParser {
     }
 
     /// The items at their positions. Those without a position take the free ones in order.
-    private func order(of raw: RawBucket) throws(CRUSHError) -> [RawItem] {
+    private func orderedItems(of raw: RawBucket) throws(CRUSHError) -> [RawItem] {
         var order = [RawItem?](repeating: nil, count: raw.items.count)
         for item in raw.items {
             guard let (position, location) = item.position else { continue }

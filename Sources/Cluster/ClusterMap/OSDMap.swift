@@ -58,7 +58,8 @@ public struct OSDMap: Sendable {
     // MARK: Encoding
 
     /// Version 2 appends the exceptions of PGs, version 3 the blocklist, version 4 the flags, and version 5 the
-    /// monitors, which older readers can ignore. Version 6 appends the blocked addresses, which they must not.
+    /// monitors, which older readers can ignore. Version 6 appends the blocked addresses, which no reader is allowed to
+    /// ignore.
     public init(from reader: inout ByteReader) throws(WireError) {
         self = try reader.versioned("OSD map", supported: 6) { r, version throws(WireError) in
             let cluster = try UniqueID(from: &r)

@@ -26,8 +26,8 @@ public struct OSDRecord: Hashable, Sendable {
     public var deadAt: Epoch
     /// The epoch in which an administrator marked the OSD lost, giving up the data that only it has.
     public var lostAt: Epoch
-    /// The last epoch in which the OSD came up with an older copy of its disk. It does not know which writes it
-    /// accepted before.
+    /// The last epoch in which the OSD booted from an older copy of its disk. The OSD cannot know which writes it
+    /// accepted before that epoch.
     public var setBackAt: Epoch
     /// The reweight that the OSD had before it was marked out automatically for being down too long. It is restored
     /// when the OSD comes up. Nil for all other OSDs.

@@ -97,7 +97,7 @@ extension OSDMap {
         }
     }
 
-    /// True if stopping these OSDs leaves enough OSDs to serve every PG that has enough with them. It does not matter
+    /// True if every PG that has enough OSDs to serve would still have enough without these OSDs. It does not matter
     /// whether the map shows them down yet. OSDs that were removed, or are out, are not needed.
     public func canSpare(_ osds: Set<OSDID>) -> Bool {
         var whole = self
@@ -146,8 +146,8 @@ extension OSDMap {
         if let filled { buffer.copies = copies(of: pg, among: filled, in: buffer) }
     }
 
-    /// The copies of an erasure-coded PG are the first positions that are filled, so a restart moves nothing. A primary
-    /// from a later position replaces the last of them.
+    /// An erasure-coded PG keeps its replicated data on the first filled positions, so an OSD restart moves nothing. If
+    /// the primary has a later position, it replaces the last of these OSDs.
     private func copies(of pg: PGID, among filled: [OSDID], in buffer: PlacementBuffer) -> Placement.Copies {
         func ordered(by primary: OSDID, _ osds: [OSDID]) -> [OSDID] {
             ([primary] + osds.filter { $0 != primary }).filter { $0 != .none }
@@ -199,8 +199,8 @@ extension OSDMap {
         }
     }
 
-    /// The primary is the first OSD that does not decline this PG. Each OSD declines the share of PGs that its
-    /// affinity leaves to others, selected by a hash. If all decline, the first is primary.
+    /// The primary is the first OSD that accepts this PG. An OSD accepts a fraction of PGs equal to its primary
+    /// affinity, selected by a hash. If no OSD accepts, the first is primary.
     private func applyAffinity(_ input: UInt32, _ pool: Pool, _ buffer: inout PlacementBuffer) {
         var leader = -1
         for (index, osd) in buffer.up.enumerated() where osd != .none {

@@ -3,9 +3,9 @@ import Wire
 
 /// Finds the PGs that an epoch may have moved, so that not all PGs have to be placed again.
 ///
-/// The placement of a PG depends on the hierarchy, its pool, its exceptions, and the records of a few OSDs: those
-/// whose reweight CRUSH has used, those that it chose, and those that the exceptions name. For each OSD, the index
-/// knows the PGs that depend on it.
+/// A PG's placement depends on the hierarchy, its pool, its exceptions, and the records of a few OSDs. An OSD matters
+/// if CRUSH read its reweight or chose it, or if an exception lists it. The index maps each OSD to the PGs that depend
+/// on it.
 public struct PlacementIndex: Sendable {
     /// The PGs that depend on each OSD, indexed by OSD ID. May still contain PGs that no longer do.
     private var dependents: [Set<PGID>] = []

@@ -116,8 +116,8 @@ public struct Pool: Hashable, Sendable {
         return seed < half && seed + half >= count ? bits - 1 : bits
     }
 
-    /// `value` modulo `count`, but stable: raising `count` by one moves only values of a single PG: the modulo by the
-    /// next power of two, or by half of that if the result is too large.
+    /// A stable form of `value` modulo `count`: raising `count` by one moves only the values of a single PG. The
+    /// modulus is the next power of two, or half of that if the result would be too large.
     @inlinable
     public static func stableModulo(_ value: UInt32, _ count: UInt32) -> UInt32 {
         let mask = count <= 1 ? 0 : UInt32.max >> UInt32((count - 1).leadingZeroBitCount)

@@ -27,9 +27,9 @@ package struct ClusterFile {
         var (scanner, section) = (Scanner(text), "global")
         while let first = scanner.beginLine() {
             if first == "[" {
-                section = try scanner.section()
+                section = try scanner.readSectionName()
             } else {
-                let name = try scanner.name()
+                let name = try scanner.readName()
                 sections[section, default: [:]][name] = try scanner.value()
             }
             try scanner.endLine()
@@ -111,7 +111,7 @@ private struct Scanner {
 
     /// Reads up to the end of the line, or to one of these characters. A backslash escapes the next character, or joins
     /// two lines.
-    private mutating func text(until ends: String) -> String {
+    private mutating func readText(until ends: String) -> String {
         var text = ""
         while let character = rest.first, character != "\n", !ends.contains(character) {
             rest.removeFirst()
@@ -124,16 +124,16 @@ private struct Scanner {
         return text
     }
 
-    mutating func section() throws(CommandError) -> String {
+    mutating func readSectionName() throws(CommandError) -> String {
         rest.removeFirst()
-        let name = text(until: "]")
+        let name = readText(until: "]")
         guard !name.isEmpty, rest.popFirst() == "]" else { throw failure("a section has the form [NAME]") }
         return name
     }
 
     /// The words of a name may be separated by blanks, hyphens or underscores.
-    mutating func name() throws(CommandError) -> String {
-        let fields = text(until: "=#;").split { $0.isWhitespace || $0 == "-" }
+    mutating func readName() throws(CommandError) -> String {
+        let fields = readText(until: "=#;").split { $0.isWhitespace || $0 == "-" }
         guard !fields.isEmpty, rest.popFirst() == "=" else { throw failure("a setting has the form NAME = VALUE") }
         return fields.joined(separator: "_")
     }
@@ -143,11 +143,11 @@ private struct Scanner {
         var value: Substring
         if let quote = rest.first, quote == "\"" || quote == "'" {
             rest.removeFirst()
-            value = text(until: String(quote))[...]
+            value = readText(until: String(quote))[...]
             guard rest.popFirst() == quote else { throw failure("the closing \(quote) is missing") }
         } else {
             guard rest.first.map("“”„‘’".contains) != true else { throw failure("write plain quotes, as in \"VALUE\"") }
-            value = text(until: "#;")[...]
+            value = readText(until: "#;")[...]
         }
         while value.last?.isWhitespace == true { value.removeLast() }
         return String(value.drop(while: \.isWhitespace))

@@ -11,8 +11,8 @@ package struct CredentialsFile: Hashable, Sendable {
     /// The server's URL.
     package let endpoint: String?
 
-    /// Reads a file; `-` is standard input. Throws EINVAL if it does not have exactly one pair of keys to use.
-    /// `profile` must exist. Without it, AWS_PROFILE chooses if the file has several.
+    /// Reads a file; `-` is standard input. Throws EINVAL unless exactly one pair of keys applies. If `profile` is
+    /// given, it must exist in the file. Otherwise AWS_PROFILE selects among several profiles.
     package init(path: String, profile: String? = nil) throws(CommandError) {
         try self.init(
             text: try LocalFile.text(path, atMost: 1 << 20, what: "a file of credentials"), of: path,

@@ -84,7 +84,7 @@ package struct KeySource: Sendable {
         if let path = keyArguments.keyfile {
             do throws(CommandError) {
                 self = fromBareSecret(try LocalFile.text(path, atMost: 4096, what: "a key"), path)
-                warning = KeyFiles.warning(path)
+                warning = KeyFiles.permissionWarning(path)
             } catch {
                 self.init(entry: nil, problem: error.description)
             }
@@ -100,7 +100,7 @@ package struct KeySource: Sendable {
         for path in paths where access(path, F_OK) == 0 {
             do throws(CommandError) {
                 guard let entry = try KeyFiles.read(path)[name], entry.secret != nil else { continue }
-                self.init(entry: entry, problem: nil, warning: KeyFiles.warning(path))
+                self.init(entry: entry, problem: nil, warning: KeyFiles.permissionWarning(path))
                 file = path
                 return
             } catch {
@@ -156,7 +156,7 @@ package enum KeyFiles {
     }
 
     /// The warning for a file that users other than its owner can access.
-    static func warning(_ path: String) -> String? {
+    static func permissionWarning(_ path: String) -> String? {
         var status = stat()
         guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_mode & 0o077 != 0 else {
             return nil

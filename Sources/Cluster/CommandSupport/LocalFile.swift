@@ -93,7 +93,7 @@ package enum LocalFile {
         defer { closedir(listing) }
         var names: [String] = []
         while let entry = readdir(listing) {
-            // An entry may be shorter than its type.
+            // A directory entry may be shorter than the `dirent` struct, so read the name through a pointer.
             let start = UnsafeRawPointer(entry) + (MemoryLayout<dirent>.offset(of: \.d_name) ?? 0)
             let name = String(cString: start.assumingMemoryBound(to: CChar.self))
             if name != ".", name != ".." { names.append(name) }

@@ -124,7 +124,7 @@ package struct ClientOptions: ParsableArguments {
     }
 
     /// Runs commands that the monitors answer.
-    package func administrate(_ body: (Administration) async throws -> Void) async throws {
+    package func withAdministration(_ body: (Administration) async throws -> Void) async throws {
         let output = output
         try await withCluster { try await body(Administration(monitor: $0, output: output)) }
     }
@@ -140,7 +140,7 @@ package enum OutputFormat: String, CaseIterable, ExpressibleByArgument {
     case yaml
 
     /// Splits `-fjson` into the option and its value, which the parser does not do.
-    package static func separated(in arguments: [String]) -> [String] {
+    package static func splitAttachedValues(in arguments: [String]) -> [String] {
         let end = arguments.firstIndex(of: "--") ?? arguments.endIndex
         return arguments[..<end].flatMap { word in
             word.hasPrefix("-f") && Self(rawValue: String(word.dropFirst(2))) != nil

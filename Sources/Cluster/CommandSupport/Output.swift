@@ -19,8 +19,8 @@ package struct Output: Sendable {
     private let write: @Sendable (String) -> Void
     private let onMessage: (@Sendable (String) -> Void)?
 
-    /// `write` receives text that includes its newlines. Messages that are not results go to `onMessage`. Without it, they
-    /// are mixed with the plain-text results.
+    /// `write` receives text that includes its newlines. Messages that are not results go to `onMessage`. If
+    /// `onMessage` is nil, they are mixed with the plain-text results.
     package init(
         format: Format, isPretty: Bool, write: @escaping @Sendable (String) -> Void,
         onMessage: (@Sendable (String) -> Void)? = nil
@@ -90,7 +90,7 @@ package struct Output: Sendable {
 }
 
 /// A report that consists of a single value.
-package struct Bare<Value: Codable>: Report {
+package struct SingleValueReport<Value: Codable>: Report {
     package var value: Value
     package init(_ value: Value) { self.value = value }
     package init(from decoder: any Decoder) throws { value = try decoder.singleValueContainer().decode(Value.self) }

@@ -18,7 +18,7 @@ package enum Subprocess {
     package static func run(
         _ positionals: [String], includesStderr: Bool = true, input: String = "", textLimit: Int = 64 << 10
     ) -> End? {
-        guard let source = source(of: input) else { return nil }
+        guard let source = makeInputPipe(of: input) else { return nil }
         defer { close(source) }
         var ends: [Int32] = [0, 0]
         guard pipe(&ends) == 0 else { return nil }
@@ -65,7 +65,7 @@ package enum Subprocess {
     }
 
     /// A pipe that delivers the text, and then ends.
-    private static func source(of text: String) -> Int32? {
+    private static func makeInputPipe(of text: String) -> Int32? {
         var ends: [Int32] = [0, 0]
         guard pipe(&ends) == 0 else { return nil }
         defer { close(ends[1]) }

@@ -67,7 +67,7 @@ public enum MessengerLimits {
         precondition(nameBytes + reasonBytes + 256 < handshakeBytes, "a hello or a refusal fits its limit")
         // Otherwise a single message could exceed what a session may hold.
         precondition(payloadBytes <= unacknowledgedBytes, "a session holds the largest message")
-        // Otherwise the sender reaches its limit before the receiver has a reason to acknowledge.
+        // Otherwise the sender would reach its limit before an acknowledgement is due at the receiver.
         precondition(acknowledgeMessages < unacknowledgedMessages / 4, "acknowledgements come before the bound")
         precondition(acknowledgeBytes < unacknowledgedBytes / 4, "acknowledgements come before the bound")
         precondition(firstBackOffMilliseconds <= lastBackOffMilliseconds, "back-off")

@@ -4,7 +4,8 @@ import Messenger
 public enum MonitorClientLimits {
     /// How long one monitor may take to answer before the next one is tried.
     public static let attemptMilliseconds = 3_000
-    /// How long to wait before the next monitor is tried in parallel, because the host may be gone without a sign.
+    /// How long to wait before also trying the next monitor. The current monitor's host may be down, which causes no
+    /// immediate error.
     public static let parallelMilliseconds = 200
     /// Like `parallelMilliseconds`, for a monitor on this host, whose host cannot have vanished. Concurrent replies
     /// from several local monitors are hard to distinguish: see `TicketAuthenticator.tryWithoutKey`.

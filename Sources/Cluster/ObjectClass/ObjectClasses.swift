@@ -42,7 +42,7 @@ public struct ObjectClasses: Sendable {
 
     /// Returns the steps with each call's write flag set as its loaded class declares it, whatever the caller claims.
     /// Nil if the flags agree already.
-    package func corrected(_ steps: [ObjectOperation]) -> [ObjectOperation]? {
+    package func correctingWriteFlags(_ steps: [ObjectOperation]) -> [ObjectOperation]? {
         var corrected: [ObjectOperation]?
         for index in steps.indices {
             guard case .call(var call) = steps[index], let method = method(call), method.isLoaded,

@@ -5,9 +5,10 @@ package struct BackupScheduleRecord: Report, Hashable, Sendable {
     /// An image or a group.
     package struct Subject: Codable, Hashable, Sendable {
         package var isGroup: Bool
-        /// The schedule follows the id through a rename.
+        /// The schedule tracks this ID, so it survives a rename.
         package var id: String
-        /// The name when the schedule was added. It counts once the id is gone, as after a migration or a restore.
+        /// The name when the schedule was added. It is the fallback if the ID no longer exists, as after a migration or
+        /// a restore.
         package var name: Name
 
         package init(isGroup: Bool, id: String, name: Name) { (self.isGroup, self.id, self.name) = (isGroup, id, name) }
@@ -45,7 +46,7 @@ package struct BackupScheduleRecord: Report, Hashable, Sendable {
     }
 
     /// Whether both back up the same thing to the same target.
-    package func competes(with other: Self) -> Bool {
+    package func hasSameSubjectAndTarget(with other: Self) -> Bool {
         (target, poolId, namespace) == (other.target, other.poolId, other.namespace)
             && subject?.id == other.subject?.id && subject?.isGroup == other.subject?.isGroup
     }

@@ -1,7 +1,7 @@
 import Wire
 
-/// The crash of a daemon, with the fields of `ceph crash info`. It has nothing from the daemon's memory but the addresses
-/// of code.
+/// The crash of a daemon, with the fields of `ceph crash info`. Code addresses are the only data that it takes from the
+/// daemon's memory.
 package struct CrashReport: Report, Hashable, Sendable {
     /// The command that sends the text of a report to the monitors.
     package static let postCommand = "crash post"

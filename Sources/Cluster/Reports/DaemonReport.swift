@@ -1,5 +1,5 @@
-/// What a gateway or a service gets from the cluster. It sends this to the monitors every few seconds, as the input file
-/// of `daemon report`. The leader keeps the last one in memory.
+/// A gateway's or service's report on its pending requests, errors and background jobs. The daemon sends it to the
+/// monitors every few seconds, as the input file of `daemon report`. The leader keeps the latest report in memory.
 package struct DaemonReport: Report, Hashable, Sendable {
     package static let words = ["daemon", "report"]
     package static let period: Duration = .seconds(5)
@@ -42,7 +42,7 @@ package struct DaemonReport: Report, Hashable, Sendable {
     package var name: String
     /// The oldest request.
     package var wait: Wait?
-    /// The errors with which requests have failed in the last seconds, for the cluster's reasons.
+    /// Request errors of the last few seconds that were caused by the cluster.
     package var failures: [String] = []
     package var jobs: [Job] = []
     /// Why an S3 gateway cannot serve correctly, and the rules of buckets that it has found invalid.

@@ -1,10 +1,10 @@
 import Wire
 
-/// What the monitors store of a file system.
+/// The monitors' persistent record of a file system.
 package struct FileSystemRecord: Report, Hashable, Sendable {
-    /// One run of a metadata server.
+    /// One incarnation of a metadata server.
     package struct Server: Codable, Hashable, Sendable {
-        /// Its client instance, which is blocklisted when it is replaced.
+        /// The server's client instance, which is blocklisted when the server is replaced.
         package var instance: UInt64
         package var name: String
         /// Where clients reach it, as `IP:PORT/NONCE`.
@@ -17,13 +17,13 @@ package struct FileSystemRecord: Report, Hashable, Sendable {
 
     /// The role of one active server. It has its own log, sessions and subvolumes.
     package struct Rank: Codable, Hashable, Sendable {
-        /// Its server, and the epoch in which that took over. Rank 0 keeps a failed one until it has a successor. Other
-        /// ranks then have none, so that clients ask the live ones.
+        /// The rank's server, and the epoch in which the server took over. Rank 0 keeps a failed server until a
+        /// successor is assigned. Other ranks drop a failed server, so that clients ask the live ranks.
         package var server: Server?
         package var since: UInt32 = 0
         /// True once a server has been active. From then on, missing metadata is damage.
         package var isFormatted = false
-        /// The address of the former server, if that fell silent without closing its connection.
+        /// The address of the former server, if that server stopped responding without closing its connection.
         package var silentAddress: String?
 
         package init() {}
@@ -36,11 +36,11 @@ package struct FileSystemRecord: Report, Hashable, Sendable {
     package var name: Name
     package var metadataPool: Int64
     package var dataPool: Int64
-    /// The seconds of silence after which a client is evicted, if another one waits for it.
+    /// A client that blocks another client is evicted after this many seconds of silence.
     package var sessionTimeout: UInt32 = 30
     /// The epoch of the last change.
     package var epoch: UInt32
-    /// Never empty. A rank is added when a standby can take it, and removed when it has no subvolumes.
+    /// Never empty. A rank is added when a standby is available, and removed when the rank has no subvolumes.
     package var ranks = [Rank()]
     /// Ceph's `max_mds`.
     package var wantedRanks = 1

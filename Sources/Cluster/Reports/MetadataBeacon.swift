@@ -1,10 +1,11 @@
 import Wire
 
-/// What a metadata server tells the monitors, as the input file of `mds beacon`. The leader answers when it has changes
-/// for the server, or after a second, and the server then sends the next beacon.
+/// A metadata server's report to the monitors, sent as the input file of `mds beacon`. The leader answers when it has
+/// changes for the server, or after a second. The server then sends the next beacon.
 package struct MetadataBeacon: Report, Sendable {
     package static let words = ["mds", "beacon"]
-    /// The command with which one rank reaches another. Its arguments `rank` and `words` say what runs where.
+    /// The command with which one rank calls another. The argument `rank` is the target, and `words` is the command to
+    /// run there.
     package static let callArguments = ["mds", "call"]
 
     package enum State: String, Codable, Sendable { case standby, replay, reconnect, active, stopping }
@@ -34,7 +35,7 @@ package struct MetadataBeacon: Report, Sendable {
         package var bytes: UInt64 = 0
         /// The subvolumes whose files are being deleted.
         package var removals = 0
-        /// Which clients wait for which.
+        /// Descriptions of clients that are blocked by other clients.
         package var waits: [String] = []
 
         package init() {}
@@ -78,7 +79,7 @@ package struct MetadataBeacon: Report, Sendable {
         package var epoch: UInt32
         /// The file system that this server must serve; nil for a standby.
         package var fileSystem: FileSystemRecord?
-        /// True while one of its pools, or an OSD, is full.
+        /// True while an OSD, or a pool of the file system, is full.
         package var isFull = false
         /// The encoded `ServiceKeys` that open clients' tickets; empty until authentication is prepared.
         package var keys: [UInt8] = []

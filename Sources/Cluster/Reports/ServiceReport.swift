@@ -1,9 +1,10 @@
 import Wire
 
-/// What a running backup or mirror service tells the monitors, as the input file of `service report`.
+/// A backup or mirror service's report to the monitors, sent as the input file of `service report`.
 ///
-/// Each report replaces the previous one of its instance. The leader keeps it in memory until it is a minute old. It
-/// shows the problems as health checks, where equal lines of several instances count once, and exports the samples.
+/// Each report replaces the previous report of the same instance. The leader keeps a report in memory for a minute,
+/// shows its problems as health checks, and exports its samples. Identical problem lines from several instances count
+/// once.
 package struct ServiceReport: Report, Hashable, Sendable {
     package static let words = ["service", "report"]
     /// The monitor command that lists the services that have work.

@@ -50,7 +50,7 @@ package struct XMLText {
         return fields["snapshot"] == nil ? "image" : "snapshot"
     }
 
-    /// Keys that users have chosen may not be valid names of elements.
+    /// Converts a key to an XML element name. User-chosen keys can be invalid as element names.
     private static func element(_ key: String) -> String {
         let name = String(
             key.unicodeScalars.map { scalar in

@@ -6,7 +6,7 @@ package struct MirrorLink: Hashable, Sendable {
     package var siteName: String
     package var peer: SiteToken?
     package var witness = WitnessSetting()
-    /// True while this site writes without votes, because a person has said that the other site is off.
+    /// True while this site writes without votes, because an administrator has declared the other site down.
     package var isResumed = false
 
     init(siteName: String) { self.siteName = siteName }
@@ -18,7 +18,7 @@ package struct MirrorLink: Hashable, Sendable {
         return link
     }
 
-    /// Nil for no bytes, which stand for a pool without a link.
+    /// Returns nil for empty input, which means that the pool has no link.
     package init?(decoding bytes: Bytes) throws(WireError) {
         guard !bytes.isEmpty else { return nil }
         var reader = ByteReader(bytes)
@@ -45,11 +45,11 @@ package struct MirrorLink: Hashable, Sendable {
 
 /// The witness that both sites have agreed on.
 ///
-/// Both sites store a choice before the witness learns of it, and only a later generation replaces it. So a site that
-/// fences at its witness also fences at the one that the other site asks.
+/// Both sites store the setting before the witness learns of it, and only a later generation replaces it. So a site
+/// always stores its fences at the same witness that the other site queries.
 package struct WitnessSetting: Hashable, Sendable {
     package var generation: UInt64 = 0
-    /// The name under which the witness knows the two sites. Each choice has a new one.
+    /// The ID under which the witness knows this pair of sites. Every new witness setting gets a new ID.
     package var enrolment = UniqueID(high: 0, low: 0)
     /// Nil if there is no witness.
     package var token: SiteToken?

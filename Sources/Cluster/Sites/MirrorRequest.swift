@@ -15,14 +15,14 @@ package enum MirrorRequest: Hashable, Sendable {
     case resume(Bool)
     /// Stores fences, and returns the `MirrorLink` at that moment.
     case fence([SiteTerm])
-    /// Returns the fences of these images. A site that is named must be the peer.
+    /// Returns the fences of these images. If `by` is given, it must identify the peer site.
     case ask([UniqueID], by: UniqueID?)
     /// Makes a witness vote for two sites, beginning with their fences.
     case enrol(UniqueID, [SiteTerm], replacing: UniqueID)
     case fenceAtWitness(UniqueID, [SiteTerm])
     case askWitness(UniqueID, [UniqueID])
 
-    /// The commands. Keys allow each of them separately.
+    /// The monitor commands that carry these requests. A key's capabilities can allow each command separately.
     package enum Command: String, CaseIterable, Sendable {
         case link = "mirror link"
         case voters = "mirror voters"

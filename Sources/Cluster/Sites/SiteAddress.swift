@@ -16,7 +16,8 @@ package struct SiteAddress: Hashable, Sendable {
     }
 }
 
-/// What one cluster hands to another, so that it can mirror a pool or use a witness.
+/// The address and credentials with which another cluster can mirror a pool of this cluster, or use this cluster as a
+/// witness.
 package struct SiteToken: Hashable, Sendable {
     /// The name that people know the site by.
     package var name: String
@@ -28,7 +29,7 @@ package struct SiteToken: Hashable, Sendable {
         (self.name, self.address, self.voteKey) = (name, address, voteKey)
     }
 
-    /// The token without the key that may do more than ask for votes.
+    /// A copy of the token for writers, without the privileged key. It only allows asking for votes.
     var forWriters: SiteToken {
         var token = self
         token.address.key = voteKey
@@ -87,7 +88,7 @@ extension ByteReader {
     }
 }
 
-/// Limits of what sites tell each other.
+/// The limits of messages between sites.
 package enum SiteLimits {
     package static let nameBytes = 128
     static let monitors = 64

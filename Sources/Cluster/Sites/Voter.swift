@@ -57,7 +57,7 @@ package struct Voter {
             link.isResumed = isOn
             store(link)
         case .fence(let terms):
-            try raise(terms, under: fencePrefix)
+            try raiseFences(terms, under: fencePrefix)
             return try storedLink()?.encoded ?? .empty
         case .ask(let images, let site):
             if let site, try pairedLink().peer?.address.cluster != site {
@@ -65,7 +65,7 @@ package struct Voter {
             }
             return try fences(of: images, under: fencePrefix)
         case .enrol(let enrolment, let terms, let former): try enrol(enrolment, terms, replacing: former)
-        case .fenceAtWitness(let enrolment, let terms): try raise(terms, under: try prefix(of: enrolment))
+        case .fenceAtWitness(let enrolment, let terms): try raiseFences(terms, under: try prefix(of: enrolment))
         case .askWitness(let enrolment, let images): return try fences(of: images, under: try prefix(of: enrolment))
         }
         return .empty
@@ -117,7 +117,7 @@ package struct Voter {
         link.witness = choice
         store(link)
         var all: [SiteTerm] = []
-        for record in records.values(under: fencePrefix) { all += try Self.terms(record.value) }
+        for record in records.values(under: fencePrefix) { all += try Self.decodeTerms(record.value) }
         return all.encoded
     }
 
@@ -125,14 +125,14 @@ package struct Voter {
 
     private func fences(of images: [UniqueID], under prefix: String) throws(Refusal) -> Bytes {
         var found: [SiteTerm] = []
-        for image in images { found += try Self.terms(records.value(prefix + image.description)) }
+        for image in images { found += try Self.decodeTerms(records.value(prefix + image.description)) }
         return found.encoded
     }
 
-    private mutating func raise(_ terms: [SiteTerm], under prefix: String) throws(Refusal) {
+    private mutating func raiseFences(_ terms: [SiteTerm], under prefix: String) throws(Refusal) {
         for term in terms {
             let key = prefix + term.image.description
-            let fence = try Self.terms(records.value(key)).first
+            let fence = try Self.decodeTerms(records.value(key)).first
             guard term.passes(fence) else {
                 throw Refusal(errno: Errno.busy, message: "the other site has been promoted by force meanwhile")
             }
@@ -170,10 +170,10 @@ package struct Voter {
             }
             return one.number > other.number ? one : other
         }
-        try raise(terms.compactMap { highest[$0.image] }, under: key + "/")
+        try raiseFences(terms.compactMap { highest[$0.image] }, under: key + "/")
     }
 
-    private static func terms(_ value: Bytes?) throws(Refusal) -> [SiteTerm] {
+    private static func decodeTerms(_ value: Bytes?) throws(Refusal) -> [SiteTerm] {
         guard let value else { return [] }
         do { return try SiteTerm.list(decoding: value) } catch { throw damaged(error) }
     }

@@ -1,7 +1,7 @@
 import Wire
 
-/// The objects that a copy of a placement group covers. Neither a store nor an export knows `pg_num`, so each copy
-/// records this under a key of its own.
+/// The range of objects that a copy of a placement group covers. Neither a store nor an export knows `pg_num`, so each
+/// copy records its range under a dedicated key.
 extension ObjectRange {
     /// The key under which a copy records its range. The transactions that create, split and merge the copy change its
     /// value.

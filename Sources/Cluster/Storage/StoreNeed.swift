@@ -1,5 +1,5 @@
-/// What a store must have cached to do something without waiting for its disk. For a clone, this includes the record of
-/// its head.
+/// The state that a store must have cached to serve an operation without waiting for its disk. For a clone, this
+/// includes the record of its head.
 public enum StoreNeed: Sendable {
     /// Whether the object exists, its size and its attributes.
     case record(ObjectID)

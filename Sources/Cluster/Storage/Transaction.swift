@@ -48,8 +48,8 @@ public struct Transaction: Sendable {
     }
 
     public var operations: [Operation]
-    /// The PG log entry for the operations: a key of the PG that is set after them. It is separate, so that it can be
-    /// added to a transaction from a message without copying that. Not encoded.
+    /// The PG log entry for the operations: a PG key that is set after them. It is a separate field, so that adding it
+    /// to a received transaction does not copy the operations. Not encoded.
     public var logEntry: (group: PGID, entry: KeyValue)?
 
     @inlinable
@@ -199,18 +199,18 @@ extension Transaction {
     /// - Parameter object: the object that most of the operations are about, if that is known.
     public init(from reader: inout ByteReader, about object: ObjectID? = nil) throws(WireError) {
         operations = try reader.readArray(atMost: StorageLimits.operations) { r throws(WireError) in
-            try Self.operation(from: &r, about: object)
+            try Self.decodeOperation(from: &r, about: object)
         }
     }
 
-    private static func operation(
+    private static func decodeOperation(
         from reader: inout ByteReader, about expected: ObjectID?
     ) throws(WireError) -> Operation {
         let raw = try reader.readU8()
         guard let tag = Tag(rawValue: raw) else { throw WireError("unknown store operation \(raw)") }
         switch tag {
         case .setPGKeys, .removePGKeys, .removeGroup:
-            return try pgOperation(tag, from: &reader)
+            return try decodePGOperation(tag, from: &reader)
         default:
             break
         }
@@ -240,7 +240,7 @@ extension Transaction {
         case .removeAttribute:
             return .removeAttribute(object, name: try reader.readName(atMost: StorageLimits.attributeName))
         case .setOmap:
-            return .setOmap(object, entries: try Self.entries(from: &reader))
+            return .setOmap(object, entries: try Self.decodeEntries(from: &reader))
         case .removeOmap:
             let keys = try reader.readArray(atMost: StorageLimits.omapEntries) { r throws(WireError) in
                 try r.readBytes(atMost: StorageLimits.omapKey)
@@ -265,11 +265,11 @@ extension Transaction {
         }
     }
 
-    private static func pgOperation(_ tag: Tag, from reader: inout ByteReader) throws(WireError) -> Operation {
+    private static func decodePGOperation(_ tag: Tag, from reader: inout ByteReader) throws(WireError) -> Operation {
         let pg = try PGID(from: &reader)
         switch tag {
         case .setPGKeys:
-            return .setPGKeys(pg, entries: try entries(from: &reader))
+            return .setPGKeys(pg, entries: try decodeEntries(from: &reader))
         case .removePGKeys:
             let from = try reader.readBytes(atMost: StorageLimits.omapKey)
             return .removePGKeys(pg, from: from, to: try reader.readBytes(atMost: StorageLimits.omapKey))
@@ -278,7 +278,7 @@ extension Transaction {
         }
     }
 
-    private static func entries(from reader: inout ByteReader) throws(WireError) -> [KeyValue] {
+    private static func decodeEntries(from reader: inout ByteReader) throws(WireError) -> [KeyValue] {
         try reader.readArray(atMost: StorageLimits.omapEntries) { r throws(WireError) in try KeyValue(from: &r) }
     }
 }

@@ -17,7 +17,7 @@ extension ByteWriter {
         writeVarint(UInt64(bitPattern: (offset << 1) ^ (offset >> 63)))
     }
 
-    mutating func writeCounted(_ bytes: Bytes) {
+    mutating func writeVarintPrefixed(_ bytes: Bytes) {
         writeVarint(UInt(bytes.count))
         writeRaw(bytes)
     }
@@ -42,7 +42,7 @@ extension ByteReader {
         return base &+ ((zigzag >> 1) ^ (0 &- (zigzag & 1)))
     }
 
-    mutating func readCounted(atMost limit: Int) throws(WireError) -> Bytes {
+    mutating func readVarintPrefixed(atMost limit: Int) throws(WireError) -> Bytes {
         let count = Int(try readVarint() as UInt32)
         guard count <= limit else { throw WireError("a field has \(count) bytes") }
         return try readRaw(count)

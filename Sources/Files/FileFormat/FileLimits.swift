@@ -18,7 +18,7 @@ package enum FileLimits {
     package static let subvolumeRecord = 512 << 10
 
     /// Rounds a size up to a multiple of `objectSize`.
-    package static func wholeObjects(_ size: UInt64) -> UInt64 {
+    package static func roundUpToObjectSize(_ size: UInt64) -> UInt64 {
         (size + objectSize - 1) / objectSize * objectSize
     }
 }

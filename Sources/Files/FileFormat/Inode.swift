@@ -15,8 +15,8 @@ package struct InodeNumber: Hashable, Comparable, Sendable, CustomStringConverti
     package static let indexes: Range<UInt32> = 4096..<1 << 24
     package static let rangeCount: UInt32 = 1 << 24
 
-    /// Rank 0 allocates from the lower half of all ranges. Each other rank has this many ranges to extend its
-    /// subvolumes.
+    /// The number of inode ranges reserved for each rank other than 0. Such a rank uses them when its subvolumes need
+    /// more inode numbers. Rank 0 allocates from the lower half of all ranges.
     private static let rangesPerRank: UInt32 = 1 << 18
 
     /// The ranges that a rank allocates from.
@@ -72,7 +72,7 @@ package struct Inode: Equatable, Sendable {
     package var changeCount: UInt64 = 0
     /// Increases when the times are set explicitly. Only then do clients let the times go backwards.
     package var timeWarp: UInt32 = 0
-    /// Rises when the file shrinks. Clients accept a smaller size only then.
+    /// Increases when the file shrinks. Clients accept a smaller size only if this number has increased.
     package var truncateSequence: UInt32 = 1
     package var truncateSize = UInt64.max
     /// For a directory: the numbers of files and subdirectories directly in it.
@@ -82,7 +82,7 @@ package struct Inode: Equatable, Sendable {
     package var maxSize: UInt64 = 0
     /// True from a truncation until the objects beyond the size are removed.
     package var needsTruncation = false
-    /// The tokens of the sessions that may have written beyond the size.
+    /// The tokens of the sessions that might have written data beyond the recorded size.
     package var writers: [UInt64] = []
     /// The parent directory and the name in it. For a file, they refer to its newest link, and are cleared when that
     /// link is removed.
@@ -121,9 +121,9 @@ package struct Inode: Equatable, Sendable {
             (inode.files, inode.subdirectories) = (try r.readVarint(), try r.readVarint())
             (inode.maxSize, inode.needsTruncation) = (try r.readVarint(), try r.readBool())
             for _ in 0..<(try r.readVarint() as UInt16) { inode.writers.append(try r.readU64()) }
-            (inode.parent, inode.name) = (InodeNumber(try r.readVarint()), try r.readCounted(atMost: FileLimits.name))
-            inode.linkTarget = try r.readCounted(atMost: FileLimits.linkTarget)
-            inode.attributes.encoded = try r.readCounted(atMost: FileLimits.attributes)
+            (inode.parent, inode.name) = (InodeNumber(try r.readVarint()), try r.readVarintPrefixed(atMost: FileLimits.name))
+            inode.linkTarget = try r.readVarintPrefixed(atMost: FileLimits.linkTarget)
+            inode.attributes.encoded = try r.readVarintPrefixed(atMost: FileLimits.attributes)
             inode.attributesVersion = try r.readVarint()
             return inode
         }
@@ -154,9 +154,9 @@ package struct Inode: Equatable, Sendable {
             w.writeVarint(UInt(writers.count))
             for token in writers { w.writeU64(token) }
             w.writeVarint(parent.rawValue)
-            w.writeCounted(name)
-            w.writeCounted(linkTarget)
-            w.writeCounted(attributes.encoded)
+            w.writeVarintPrefixed(name)
+            w.writeVarintPrefixed(linkTarget)
+            w.writeVarintPrefixed(attributes.encoded)
             w.writeVarint(attributesVersion)
         }
     }
@@ -196,7 +196,7 @@ package struct ExtendedAttributes: Equatable, Sendable {
     }
 }
 
-/// What a name in a directory refers to.
+/// The target of a name in a directory.
 package struct DirectoryEntry: Equatable, Sendable {
     package var inode: InodeNumber
     package var isDirectory: Bool

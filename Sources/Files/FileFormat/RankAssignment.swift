@@ -63,6 +63,7 @@ package struct RankAssignment: Report, Equatable, Sendable {
     package var state: State { summary.state }
     package var root: InodeNumber { InodeNumber(range: id, index: 1) }
 
-    /// The owning rank. During a migration, the higher of the source and the destination.
+    /// The owning rank. During a migration, this is the source rank or the destination rank, whichever has the higher
+    /// number.
     package var highestRank: Int { move.map { max($0.from, $0.to) } ?? rank }
 }

@@ -28,7 +28,7 @@ package enum RowKey {
         case entry = 0x64
     }
 
-    /// The rows that begin with 0 are always in memory.
+    /// Whether a row always stays in memory. This is true for keys that begin with the byte 0.
     package static func isResident(_ key: Bytes) -> Bool { key.isEmpty || key[0] == 0 }
 
     package static let sessions = Bytes([0, 0x73])
@@ -78,7 +78,7 @@ package enum RowKey {
         .encoding(capacity: 8) { $0.write(.entry, directory) }
     }
 
-    /// Clients expect the entries in the order of this hash.
+    /// The key of a directory entry. The name's hash precedes the name, because clients expect listings in hash order.
     package static func entry(_ name: Bytes, in directory: InodeNumber, hash: UInt32? = nil) -> Bytes {
         .encoding(capacity: entryLength + name.count) { w in
             w.write(.entry, directory)
@@ -105,20 +105,21 @@ package enum RowKey {
         return Kind(rawValue: key[kindOffset] ^ historyBit)
     }
 
-    /// Converts a key or prefix to its history prefix, or back.
-    package static func inHistory(_ key: Bytes) -> Bytes {
+    /// Converts a live key or prefix to the matching history prefix. Given a history prefix, it converts in the other
+    /// direction.
+    package static func togglingHistory(_ key: Bytes) -> Bytes {
         var bytes = key.array
         bytes[kindOffset] ^= historyBit
         return Bytes(bytes)
     }
 
     package static func history(_ key: Bytes, upTo generation: UInt64) -> Bytes {
-        inHistory(key).appending(0, bytes: 1).appending(generation, bytes: 8)
+        togglingHistory(key).appending(0, bytes: 1).appending(generation, bytes: 8)
     }
 
-    /// The key and the generation that `history` was called with.
+    /// Splits a history key into the live key and the generation. This is the inverse of `history`.
     package static func parts(ofHistory key: Bytes) -> (key: Bytes, generation: UInt64) {
-        (inHistory(key[0..<key.count - historySuffix]), key.number(at: key.count - 8, bytes: 8))
+        (togglingHistory(key[0..<key.count - historySuffix]), key.number(at: key.count - 8, bytes: 8))
     }
 }
 

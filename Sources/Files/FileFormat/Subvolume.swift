@@ -98,7 +98,7 @@ package struct Usage: Equatable, Sendable {
     package var bytes: UInt64 = 0
     /// The number of linked inodes, including the root.
     package var files: UInt64 = 0
-    /// The next free index in its last range.
+    /// The next free inode index in the subvolume's last inode range.
     package var nextIndex = InodeNumber.indexes.lowerBound
 
     package init() {}
@@ -128,7 +128,7 @@ package struct SessionRecord: Report, Sendable {
     package var entity: String
     /// The metadata that the client has sent, such as its host name.
     package var metadata: [String: String]
-    /// True while the client may not know that it has lost some rights.
+    /// True if the server has revoked rights without the client's confirmation, and the client might not know that yet.
     package var isStale: Bool?
 
     package init(token: UInt64, secret: UInt64, address: String, entity: String, metadata: [String: String]) {

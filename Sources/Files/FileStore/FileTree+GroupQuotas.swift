@@ -48,7 +48,8 @@ extension FileTree {
         try memberUsage(ofGroups: [group])[group]?.values.reduce(0, &+) ?? 0
     }
 
-    /// The quotas with the current usage of this rank. Rank 0 leaves out the ranks that have no member any more.
+    /// Returns the quotas, updated with this rank's current usage. Rank 0 also drops the usage of ranks that no longer
+    /// own a subvolume of the group.
     package func withCurrentUsage(_ quotas: [GroupQuota]) throws -> [GroupQuota] {
         withCurrentUsage(quotas, members: try memberUsage(ofGroups: Set(quotas.map(\.group))))
     }
@@ -80,7 +81,7 @@ extension FileTree {
             for quota in withCurrentUsage(quotas, members: members) {
                 let total = quota.usage.values.reduce(0, &+), tolerance = (quota.bytes - min(quota.bytes, total)) / 16
                 for (id, used) in members[quota.group] ?? [:] {
-                    // A limit of 0 would mean none.
+                    // Use at least 1 byte, because 0 means unlimited.
                     let bytes = max(1, quota.bytes - min(quota.bytes, total &- used))
                     if let old = groupLimits[id], old.groupQuota == quota.bytes,
                         max(old.bytes, bytes) - min(old.bytes, bytes) <= tolerance

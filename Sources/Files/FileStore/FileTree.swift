@@ -4,9 +4,9 @@ import Reports
 import Storage
 import Wire
 
-/// The inodes, directories and subvolumes in the rows of a `RowStore`, now and at snapshots.
+/// Accesses the inodes, directories and subvolumes in the rows of a `RowStore`, either live or in a snapshot.
 ///
-/// All methods may throw `RowsNotLoaded`. A `generation` of nil stands for the present.
+/// All methods may throw `RowsNotLoaded`. A `generation` of nil selects the live state.
 package final class FileTree {
     package let store: RowStore
     /// The decoded records, by their ids.
@@ -31,11 +31,11 @@ package final class FileTree {
     package func load() throws {
         for row in try store.rows(from: RowKey.subvolumes, prefix: RowKey.subvolumes, limit: .max) {
             let subvolume = try Subvolume(json: row.value)
-            cache(subvolume.id, subvolume)
+            updateCache(subvolume.id, subvolume)
         }
         for row in try store.rows(from: RowKey.assignments, prefix: RowKey.assignments, limit: .max) {
             let assignment = try RankAssignment(json: row.value)
-            cache(assignment.id, assignment: assignment)
+            updateCache(assignment.id, assignment: assignment)
         }
     }
 
@@ -52,7 +52,7 @@ package final class FileTree {
 
     // MARK: Subvolumes
 
-    /// Throws ESTALE if there is none.
+    /// The subvolume that contains an inode. Throws ESTALE if there is no such subvolume.
     package func subvolume(of number: InodeNumber) throws -> Subvolume {
         guard let id = owners[number.range], let subvolume = subvolumes[id] else { throw FileError(ESTALE) }
         return subvolume
@@ -82,7 +82,7 @@ package final class FileTree {
 
     package func subvolumeID(of number: InodeNumber) -> UInt32? { owners[number.range] }
 
-    private func cache(_ id: UInt32, _ subvolume: Subvolume?) {
+    private func updateCache(_ id: UInt32, _ subvolume: Subvolume?) {
         for range in subvolumes[id]?.ranges ?? [] { owners[range] = nil }
         subvolumes[id] = subvolume
         for range in subvolume?.ranges ?? [] { owners[range] = id }
@@ -90,8 +90,8 @@ package final class FileTree {
 
     private func setRecord(of id: UInt32, to subvolume: Subvolume?) throws {
         try store.set(RowKey.subvolume(id), to: subvolume?.json())
-        undo.append { [self, previous = subvolumes[id]] in cache(id, previous) }
-        cache(id, subvolume)
+        undo.append { [self, previous = subvolumes[id]] in updateCache(id, previous) }
+        updateCache(id, subvolume)
     }
 
     package func put(_ subvolume: Subvolume) throws { try setRecord(of: subvolume.id, to: subvolume) }
@@ -122,7 +122,7 @@ package final class FileTree {
         }
     }
 
-    package func newRange() throws -> UInt32 {
+    package func allocateRange() throws -> UInt32 {
         let own = InodeNumber.ranges(ofRank: store.rank)
         var reader = try store.value(of: RowKey.nextRange).map(ByteReader.init)
         let range = try reader?.readU32() ?? own.lowerBound
@@ -133,11 +133,11 @@ package final class FileTree {
         return range
     }
 
-    /// A free inode number in the subvolume of a directory.
+    /// Allocates an inode number in the subvolume that contains `directory`.
     package func newNumber(in directory: InodeNumber) throws -> InodeNumber {
         var subvolume = try subvolume(of: directory), index = try usage(of: subvolume.id).nextIndex
         if index >= InodeNumber.indexes.upperBound {
-            subvolume.ranges.append(try newRange())
+            subvolume.ranges.append(try allocateRange())
             try put(subvolume)
             index = InodeNumber.indexes.lowerBound
         }
@@ -154,7 +154,7 @@ package final class FileTree {
     }
 
     /// The record of a subvolume after `beginExport`.
-    package func exporting(_ id: UInt32) throws -> Subvolume? {
+    package func exportingSubvolume(_ id: UInt32) throws -> Subvolume? {
         try store.value(of: RowKey.exporting(id)).map(Subvolume.init(json:))
     }
 
@@ -164,11 +164,11 @@ package final class FileTree {
 
     package func setAssignment(of id: UInt32, to assignment: RankAssignment?) throws {
         try store.set(RowKey.assignment(id), to: assignment?.json())
-        undo.append { [self, previous = assignments[id]] in cache(id, assignment: previous) }
-        cache(id, assignment: assignment)
+        undo.append { [self, previous = assignments[id]] in updateCache(id, assignment: previous) }
+        updateCache(id, assignment: assignment)
     }
 
-    private func cache(_ id: UInt32, assignment: RankAssignment?) {
+    private func updateCache(_ id: UInt32, assignment: RankAssignment?) {
         for range in assignments[id]?.ranges ?? [] { assignedRanges[range] = nil }
         assignments[id] = assignment
         for range in assignment?.ranges ?? [] { assignedRanges[range] = id }
@@ -185,7 +185,7 @@ package final class FileTree {
         try decode(value, of: number, Inode.init(from:))
     }
 
-    /// Throws ESTALE if there is none.
+    /// Reads an inode. Throws ESTALE if it does not exist.
     package func existingInode(_ number: InodeNumber, at generation: UInt64? = nil) throws -> Inode {
         guard let inode = try inode(number, at: generation) else {
             throw FileError(ESTALE, "inode \(number) does not exist")
@@ -298,8 +298,8 @@ package final class FileTree {
         return (try? reader.readU64()) ?? 0
     }
 
-    /// Writes a row, or removes it if there is no size. The first change after a snapshot copies the row to the
-    /// history.
+    /// Writes a row, or removes it if `size` is nil. The first change after a snapshot saves the old value in a history
+    /// row.
     private func write(_ key: Bytes, of number: InodeNumber, size: Int?, _ encode: (inout ByteWriter) -> Void) throws {
         let subvolume = try subvolume(of: number), newest = subvolume.newestGeneration
         if newest > 0, let previous = try store.value(of: key), Self.generation(of: previous) < newest {
@@ -329,7 +329,7 @@ package final class FileTree {
     ) {
         let current = try store.rows(from: start, prefix: prefix, limit: limit)
         guard let generation else { return (current, current.last.map { Self.start(after: $0.key) }) }
-        let history = try store.rows(from: RowKey.inHistory(start), prefix: RowKey.inHistory(prefix), limit: limit)
+        let history = try store.rows(from: RowKey.togglingHistory(start), prefix: RowKey.togglingHistory(prefix), limit: limit)
         var keys = Set(
             history.filter { RowKey.kind(ofHistory: $0.key) != nil }.map { RowKey.parts(ofHistory: $0.key).key })
         guard let bound = [current.last?.key, keys.max()].compactMap(\.self).min() else { return ([], nil) }

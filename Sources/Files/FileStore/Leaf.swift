@@ -2,7 +2,8 @@ import FileFormat
 import Storage
 import Wire
 
-/// An object with the rows from `lower` up to the next leaf. The cache holds all its rows, or none.
+/// A RADOS object that stores the rows from the key `lower` up to the start of the next leaf. A leaf is always loaded
+/// and evicted as a whole.
 final class Leaf {
     enum State {
         case absent, loading, loaded
@@ -17,10 +18,10 @@ final class Leaf {
     var rows = PackedRows()
     /// The keys that have changed since the last checkpoint began, and whether each existed then.
     var changed: [Bytes: Bool] = [:]
-    /// True while a checkpoint writes it.
+    /// True while a checkpoint is writing this leaf.
     var isWriting = false
     var lastUse: UInt64 = 0
-    /// Called when it has been read.
+    /// The callbacks to run when the read of this leaf ends.
     var waiting: [() -> Void] = []
 
     init(id: UInt64, lower: Bytes) { (self.id, self.lower) = (id, lower) }

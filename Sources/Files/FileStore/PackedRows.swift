@@ -40,7 +40,7 @@ struct PackedRows: RandomAccessCollection {
         return KeyValue(both[0..<slot.key.count], both[slot.key.count..<both.count])
     }
 
-    /// The position of the first row whose key is not below this one, and whether it has this key.
+    /// Returns the index of the first row with a key >= `key`, and whether that row is an exact match.
     func search(_ key: Bytes) -> (index: Int, isFound: Bool) {
         key.withUnsafeBytes { key in
             buffer.withUnsafeBytes { buffer in

@@ -2,14 +2,14 @@ import Protocol
 import Storage
 import Wire
 
-/// What the table object records beside the list of leaves.
+/// The state that the table object stores in addition to the list of leaves.
 struct TableState {
     static let key = Bytes("state")
 
     /// The first log object that a new server must replay.
     var firstLog: UInt64 = 1
     var nextLeaf: UInt64 = 2
-    /// The objects that the last checkpoint made obsolete. They may not be deleted yet.
+    /// The objects that the last checkpoint made obsolete. Some of them might still exist.
     var garbage: [String] = []
 
     init() {}
@@ -39,7 +39,7 @@ struct TableState {
 extension Leaf {
     static let tableKeyPrefix = UInt8(ascii: "l")
 
-    /// Its row in the table object.
+    /// The row that represents this leaf in the table object.
     var tableRow: KeyValue {
         KeyValue(Bytes([Self.tableKeyPrefix] + lower.array), .encoding(capacity: 8) { $0.writeU64(id) })
     }
@@ -57,29 +57,29 @@ extension RowStore {
     /// How many objects are written at a time.
     private static let concurrency = 16
 
-    /// All changes in memory must have been sent to the log.
+    /// Starts a checkpoint. The caller must first send all in-memory changes to the log.
     func beginCheckpoint() {
         precondition(!isCheckpointing && log.pending.isEmpty, "a checkpoint overlaps another, or has unlogged rows")
         isCheckpointing = true
         let plan = rebuildLeaves()
         if log.offset > 0 { log.number += 1 }
         table.garbage =
-            (table.firstLog..<log.number).map(logObject) + plan.retired.map { object(of: $0) }
+            (table.firstLog..<log.number).map(logObject) + plan.retired.map { objectName(of: $0) }
         table.firstLog = log.number
         (log.offset, log.bytes, changedLeafBytes) = (0, 0, 0)
         log.awaited = log.sent
         whenDurable { [self] in
             runConcurrently(plan.writes, limit: Self.concurrency) { [self] write, done in
-                environment.perform([.tryWhenFull] + write.steps, onMetadata: object(of: write.leaf)) {
+                environment.perform([.tryWhenFull] + write.steps, onMetadata: objectName(of: write.leaf)) {
                     errno, _ in done(errno)
                 }
             } then: { [self] errno in
-                if errno == 0 { finish(plan) } else { fail("write a leaf", errno) }
+                if errno == 0 { finishCheckpoint(plan) } else { fail("write a leaf", errno) }
             }
         }
     }
 
-    private func finish(_ plan: Plan) {
+    private func finishCheckpoint(_ plan: Plan) {
         var steps: [ObjectOperation] = [.tryWhenFull]
         if !plan.retired.isEmpty { steps.append(.removeOmap(keys: plan.retired.map(\.tableRow.key).sorted())) }
         steps.append(.setOmap(entries: (plan.added.map(\.tableRow) + [table.row]).sorted { $0.key < $1.key }))
@@ -90,7 +90,8 @@ extension RowStore {
         }
     }
 
-    /// Deletes the obsolete objects. The next checkpoint waits for this, because it overwrites their list.
+    /// Deletes the obsolete objects. The next checkpoint must wait for the deletion, because it overwrites the list of
+    /// these objects.
     func removeGarbage() {
         isCheckpointing = true
         runConcurrently(table.garbage, limit: Self.concurrency) { [self] object, done in
@@ -142,7 +143,7 @@ extension RowStore {
         return plan
     }
 
-    /// New leaves that are at most three quarters full.
+    /// Distributes the rows over new leaves. Each leaf is at most three quarters full.
     private func split(_ rows: [KeyValue], from lower: Bytes) -> [Leaf] {
         var (parts, size) = ([[KeyValue]()], 0)
         for row in rows {
@@ -162,7 +163,8 @@ extension RowStore {
         }
     }
 
-    /// An interrupted checkpoint may have left an object with this id.
+    /// The steps that write a new leaf. They must replace any object that an interrupted checkpoint has left under the
+    /// same id.
     private static func steps(toCreate leaf: Leaf) -> [ObjectOperation] {
         [.create(exclusive: false), .clearOmap] + (leaf.rows.isEmpty ? [] : [.setOmap(entries: Array(leaf.rows))])
     }

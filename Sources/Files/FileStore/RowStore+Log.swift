@@ -15,7 +15,7 @@ struct LogState {
     /// How many batches were sent, and how many are durable. They differ by at most one.
     var sent: UInt64 = 0
     var durable: UInt64 = 0
-    /// The newest batch that `whenDurable` must wait for. It may not have been sent yet.
+    /// The newest batch that `whenDurable` must wait for. This batch might still be unsent.
     var awaited: UInt64 = 0
     var lastSendTime: UInt64 = 0
 
@@ -50,7 +50,8 @@ extension RowStore {
 
     /// Writes the next batch if the last one is durable, and runs the actions that are due. Call it after each event.
     package func commit() {
-        // An action from a rolled-back transaction may refer to a batch that is never written.
+        // Wait for no batch beyond `log.awaited`. An action from a rolled-back transaction can refer to a batch that is
+        // never written.
         while hasLease, let first = held.first, min(first.batch, log.awaited) <= log.durable {
             held.removeFirst().action()
         }
@@ -93,14 +94,15 @@ extension RowStore {
 
     // MARK: The lease
 
-    /// False while the server may have been replaced. It then sends nothing.
+    /// False if the lease has expired, so another server might have taken over. This server sends nothing to clients
+    /// without a lease.
     package var hasLease: Bool {
         lease.confirmed.map { environment.nowMilliseconds - $0 < Lease.milliseconds } ?? false
     }
 
     func confirmLease(asOf time: UInt64) { lease.confirmed = max(lease.confirmed ?? 0, time) }
 
-    /// Call it several times a second.
+    /// Renews the lease if that is due. Call this several times a second.
     package func renewLease() {
         let now = environment.nowMilliseconds
         guard !lease.isRenewing, now - (lease.confirmed ?? 0) >= Lease.interval else { return }

@@ -15,7 +15,7 @@ extension RowStore {
             }
             guard errno == 0 else { return fail("read \(tableObject)", errno) }
             do {
-                try adopt(rows)
+                try decodeTable(rows)
             } catch {
                 return environment.fail("\(tableObject) is damaged: \(error)")
             }
@@ -26,7 +26,7 @@ extension RowStore {
 
     private func create(then done: @escaping () -> Void) {
         let leaf = Leaf(id: 1, lower: .empty)
-        environment.perform([.tryWhenFull, .create(exclusive: false)], onMetadata: object(of: leaf)) {
+        environment.perform([.tryWhenFull, .create(exclusive: false)], onMetadata: objectName(of: leaf)) {
             [self] errno, _ in
             guard errno == 0 else { return fail("create a leaf", errno) }
             let steps: [ObjectOperation] = [.tryWhenFull, .setOmap(entries: [leaf.tableRow, TableState().row])]
@@ -36,7 +36,7 @@ extension RowStore {
         }
     }
 
-    private func adopt(_ rows: [KeyValue]) throws(WireError) {
+    private func decodeTable(_ rows: [KeyValue]) throws(WireError) {
         for row in rows where row.key.starts(with: Bytes([Leaf.tableKeyPrefix])) {
             var reader = ByteReader(row.value)
             leaves.append(Leaf(id: try reader.readU64(), lower: row.key[1..<row.key.count].compacted()))
@@ -48,7 +48,8 @@ extension RowStore {
         log.number = table.firstLog
     }
 
-    /// Reads log objects until one is missing. This server then appends to the missing one.
+    /// Reads the log objects in order, up to the first number that has no object. This server writes its own batches
+    /// under that number.
     private func readLog(_ earlier: [Bytes: Bytes?], part: Bytes = .empty, then done: @escaping () -> Void) {
         let name = logObject(log.number)
         let step = ObjectOperation.read(offset: UInt64(part.count), length: OperationLimits.readSize)

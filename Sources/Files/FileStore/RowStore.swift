@@ -23,7 +23,8 @@ package final class RowStore {
     var leaves: [Leaf] = []
     var table = TableState()
     var log = LogState()
-    /// The memory of all loaded rows, and of the leaves that have changed since the last checkpoint began.
+    /// The memory use in bytes. One counter covers all loaded rows. The other covers the leaves that have changed since
+    /// the last checkpoint began.
     package internal(set) var cachedBytes = 0
     var changedLeafBytes = 0
     var isCheckpointing = false
@@ -31,8 +32,8 @@ package final class RowStore {
     /// The previous values of the rows that the current transaction has changed.
     private var undo: [(leaf: Leaf, key: Bytes, value: Bytes?)] = []
     private var isInTransaction = false
-    /// `isLazy` is true inside `withLazyCommit`. `hasAwaitedChange` is true once the transaction has made any other
-    /// change.
+    /// `isLazy` is true inside `withLazyCommit`. `hasAwaitedChange` is true once the transaction has changed a row
+    /// outside `withLazyCommit`.
     private var (isLazy, hasAwaitedChange) = (false, false)
     /// The actions that wait for a batch, in order.
     var held: Deque<(batch: UInt64, action: () -> Void)> = []
@@ -46,7 +47,7 @@ package final class RowStore {
     }
 
     var tableObject: String { "table.\(rank)" }
-    func object(of leaf: Leaf) -> String { "leaf.\(rank).\(String(leaf.id, radix: 16))" }
+    func objectName(of leaf: Leaf) -> String { "leaf.\(rank).\(String(leaf.id, radix: 16))" }
     func logObject(_ number: UInt64) -> String { "log.\(rank).\(String(number, radix: 16))" }
 
     /// Drops the cache, and all actions that wait.
@@ -57,13 +58,13 @@ package final class RowStore {
 
     // MARK: Reading
 
-    package func value(of key: Bytes) throws -> Bytes? { try loaded(index(of: key)).rows.value(of: key) }
+    package func value(of key: Bytes) throws -> Bytes? { try requireLoadedLeaf(index(of: key)).rows.value(of: key) }
 
-    /// The rows from `start` on that begin with `prefix`. Returns fewer than `limit` at the end, and also if the next
-    /// leaf is not in memory. Only an empty result shows that there are no more.
+    /// Returns up to `limit` rows with `prefix`, beginning at `start`. The result is shorter if the rows end, or if the
+    /// next leaf is not in memory. So only an empty result means that there are no more rows.
     package func rows(from start: Bytes, prefix: Bytes, limit: Int) throws -> [KeyValue] {
         var (found, index) = ([KeyValue](), index(of: start))
-        var leaf = try loaded(index)
+        var leaf = try requireLoadedLeaf(index)
         while true {
             for row in leaf.rows[leaf.rows.search(start).index...] {
                 guard found.count < limit, row.key.starts(with: prefix) else { return found }
@@ -73,7 +74,7 @@ package final class RowStore {
             guard found.count < limit, index < leaves.count, leaves[index].lower.starts(with: prefix),
                 found.isEmpty || leaves[index].isLoaded
             else { return found }
-            leaf = try loaded(index)
+            leaf = try requireLoadedLeaf(index)
         }
     }
 
@@ -92,13 +93,13 @@ package final class RowStore {
         return low
     }
 
-    private func loaded(_ index: Int) throws -> Leaf {
+    private func requireLoadedLeaf(_ index: Int) throws -> Leaf {
         let leaf = leaves[index]
         markUsed(leaf)
         switch leaf.state {
         case .loaded: return leaf
         case .unreadable(let since) where environment.nowMilliseconds - since < Self.retryMilliseconds:
-            throw FileError(EIO, "the object \(object(of: leaf)) cannot be read")
+            throw FileError(EIO, "the object \(objectName(of: leaf)) cannot be read")
         case .absent, .unreadable: load(leaf)
         case .loading: break
         }
@@ -117,7 +118,7 @@ package final class RowStore {
     func load(_ leaf: Leaf) {
         precondition(!leaf.isLoaded && leaf.changed.isEmpty, "loading leaf \(leaf.id) would overwrite its rows")
         leaf.state = .loading
-        readRows(of: object(of: leaf)) { [self] errno, rows in
+        readRows(of: objectName(of: leaf)) { [self] errno, rows in
             if errno == 0 {
                 leaf.fill(rows)
                 cachedBytes += leaf.size
@@ -166,7 +167,7 @@ package final class RowStore {
     /// Changes or removes a row, as a part of the current transaction.
     package func set(_ key: Bytes, to value: Bytes?) throws {
         precondition(isInTransaction, "a row changes outside a transaction")
-        let leaf = try loaded(index(of: key))
+        let leaf = try requireLoadedLeaf(index(of: key))
         undo.append((leaf, key, replace(key, with: value, in: leaf)))
         if !isLazy { hasAwaitedChange = true }
     }

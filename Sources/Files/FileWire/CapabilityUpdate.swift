@@ -21,7 +21,7 @@ package struct CapabilityUpdate {
     /// Says which groups of fields the client has changed.
     package var dirty: Rights
     package var follows: UInt64
-    /// The client has the acknowledgements of all flushes before this one.
+    /// The client has received acknowledgements for all flushes with a lower tid.
     package var oldestFlush: UInt64
     /// The client's values. Only the fields that `dirty` covers are valid.
     package var fields = Inode(mode: 0, uid: 0, gid: 0, time: 0)

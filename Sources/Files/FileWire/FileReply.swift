@@ -11,9 +11,9 @@ package struct Grant {
     package var issueSequence: UInt32 = 0
     package var rights: Rights = []
     package var wanted: Rights = []
-    /// How far the client may write.
+    /// The file offset up to which the client may write.
     package var limit: UInt64 = 0
-    /// False makes Linux send a request when it opens the file for writing.
+    /// If false, a Linux client must ask the server before it opens the file for writing.
     package var isAuthoritative = true
 
     package init() {}
@@ -29,7 +29,7 @@ package struct RecursiveTotals {
     package init() {}
 }
 
-/// An inode with everything else that a reply or a capability message says about it.
+/// An inode, together with the additional data that replies and capability messages need.
 package struct InodeView {
     package var number: InodeNumber
     package var inode: Inode
@@ -39,7 +39,7 @@ package struct InodeView {
     package var snapshot: Subvolume.Snapshot?
     /// Only for the root of a subvolume.
     package var usage: Usage?
-    /// Only if the client has asked for them.
+    /// The recursive totals; nil unless the client has requested them.
     package var totals: RecursiveTotals?
     /// The current time, or that of the snapshot. Directories report it as `rctime`, because the server does not track
     /// changes below them. So backup programs never skip a changed directory.
@@ -167,18 +167,18 @@ package struct FileReply {
             w.writeBool(true)
             w.writeBool(entry != nil)
             w.writeBool(target != nil)
-            w.lengthPrefixed { w in
+            w.writeLengthPrefixed { w in
                 if let entry {
                     entry.directory.encode(into: &w)
                     w.writeFragment(at: rank)
                     w.writeBytes(entry.name)
-                    w.writeNoLease()
+                    w.writeEmptyLease()
                 }
                 target?.encode(into: &w)
             }
             w.writeBytes(extra)
-            // Linux keeps only the first realm, unless it has files in the others.
-            w.lengthPrefixed { w in
+            // Send the target's snap realm first. Linux keeps a later realm only if it already has files in that realm.
+            w.writeLengthPrefixed { w in
                 if target?.isStub == false { target?.subvolume.encodeRealm(into: &w) }
                 if let other = entry?.directory.subvolume, other.id != target?.subvolume.id {
                     other.encodeRealm(into: &w)
@@ -198,7 +198,7 @@ package struct FileReply {
             w.writeU16((isAtEnd ? 1 : 0) | (isWhole ? 0x100 : 0) | (isInHashOrder ? 0x600 : 0))
             for (name, view) in entries {
                 w.writeBytes(name)
-                w.writeNoLease()
+                w.writeEmptyLease()
                 view.encode(into: &w)
             }
         }
@@ -209,20 +209,20 @@ package struct FileReply {
 }
 
 extension ByteWriter {
-    mutating func lengthPrefixed(_ body: (inout ByteWriter) -> Void) {
+    mutating func writeLengthPrefixed(_ body: (inout ByteWriter) -> Void) {
         let start = count
         writeU32(0)
         body(&self)
         patchU32(UInt32(count - start - 4), at: start)
     }
 
-    /// The only fragment of a directory, and the rank that has it.
+    /// Writes the directory's fragment and its owning rank. A directory always has exactly one fragment.
     fileprivate mutating func writeFragment(at rank: Int) {
         versioned(1) { w in for value in [0, UInt32(rank), 0] { w.writeU32(value) } }
     }
 
     /// Writes an empty dentry lease. Clients then cache a name only while they have `Fs` on its directory.
-    fileprivate mutating func writeNoLease() { versioned(1) { $0.writeZeros(10) } }
+    fileprivate mutating func writeEmptyLease() { versioned(1) { $0.writeZeros(10) } }
 }
 
 extension Subvolume {
@@ -242,7 +242,7 @@ extension Subvolume {
     package var realmMessage: CephMessage {
         let front = Bytes.encoding { w in
             w.writeZeros(4 + 8 + 4 + 4)
-            w.lengthPrefixed(encodeRealm)
+            w.writeLengthPrefixed(encodeRealm)
         }
         return CephMessage(.realms, front: front)
     }

@@ -65,7 +65,7 @@ package struct FileRequest {
     }
 
     package var tid: UInt64
-    /// The client has the replies to all requests before this one.
+    /// The client has received replies to all requests with a lower tid.
     package var oldestTid: UInt64
     package var code: UInt32
     /// How often the request has been forwarded between ranks.
@@ -112,7 +112,7 @@ package struct FileRequest {
         time = try r.readCephTime()
     }
 
-    /// Tells the client to send the request to another rank.
+    /// The message that tells the client to resend the request to another rank.
     package func forward(to rank: Int) -> CephMessage {
         let front = Bytes.encoding { w in
             w.writeU32(UInt32(rank))
@@ -143,7 +143,7 @@ package struct FileLock: Equatable, Sendable {
     /// True for `flock`, false for `fcntl`. The two kinds never conflict.
     package var isWholeFile = false
     package var start: UInt64
-    /// `UInt64.max` for a lock up to the end.
+    /// The end of the range; `UInt64.max` if the lock extends to the end of the file.
     package var end: UInt64
     package var client: UInt64
     package var owner: UInt64

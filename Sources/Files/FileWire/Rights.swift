@@ -38,7 +38,7 @@ package struct Rights: OptionSet, Hashable, Sendable {
 
     package func overlaps(_ other: Rights) -> Bool { rawValue & other.rawValue != 0 }
 
-    /// The rights that no other client may have while one has these.
+    /// The rights that conflict with this set. While a client holds this set, other clients must not hold them.
     package var conflicts: Rights {
         var found: Rights = []
         if contains(.cacheOwner) { found.formUnion(.changeOwner) }

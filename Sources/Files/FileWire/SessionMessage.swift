@@ -53,13 +53,13 @@ package struct SessionMessage {
                 w.writeString(pair.key)
                 w.writeString(pair.value)
             }
-            w.lengthPrefixed { $0.writeU64(Self.features) }
+            w.writeLengthPrefixed { $0.writeU64(Self.features) }
         }
         return CephMessage(.session, version: isLong ? 3 : 1, front: front)
     }
 }
 
-/// What a client tells a new server: its capabilities and its locks.
+/// The message in which a client reports its capabilities and locks to a new server after a takeover.
 package struct Reconnect {
     package struct Claim {
         package var inode: InodeNumber

@@ -65,15 +65,15 @@ package struct FailureDetector {
     package mutating func recordAlive(_ incarnation: OSDIncarnation, now: UInt64) {
         entries[incarnation]?.lastHeard = now
         if entries[incarnation]?.end?.isFromOSD == false { entries[incarnation]?.end = nil }
-        hasSession(incarnation)
+        recordSessionOpened(incarnation)
     }
 
     /// Records that an incarnation has opened or resumed a session with the monitor.
-    package mutating func hasSession(_ incarnation: OSDIncarnation) { entries[incarnation]?.disconnectedSince = nil }
+    package mutating func recordSessionOpened(_ incarnation: OSDIncarnation) { entries[incarnation]?.disconnectedSince = nil }
 
-    /// Records that an incarnation's session broke. The OSD may not be up yet, if the epoch that marks it up is not
-    /// committed.
-    package mutating func lostSession(_ incarnation: OSDIncarnation, now: UInt64) {
+    /// Records that an incarnation's session broke. The OSD can still be down in the map, if the epoch that marks it up
+    /// is not committed.
+    package mutating func recordSessionLost(_ incarnation: OSDIncarnation, now: UInt64) {
         var entry = entries[incarnation] ?? LivenessRecord(lastHeard: now)
         entry.disconnectedSince = entry.disconnectedSince ?? now
         entries[incarnation] = entry
@@ -148,8 +148,8 @@ package struct FailureDetector {
         -> Verdict?
     {
         guard let verdict = evaluate(incarnation, map, now: now, countsSilence: countsSilence) else { return nil }
-        // An incarnation that is not up is judged only once. The epoch that marks it up may not be stored yet, and the
-        // verdict waits for that.
+        // An incarnation that is not up is judged only once. If the epoch that marks it up is still being stored, the
+        // verdict waits for that epoch.
         if map.incarnation(of: incarnation.id) != incarnation { entries[incarnation] = nil }
         return verdict
     }
@@ -180,7 +180,7 @@ package struct FailureDetector {
         for incarnation in Array(entries.keys) {
             if let verdict = verdict(on: incarnation, map, now: now, countsSilence: true) { found.append(verdict) }
         }
-        if let incarnation = partitioned(now: now).flatMap(map.incarnation) {
+        if let incarnation = osdToMarkDownInPartition(now: now).flatMap(map.incarnation) {
             let reason = "it and its peers could not reach each other for \(times.partitionTimeout) ms"
             found.append(Verdict(incarnation: incarnation, reason: reason))
         }
@@ -190,7 +190,7 @@ package struct FailureDetector {
     /// Picks the OSD to mark down in a partition: OSDs have reported each other for too long, but with too few
     /// reporters, so PGs on both would wait forever. It picks the OSD that has lost contact with the most peers, so
     /// that one isolated OSD does not take the others down. On a tie, it picks the highest id.
-    private func partitioned(now: UInt64) -> OSDID? {
+    private func osdToMarkDownInPartition(now: UInt64) -> OSDID? {
         var lost: [OSDID: Set<OSDID>] = [:]
         for (incarnation, entry) in entries {
             for (reporter, report) in entry.reporters

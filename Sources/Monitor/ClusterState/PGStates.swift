@@ -62,7 +62,7 @@ package struct PGStates {
             state.reported = reported.state
             state.statistics = reported
             state.name = reported.state.text
-            // An active PG with too few shards only serves what is replicated.
+            // An active PG with too few shards can serve only its replicated data.
             let lacksShards = pg.placement.shardHolders.count < pool.erasure?.dataShards ?? 0
             state.isServing =
                 reported.state.contains(.active) && !(lacksShards && reported.state.contains(.recoveryUnfound))

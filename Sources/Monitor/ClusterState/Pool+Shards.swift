@@ -10,7 +10,7 @@ extension Pool {
     /// The number of copies that a PG needs to serve.
     package var minCopies: Int { erasure?.minCopies(minSize: minSize) ?? Int(minSize) }
 
-    /// The word for what the `size` OSDs of a PG store.
+    /// The term for a PG's parts in messages: "copies" or "shards".
     package var partsName: String { erasure == nil ? "copies" : "shards" }
 
     /// The raw bytes for each stored byte, once all data is encoded.

@@ -2,9 +2,10 @@ import Wire
 
 /// Tracks the peers' last heartbeats and link quality, and chooses a leader from them.
 ///
-/// A link is as good as its worse direction, which both ends report. A member's claim, its score in elections, is the
-/// worst link that it needs for a majority. So one flapping link costs it nothing while the others are enough. Each
-/// member announces its own claim, so all that hear the best claim choose the same member. On a tie, the lower ID wins.
+/// A link's quality is that of its worse direction, as reported by both ends. A member's election score, its claim, is
+/// the quality of the worst link that it needs for a majority. So a flapping link does not lower the score while the
+/// other links reach a majority. Each member announces its own claim, so all members that hear the best claim choose
+/// the same leader. On a tie, the lower ID wins.
 struct Connectivity {
     /// A peer from which a heartbeat has arrived.
     struct Neighbour {
@@ -59,7 +60,7 @@ struct Connectivity {
     }
 
     /// Called once per heartbeat interval. Updates the scores, and forgets non-members that are gone.
-    mutating func age(_ members: Members?, now: UInt64) {
+    mutating func updateScores(_ members: Members?, now: UInt64) {
         for (member, neighbour) in neighbours {
             let isHeard = now - neighbour.heardAt <= times.heartbeatInterval * 2
             if members?.contains(member) != true, !isReachable(member, now: now) {
@@ -84,7 +85,7 @@ struct Connectivity {
     }
 
     /// The quality of the link with a member, in thousandths; nil unless both hear each other.
-    func link(with member: MemberID, now: UInt64) -> Int? {
+    func linkQuality(with member: MemberID, now: UInt64) -> Int? {
         guard isReachable(member, now: now), let neighbour = neighbours[member],
             let back = neighbour.heartbeat.linkScores.first(where: { $0.member == me })
         else { return nil }
@@ -105,7 +106,7 @@ struct Connectivity {
         guard let members, members.contains(me) else { return 0 }
         var links: [Int] = []
         for member in members.ids where member != me {
-            guard let link = link(with: member, now: now) else { continue }
+            guard let link = linkQuality(with: member, now: now) else { continue }
             if neighbours[member]!.heartbeat.committed > committed { return 0 }
             links.append(link)
         }
@@ -115,9 +116,9 @@ struct Connectivity {
     }
 
     /// The member that should lead, among this one and those connected with it.
-    func best(_ members: Members?, claim: UInt8, now: UInt64) -> MemberID? {
+    func bestCandidate(_ members: Members?, claim: UInt8, now: UInt64) -> MemberID? {
         var best = claim > 0 ? (claim: claim, member: me) : nil
-        for member in members?.ids ?? [] where member != me && link(with: member, now: now) != nil {
+        for member in members?.ids ?? [] where member != me && linkQuality(with: member, now: now) != nil {
             let claim = neighbours[member]!.heartbeat.claim
             guard claim > 0 else { continue }
             if let other = best, other.claim > claim || (other.claim == claim && other.member < member) { continue }
@@ -128,6 +129,6 @@ struct Connectivity {
 
     /// True when a majority wants this member to lead.
     func isChosen(_ members: Members, now: UInt64) -> Bool {
-        members.isMajority { $0 == me || (link(with: $0, now: now) != nil && neighbours[$0]!.heartbeat.choice == me) }
+        members.isMajority { $0 == me || (linkQuality(with: $0, now: now) != nil && neighbours[$0]!.heartbeat.choice == me) }
     }
 }

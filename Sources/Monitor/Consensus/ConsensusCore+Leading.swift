@@ -112,7 +112,7 @@ extension ConsensusCore {
     }
 
     /// Advances the current proposal as far as possible.
-    mutating func decide() {
+    mutating func advanceProposal() {
         guard let members = state.members, leading != nil else { return }
         guard members.contains(me) else { return stopLeading() }
         guard hasMajority, !isBehind else { return }

@@ -30,8 +30,8 @@ extension ConsensusCore {
         let known = Int(state.committed.rawValue - epoch.rawValue)
         guard known < entries.count else { return }
         for entry in entries[known...] {
-            // Another member has led since. This one must stop: members that accepted its proposal would consider that
-            // decided at its next heartbeat.
+            // Another member has led in the meantime, so stop leading. Otherwise our next heartbeat would make
+            // followers treat our outdated proposal as decided.
             if let own = leading?.proposal, own.entry != entry { stopLeading() }
             commit(entry)
         }
@@ -41,7 +41,7 @@ extension ConsensusCore {
 
     /// True for this member, and for a member whose link works in both directions.
     package func isReachable(_ member: MemberID) -> Bool {
-        member == me || connectivity.link(with: member, now: now) != nil
+        member == me || connectivity.linkQuality(with: member, now: now) != nil
     }
 
     /// True when at least one member is heard, and none of those heard has more epochs.
@@ -58,7 +58,7 @@ extension ConsensusCore {
     /// True when the member is reachable and knows nearly everything that is decided.
     package func isReady(_ member: MemberID) -> Bool {
         if member == me { return true }
-        guard connectivity.link(with: member, now: now) != nil, let beat = connectivity[member]?.heartbeat else {
+        guard connectivity.linkQuality(with: member, now: now) != nil, let beat = connectivity[member]?.heartbeat else {
             return false
         }
         return beat.committed.rawValue + 16 >= state.committed.rawValue

@@ -23,8 +23,8 @@ package struct ConsensusCore: Sendable {
     var leading: Leadership?
     /// The watermark of what is durable on this member's disk.
     var watermark: PromiseWatermark
-    /// The members that have heard of this incarnation; and those that remember a higher watermark for this member than
-    /// it has, each with the time when that was first seen.
+    /// The members that have acknowledged this incarnation. `higherWatermarkSince` lists the members that remember a
+    /// higher watermark for us than our own, with the time when each first reported it.
     var confirmed: Set<MemberID> = []
     var higherWatermarkSince: [MemberID: UInt64] = [:]
     /// The deadline for the reply to the last request for entries.
@@ -66,7 +66,7 @@ package struct ConsensusCore: Sendable {
         step(now) { core in
             if let last = core.lastHeartbeat, core.now - last < core.times.heartbeatInterval { return }
             core.lastHeartbeat = core.now
-            core.connectivity.age(core.state.members, now: core.now)
+            core.connectivity.updateScores(core.state.members, now: core.now)
             core.confirmed.formIntersection(core.connectivity.neighbours.keys)
             core.higherWatermarkSince = core.higherWatermarkSince.filter { core.connectivity[$0.key] != nil }
             if core.leaderLease.until <= core.now { core.following = nil }
@@ -147,7 +147,7 @@ package struct ConsensusCore: Sendable {
         event(&self)
         repeat {
             while !loopbackMessages.isEmpty { handle(loopbackMessages.removeFirst(), from: me) }
-            decide()
+            advanceProposal()
         } while !loopbackMessages.isEmpty
         checkInvariants()
         defer { actions = [] }
@@ -197,8 +197,8 @@ package struct ConsensusCore: Sendable {
         }
     }
 
-    /// Whether this member may promise a ballot of that incarnation. It may not while another leader holds its lease,
-    /// or while its own leases as leader may be valid.
+    /// Whether this member is allowed to promise a ballot of that incarnation. False while a lease granted to another
+    /// leader is valid, or while this member's own leader leases might be valid.
     private func mayPromise(to member: MemberID, _ incarnation: UInt64) -> Bool {
         if leading != nil, member != me, let end = leaseExpiry(for: times.lease), end > now { return false }
         return leaderLease.until <= now || (leaderLease.leader == member && leaderLease.incarnation == incarnation)
@@ -243,7 +243,7 @@ package struct ConsensusCore: Sendable {
 
     private mutating func handleHeartbeat(_ beat: QuorumHeartbeat, from member: MemberID) {
         guard connectivity.record(beat, from: member, state.members, now: now) else { return }
-        remember(beat, from: member)
+        recordWatermarks(beat, from: member)
         if let leading, beat.follows == leading.ballot, let echo = beat.echo, echo.incarnation == incarnation,
             echo.time <= now
         {
@@ -297,6 +297,6 @@ package struct ConsensusCore: Sendable {
     func preferredLeader(claim: UInt8) -> MemberID? {
         if leading != nil { return me }
         if leaderLease.until > now, leaderLease.leader != me { return leaderLease.leader }
-        return connectivity.best(state.members, claim: claim, now: now)
+        return connectivity.bestCandidate(state.members, claim: claim, now: now)
     }
 }

@@ -58,8 +58,8 @@ extension ConsensusCore {
         return .beat(reply)
     }
 
-    /// Records a member's own watermark, and the one that it remembers for this member.
-    mutating func remember(_ beat: QuorumHeartbeat, from member: MemberID) {
+    /// Records the two watermarks in a heartbeat: the sender's own, and the one that the sender remembers for us.
+    mutating func recordWatermarks(_ beat: QuorumHeartbeat, from member: MemberID) {
         if let yours = beat.receiverWatermark, watermark.isBehind(yours) {
             higherWatermarkSince[member] = higherWatermarkSince[member] ?? now
         } else {
@@ -79,13 +79,13 @@ extension ConsensusCore {
         state.peerWatermarks[member] = state.peerWatermarks[member]?.merged(with: remote) ?? remote
     }
 
-    /// Whether this member may promise something to another one, or rely on what that one promises.
+    /// Whether this member is allowed to make promises to `member`, and to rely on promises from it.
     func trusts(_ member: MemberID) -> Bool {
         member == me || (confirmed.contains(member) && higherWatermarkSince.isEmpty)
     }
 
-    /// True when others remember a higher watermark for this member than it has. Its disk is then an older copy, and
-    /// its owner starts over under a new ID.
+    /// True when peers remember a higher watermark for this member than its own. The member's disk is then an older
+    /// copy, and the monitor starts over under a new ID.
     package var isRolledBack: Bool { higherWatermarkSince.values.contains { now - $0 >= times.heartbeatTimeout } }
 
     /// Raises the watermark after a write has become durable.

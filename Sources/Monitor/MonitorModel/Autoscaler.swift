@@ -4,7 +4,7 @@ import ClusterState
 import Protocol
 import Wire
 
-/// Computes the `pg_num` that suits each pool. A pool gets the same share of the PGs as it has of its OSDs' space.
+/// Computes a suitable `pg_num` for each pool. A pool's share of the PGs equals its share of the space on its OSDs.
 package struct Autoscaler {
     package enum Mode: String { case on, warn, off }
 
@@ -37,7 +37,8 @@ package struct Autoscaler {
         records.option(modeOption, of: pool).flatMap(Mode.init) ?? (flags.contains(.automaticByDefault) ? .on : .off)
     }
 
-    /// A single monitor may be restored from a backup, which is useless once a `pg_num` has changed.
+    /// Autoscaling is paused while there is only one monitor. That monitor may have to be restored from a backup, and a
+    /// change of `pg_num` makes the backup useless.
     package var isPaused: Bool { view.quorum.count(where: \.isMember) <= 1 }
 
     /// Why a pool takes no step towards its target, although the cluster is healthy.
@@ -68,7 +69,7 @@ package struct Autoscaler {
         return next
     }
 
-    /// A numeric option of a pool. Earlier releases have stored any text.
+    /// A numeric option of a pool. Earlier releases did not validate it, so the stored value can be any text.
     package func number(_ name: String, of pool: Pool) -> Double? {
         guard let text = view.records.option(name, of: pool.id) else { return nil }
         let number = Double(text) ?? Self.size(text).map { Double($0) }
@@ -85,7 +86,7 @@ package struct Autoscaler {
         let osds = osds(of: pool)
         let capacity = osds.reduce(UInt64(0)) { $0 &+ (view.watch.reports[$1]?.statistics.capacity ?? 0) }
         let contents = view.contents(of: pool)
-        // The holes of erasure-coded objects take no space. Overlays come and go, so they never add to the size.
+        // The holes of erasure-coded objects take no space. Overlays are temporary, so they never add to the size.
         let stored =
             pool.erasure == nil ? contents.bytes : min(contents.bytes, UInt64(Double(contents.rawBytes) / pool.rawRate))
         let bytes = max(Double(stored), option("target_size_bytes") ?? 0) * pool.rawRate
@@ -100,7 +101,7 @@ package struct Autoscaler {
         let present = Double(pool.groupCount)
         let isOff = ideal >= present * Self.threshold || ideal * Self.threshold <= present
         let isOutOfLimits = present > highest || option("pg_num_min") != nil && present < min(lowest, highest)
-        // A change that has begun continues, but never beyond what suits the pool now.
+        // A change in progress continues, but never past the pool's current ideal.
         let begun = option(Self.targetOption).map { min(max(ideal, min(present, $0)), max(present, $0)) }
             .flatMap { $0 == present ? nil : UInt32($0) }
         return Estimate(

@@ -33,7 +33,7 @@ package struct ClusterView {
     package let schedules: [PoolID: ScheduleReport]
     /// The reports of backup and mirror services.
     package let services: ServiceTracker
-    /// What gateways and services get from the cluster.
+    /// The reports of gateways and services on their pending requests, errors and jobs.
     package let daemons: DaemonTracker
     /// Whether this process of an OSD has a session with the monitors.
     package let isConnected: (OSDIncarnation) -> Bool

@@ -3,8 +3,8 @@ import CRUSH
 import ClusterMap
 import Wire
 
-/// What the cluster has on a host: OSDs according to the hierarchy, monitors by address or name, and the gateway by its
-/// key.
+/// The daemons on each host. OSDs are matched by the CRUSH hierarchy, monitors by address or name, and the gateway by
+/// its key.
 package struct HostTable {
     package struct Host {
         package var name: String
@@ -67,7 +67,8 @@ package struct HostTable {
         for member in view.quorum where member.isMember || member.isReady {
             let address = member.monitor.endpoint.host
             var near = hosts.indices.filter { hosts[$0].addresses.contains(address) }
-            // The whole host may be down. Its address cannot belong to another one that is up.
+            // The whole host may be down, so try the last known addresses. This applies only if no running host has the
+            // address.
             if near.isEmpty { near = hosts.indices.filter { hosts[$0].formerAddresses.contains(address) } }
             let position = hosts.firstIndex { $0.name == member.monitor.name } ?? (near.count == 1 ? near[0] : nil)
             hosts[position ?? self.hostIndex(ofMachine: member.monitor.name)].monitors.append(member)

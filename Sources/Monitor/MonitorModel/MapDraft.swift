@@ -131,7 +131,7 @@ package struct MapDraft {
     }
 
     /// Skips the pool IDs, and the snapshot IDs of each pool, that this many lost epochs may have allocated.
-    package mutating func skipNumbers(ofEpochs epochs: UInt32) {
+    package mutating func skipIDs(ofEpochs epochs: UInt32) {
         let count = UInt64(epochs) * UInt64(MonitorBounds.waitingChanges)
         map.nextPool = PoolID(map.nextPool.rawValue + Int64(min(count, MonitorBounds.poolsLeftOut)))
         increment.nextPool = map.nextPool

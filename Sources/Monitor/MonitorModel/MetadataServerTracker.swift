@@ -6,7 +6,7 @@ package struct MetadataServerTracker {
         package var beacon: MetadataBeacon
         package var session: SessionID
         fileprivate var heard: UInt64
-        /// When its connection broke.
+        /// When the server's connection broke.
         fileprivate var lost: UInt64?
     }
 
@@ -37,7 +37,7 @@ package struct MetadataServerTracker {
         }
     }
 
-    /// Forgets the servers that have failed. If the monitor itself was held up, all get their time again.
+    /// Forgets the servers that have failed. If the monitor itself was stalled, all timeouts restart.
     package mutating func tick(now: UInt64, wasHeldUp: Bool) {
         for (instance, server) in servers {
             if wasHeldUp {
@@ -58,7 +58,7 @@ package struct MetadataServerTracker {
     /// False for a server that fell silent, or that this leader has never heard of. Its host may be lost.
     package func hasEnded(_ instance: UInt64) -> Bool { ended.contains(instance) }
 
-    /// The last beacon of a rank's server; nil if it has none that is alive.
+    /// The last beacon of a rank's server; nil if the rank has no live server.
     package func beacon(of rank: FileSystemRecord.Rank) -> MetadataBeacon? {
         rank.server.flatMap { servers[$0.instance]?.beacon }
     }
@@ -77,7 +77,8 @@ package struct MetadataServerTracker {
         }
     }
 
-    /// True if the last rank is not wanted, and rank 0 knows that and has moved all subvolumes away from it.
+    /// True if the last rank is no longer wanted, and rank 0 has seen this change and moved all subvolumes off the last
+    /// rank.
     package func mayRemoveRank(of fileSystem: FileSystemRecord) -> Bool {
         guard let first = beacon(of: fileSystem.ranks[0]), first.knownEpoch == fileSystem.epoch else { return false }
         return fileSystem.ranks.count > max(fileSystem.wantedRanks, first.usedRanks)

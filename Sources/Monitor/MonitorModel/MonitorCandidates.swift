@@ -1,16 +1,16 @@
 import ClusterMap
 import Wire
 
-/// Candidates: monitors of joined hosts get a vote automatically, three as soon as there are three, then five. Never
-/// two or four, which survive no more failures than one less. Each gets a vote only once: a monitor that an
-/// administrator has removed stays out.
+/// Monitors of joined hosts get a vote automatically. The number of voters grows to three, and then to five, as soon as
+/// there are enough monitors. It is never two or four, because those tolerate no more failures than one or three. Each
+/// monitor gets a vote automatically only once, so a monitor that an administrator has removed stays out.
 ///
-/// The map has the addresses of the voting monitors. A monitor that has moved announces its new address itself, to
-/// those that know its key.
+/// The map has the addresses of the voting monitors. A monitor that has moved announces its new address to the monitors
+/// that know its key.
 extension MonitorRecords {
     private static let joiningMonitors = "mon-volunteers/"
-    /// The record of a monitor that waits for a vote. Its value is the address of the monitor. So another monitor with
-    /// the same name can be told apart, and a monitor that has moved can find this one.
+    /// The record key for a monitor that waits for a vote. The value is the monitor's address. The address
+    /// distinguishes monitors with the same name, and lets a monitor that has moved find the waiting monitor.
     package static func joiningMonitor(_ name: String) -> Bytes { Bytes("\(joiningMonitors)\(name)") }
 
     /// The addresses of the waiting monitors.

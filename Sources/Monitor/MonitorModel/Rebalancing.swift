@@ -2,7 +2,7 @@ import ClusterMap
 import Protocol
 import Wire
 
-/// What the balancer and automatic `pg_num` have in common.
+/// Helpers shared by the balancer and automatic `pg_num`.
 extension ClusterView {
     package static var balancerKey: Bytes { Bytes("balancer") }
 
@@ -28,8 +28,8 @@ extension ClusterView {
         return allStates.first { $0.reported?.isActiveClean != true }.map { "pg \($0.id) is \($0.name)" }
     }
 
-    /// An OSD that would be nearly full with the copies that it gets in another map, and the share that it would use. Pools
-    /// may have more PGs there.
+    /// Finds an OSD that would be nearly full under the map `other`, and returns it with its projected usage ratio.
+    /// Pools may have more PGs in `other`.
     package func overfilledOSD(in other: OSDMap) -> (osd: OSDID, share: Double)? {
         var coming: [OSDID: UInt64] = [:]
         for pool in map.poolsInOrder {
@@ -78,13 +78,13 @@ extension ClusterView {
         return (plan.changes, plan.moves.count, overfilledOSD(in: after)?.osd)
     }
 
-    /// How many copies of PGs each OSD of a map would have with these new ones.
+    /// The number of PG copies per OSD after adding `new` copies to the map.
     package func groupsPerOSD(adding new: UInt64, to map: OSDMap) -> UInt64 {
         let old = map.pools.values.reduce(0) { $0 + UInt64($1.size) * UInt64($1.groupCount) }
         return (old + new) / UInt64(max(map.osds.values.count(where: \.isIn), Int(PoolDefaults.size)))
     }
 
-    /// The most PGs of this many that one step may move: a twentieth.
+    /// The maximum number of PGs that one step may move: a twentieth of `pgs`.
     package static func stepSize(of pgs: UInt32) -> UInt32 { max(1, pgs / 20) }
 }
 

@@ -17,7 +17,7 @@ package struct UsageHistory {
         package var writeOpPerSec: UInt64
         package var recoveringBytesSec: UInt64
 
-        /// As it is stored. A later release may append numbers.
+        /// The sample in its stored form. A later release may append numbers.
         fileprivate var numbers: [UInt64] {
             [time, bytesUsed, readBytesSec, writeBytesSec, readOpPerSec, writeOpPerSec, recoveringBytesSec]
         }
@@ -36,7 +36,7 @@ package struct UsageHistory {
     package private(set) var recent: [Sample]
     /// The first sample of each day.
     private var daily: [Sample]
-    /// The most copies that were degraded or misplaced since all were last in place.
+    /// The peak number of degraded or misplaced copies since all copies were last in place.
     package private(set) var recoveryPeak: UInt64 = 0
     /// The rates of the current period, in the order of `Sample.numbers`.
     private var rates: [[Double]] = []
@@ -76,7 +76,7 @@ package struct UsageHistory {
         return ended * Self.period / Self.hour != now / Self.hour
     }
 
-    /// Writes the records that have changed. Their keys repeat, so their number is bounded.
+    /// Writes the records that have changed. Record keys are reused cyclically, so the number of records is bounded.
     package func store(in draft: inout MapDraft) {
         let hours = Dictionary(grouping: recent) { "usage/hour/\($0.time / Self.hour % 25)" }
         let days = Dictionary(grouping: daily) { "usage/day/\($0.time / Self.day % Self.storedDays)" }

@@ -21,13 +21,13 @@ package struct ClassDirectory {
 
     /// Adds the class of each file `*.so`. The libraries stay loaded until the process ends.
     package func load(into classes: inout ObjectClasses) throws(ClassLoadError) {
-        let directory = try Self.trusted(path)
+        let directory = try Self.resolveTrustedPath(path)
         let names = try libraries(in: directory)
         guard names.count <= MonitorLimits.loadedClasses else {
             throw ClassLoadError("\(path) has \(names.count) libraries: at most \(MonitorLimits.loadedClasses)")
         }
         // Opening a library runs its constructors, so all files are checked before any is opened.
-        for file in try names.map({ name throws(ClassLoadError) in try Self.trusted("\(directory)/\(name)") }) {
+        for file in try names.map({ name throws(ClassLoadError) in try Self.resolveTrustedPath("\(directory)/\(name)") }) {
             let definition = try Self.open(file)
             do throws(ClassLoadError) { try classes.register(definition) } catch {
                 throw ClassLoadError(errno: error.errno, "\(file): \(error)")
@@ -69,7 +69,7 @@ package struct ClassDirectory {
     }
 
     /// The path without symbolic links, if only root can change the file or replace it.
-    private static func trusted(_ path: String) throws(ClassLoadError) -> String {
+    private static func resolveTrustedPath(_ path: String) throws(ClassLoadError) -> String {
         guard let pointer = realpath(path, nil) else { throw failure(to: "open", path) }
         defer { free(pointer) }
         let resolved = String(cString: pointer), parts = resolved.split(atByte: "/")

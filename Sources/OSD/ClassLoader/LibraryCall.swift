@@ -4,7 +4,7 @@ import Protocol
 import Storage
 import Wire
 
-/// One call of a library's method: what its `nacre_object` points to.
+/// The state of one call to a library's method. The method's `nacre_object` handle points to this object.
 final class LibraryCall {
     typealias Function = @convention(c) (UnsafePointer<nacre_osd>?, OpaquePointer?, nacre_bytes) -> Int32
 

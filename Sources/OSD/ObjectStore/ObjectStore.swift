@@ -196,14 +196,14 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     /// the journal has space and not too many writes are in flight.
     public func endOfTurn() {
         guard stopReason == nil else { return }
-        pump()
+        advancePendingWork()
     }
 
     /// Collects the completions of the device and the metadata store, and starts the work that they unblock. Call this
     /// when the device's descriptor is readable, after draining the descriptor.
     public func poll() {
         collect()
-        if stopReason == nil { pump() }
+        if stopReason == nil { advancePendingWork() }
     }
 
     /// Collects the device's completions, but starts no new work. For an owner that notifies others first, and ends its
@@ -284,7 +284,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         guard let batch = journal.currentBatch else { return }
         logEpoch()
         journal.closeBatch()
-        metadata.closed(batch)
+        metadata.recordClosedBatch(batch)
         // Limit the generation's size: all of its records must fit into the journal before it can be checkpointed.
         if metadata.changes.activeRecordBytes >= superblock.journalLength / 2 { closeGeneration() }
     }
@@ -315,7 +315,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// Advances all pending work, and submits it to the device in one call.
-    func pump() {
+    func advancePendingWork() {
         convert()
         advanceCoalescing()
         advanceResharing()

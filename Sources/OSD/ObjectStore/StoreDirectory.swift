@@ -30,7 +30,7 @@ public final class StoreDirectory: Sendable {
         }
         guard descriptor >= 0 else { throw .system(errno, "cannot use the store directory \(path)") }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
-            let holder = Self.holder(of: descriptor)
+            let holder = Self.lockHolder(of: descriptor)
             close(descriptor)
             throw StoreError(
                 .inUse,
@@ -41,7 +41,7 @@ public final class StoreDirectory: Sendable {
     }
 
     /// The process that has locked the file, if the system can tell.
-    private static func holder(of descriptor: Int32) -> Int? {
+    private static func lockHolder(of descriptor: Int32) -> Int? {
         var info = stat()
         guard fstat(descriptor, &info) == 0, let file = fopen("/proc/locks", "r") else { return nil }
         defer { fclose(file) }

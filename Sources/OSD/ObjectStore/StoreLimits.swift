@@ -131,7 +131,7 @@ public enum StoreLimits {
     package static let operationTimeoutSeconds = 15
     package static let flushTimeoutSeconds = 60
 
-    /// The number of reads that are remembered because the disk hung in them and then failed them.
+    /// The maximum number of remembered reads that hung and then failed.
     static let maxRememberedHungReads = 256
 
     /// Attempts at a read before a checksum mismatch counts as corruption: its extent may have been given to another
@@ -147,8 +147,9 @@ public enum StoreLimits {
     /// Share of the store that recovery may fill.
     public static let recoveryRatio = 0.97
 
-    /// The minimum that clients leave free: the store's size divided by the first value, but at most the second. That
-    /// much may be in flight to an OSD before its primaries learn that it is full. Recovery leaves half of it.
+    /// Clients must leave free the store's size divided by `clientReserveDivisor`, up to `largestClientReserve`. That
+    /// much data may be in flight to an OSD before its primaries learn that it is full. Recovery must leave half as
+    /// much.
     static let clientReserveDivisor: UInt64 = 16
     static let largestClientReserve: UInt64 = 256 << 20
     /// With more free units than this, no transaction can run out of space, because no request carries that much data.

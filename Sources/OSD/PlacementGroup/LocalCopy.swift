@@ -12,11 +12,11 @@ struct LocalCopy {
     private(set) var info: PGInfo
     /// The newest operations, and the requests that made them.
     private(set) var log = PGLog()
-    /// The objects that the copy does not have in the version that the log names.
+    /// The objects whose local version is absent or differs from the version in the log.
     private(set) var missing: MissingSet = [:]
     /// Everything up to here is durable.
     private(set) var committedThrough = Version.zero
-    /// Objects whose first part has been stored, but not yet the last, with the space that the rest of each may take.
+    /// Partly received objects, each with the space that its remaining parts may need.
     private(set) var arriving: [ObjectID: Int] = [:]
 
     private var pg: PGID { info.group }
@@ -49,7 +49,7 @@ struct LocalCopy {
 
     /// Call this once all keys were read without a store error. Each write stores its log entry, but the info is only
     /// stored with other changes, so it may be older than the log.
-    mutating func settle() {
+    mutating func reconcileInfoWithLog() {
         precondition(
             log.head >= info.lastUpdate, "PG \(pg): log ends at \(log.head), info says \(info.lastUpdate)")
         info.lastUpdate = log.head
@@ -109,7 +109,7 @@ struct LocalCopy {
     }
 
     /// Adds dups: requests that are older than the log's tail.
-    mutating func remember(_ batch: PGLog.Batch) -> Transaction.Operation {
+    mutating func addDups(_ batch: PGLog.Batch) -> Transaction.Operation {
         log.remember(batch)
         return .setPGKeys(pg, entries: [PGKeys.entry(batch)])
     }
@@ -176,7 +176,7 @@ struct LocalCopy {
     }
 
     /// Removes the object from the missing set: the copy has the right version, or no longer needs the object.
-    mutating func have(_ object: ObjectID) -> [Transaction.Operation] {
+    mutating func clearMissing(_ object: ObjectID) -> [Transaction.Operation] {
         arriving[object] = nil
         guard missing.removeValue(forKey: object) != nil else { return [] }
         info.missingCount = UInt32(missing.count)
@@ -193,7 +193,7 @@ struct LocalCopy {
         return [markMissing(MissingObject(object: object, need: missingItem?.need ?? need, have: .zero))]
     }
 
-    /// A part of the object has taken some of its space.
+    /// Deducts a received part from the space that the object still needs.
     mutating func continueArrival(of object: ObjectID, taking bytes: Int) {
         arriving[object] = arriving[object].map { max(0, $0 - bytes) }
     }
@@ -204,7 +204,7 @@ struct LocalCopy {
         return [markMissing(MissingObject(object: object, need: missingItem.need, have: .zero))]
     }
 
-    /// The rest of the object will not arrive: later parts must not continue what is stored of it.
+    /// Abandons a partly received object. Parts that arrive later must not be added to its stored data.
     mutating func abortArrival(of object: ObjectID) { arriving[object] = nil }
 
     /// The copy is valid up to a position, except for the objects in `missingItems`. Both are stored together: with the
@@ -267,10 +267,10 @@ struct LocalCopy {
         setMissing(missing.filter { isOwn($0.key) })
     }
 
-    /// Becomes the copy of a PG that others are merged into. Its log is empty and begins after a version that is
-    /// newer than all of the parts.
+    /// Turns this copy into the result of a PG merge. The log is empty, and its tail is newer than every version of the
+    /// merged PGs.
     ///
-    /// - Parameter parts: all copies that make up the merged PG; nil when it has to be compared object by object.
+    /// - Parameter parts: all copies that make up the merged PG; nil if it must be compared object by object.
     mutating func join(_ parts: [LocalCopy]?, at version: Version) {
         log = PGLog(tail: version)
         if info.isEmpty { info = PGInfo(group: pg, cutAt: version.epoch) }

@@ -52,7 +52,7 @@ struct Member {
     mutating func markMissing(_ object: MissingObject) { missing[object.object] = object }
 
     /// Removes the object from the member's missing set.
-    mutating func have(_ object: ObjectID) { missing[object] = nil }
+    mutating func clearMissing(_ object: ObjectID) { missing[object] = nil }
 
     /// Records the member's backfill position.
     mutating func advanceBackfill(to position: BackfillPosition) { self.position = position }

@@ -51,7 +51,8 @@ public protocol PGStore: AnyObject {
     /// this method, in order.
     func commit(_ transaction: Transaction, for pg: PGSlot)
     func commit(_ change: Overwrite, for pg: PGSlot)
-    /// True if what `need` names is in memory. Otherwise the store loads it, and the PG's `loadCompleted` follows.
+    /// Returns true if the data for `need` is in memory. Otherwise the store loads it, and then calls the PG's
+    /// `loadCompleted`.
     func load(_ need: StoreNeed, number: UInt32, for pg: PGSlot) -> Bool
     /// Pads a short write with the stored bytes around it, out to block boundaries; nil if those are not in memory.
     func widened(_ object: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)?
@@ -63,7 +64,7 @@ public protocol PGStore: AnyObject {
     func extents(of object: ObjectID, offset: UInt64, length: UInt64) -> [Range<UInt64>]
     /// How an object differs from the candidate with which it shares the most blocks; nil if it shares none.
     func delta(of object: ObjectID, fromClosestOf candidates: [ObjectID]) -> ObjectDelta?
-    /// In the background, lets two versions share what has the same bytes within these ranges.
+    /// Deduplicates the identical data of two versions within these ranges, in the background.
     func shareEqualData(of version: ObjectID, with older: ObjectID, in ranges: [Range<UInt64>])
     func attribute(_ name: Name, of object: ObjectID) -> Bytes?
     func attributes(of object: ObjectID) -> [Attribute]
@@ -160,7 +161,7 @@ public protocol PGBudget: AnyObject {
     /// `recoveryMayResume` is called later.
     func beginRecovery(for pg: PGSlot) -> Bool
     func endRecovery()
-    /// Takes a slot for a fold, which an urgent one always gets; `endFold` releases it.
+    /// Takes a fold slot, which `endFold` releases. An urgent fold always gets a slot.
     func beginFold(isUrgent: Bool) -> Bool
     func endFold()
     /// An object's copy was recovered.

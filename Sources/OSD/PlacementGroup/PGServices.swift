@@ -132,7 +132,7 @@ struct PGServices<Host: PGHost> {
 
     func isRemoved(_ snap: SnapID) -> Bool { pg.isRemoved(snap) }
     func mayTrim(_ clone: ObjectID) -> Bool { pg.mayTrim(clone) }
-    func indexed(by key: Bytes) -> (snap: SnapID, clone: ObjectID) { pg.indexed(by: key) }
+    func decodeIndexKey(by key: Bytes) -> (snap: SnapID, clone: ObjectID) { pg.decodeIndexKey(by: key) }
     func removalFromIndex(of clone: ObjectID, _ snap: SnapID) -> Transaction.Operation {
         pg.removalFromIndex(of: clone, snap)
     }
@@ -160,8 +160,8 @@ struct PGServices<Host: PGHost> {
     // MARK: Scrub and repair
 
     func comparedOSDs(of window: ScrubWindow) -> [OSDID] { pg.comparedOSDs(of: window) }
-    func replace(_ osds: [OSDID], of object: ObjectID, need: Version, bad: Set<OSDID>, afterDeepScrub: Bool) {
-        pg.replace(osds, of: object, need: need, bad: bad, afterDeepScrub: afterDeepScrub)
+    func replaceCopies(_ osds: [OSDID], of object: ObjectID, need: Version, bad: Set<OSDID>, afterDeepScrub: Bool) {
+        pg.replaceCopies(osds, of: object, need: need, bad: bad, afterDeepScrub: afterDeepScrub)
     }
     func markCorrupt(_ missingItem: MissingObject) { pg.markCorrupt(missingItem) }
     func retryPush(of object: ObjectID, isReadable: Bool) { pg.retryPush(of: object, isReadable: isReadable) }

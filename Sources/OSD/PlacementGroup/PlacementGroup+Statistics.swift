@@ -79,7 +79,7 @@ extension PlacementGroup {
                 counts.degraded += missingCount
             }
         }
-        erasure?.adjust(&counts, bytes: bytes)
+        erasure?.convertToShardCounts(&counts, bytes: bytes)
         return counts
     }
 

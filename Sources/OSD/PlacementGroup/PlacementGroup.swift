@@ -52,7 +52,7 @@ public final class PlacementGroup<Host: PGHost> {
     var unfoundResolution: UnfoundResolution?
     /// Writes that some member has not committed, in version order.
     var writes: Deque<PendingWrite> = []
-    /// Replies to writes that too few members have the data of.
+    /// Write replies that are held back until enough members have the data.
     var heldReplies = HeldReplies()
     /// The log's head at recent times, from which the age of those writes is estimated.
     var logHeadSamples: Deque<LogHeadSample> = []
@@ -119,11 +119,12 @@ public final class PlacementGroup<Host: PGHost> {
         }
         // The data that was read before the error is inconsistent, and not used.
         guard !host.hasStopped else { return }
-        copy.settle()
+        copy.reconcileInfoWithLog()
         intervals.forget(before: info.historyLastEpochClean)
     }
 
-    /// The newest epoch that the stored copy of a PG refers to, which may not be in any map; none without a copy.
+    /// The newest epoch that the stored copy of a PG refers to; `.none` without a copy. The OSD might have no map for
+    /// this epoch.
     public static func newestEpoch(of pg: PGID, in host: Host) -> Epoch {
         let stored = host.pgKeys(pg, from: PGKeys.info, to: PGKeys.logStart, limit: 1)
         guard let value = stored.first?.value else { return .none }
@@ -221,7 +222,7 @@ public final class PlacementGroup<Host: PGHost> {
     private func mapChanged() {
         switch phase {
         case .gettingInfo, .blocked, .awaitingActing, .gettingAuthority, .gettingLogs: startPeering()
-        case .waitingUpThru: membersKnown()
+        case .waitingUpThru: activateAfterUpThru()
         case .peered, .leasing, .active:
             recoveryPeersChanged()
             trimmer.continueTrimming()
@@ -325,11 +326,11 @@ public final class PlacementGroup<Host: PGHost> {
         case .removal: removalStored()
         case .unawaited: break
         }
-        if commits.isEmpty { settled() }
+        if commits.isEmpty { resumePeeringAfterCommits() }
     }
 
     /// Everything handed to the store is durable: peering may continue.
-    private func settled() {
+    private func resumePeeringAfterCommits() {
         if phase == .settling { startPeering() }
         let queries = deferred
         deferred.removeAll()
@@ -341,7 +342,7 @@ public final class PlacementGroup<Host: PGHost> {
     public func received(_ message: PGMessage, from: OSDID) {
         precondition(message.group == id, "message for group \(message.group) given to \(id)")
         guard message.interval == interval else { return }
-        guard backlog.isEmpty, isLoaded(for: message) else { return backlog.append((from, message)) }
+        guard backlog.isEmpty, loadIfNeeded(for: message) else { return backlog.append((from, message)) }
         handle(message, from: from)
     }
 
@@ -416,13 +417,13 @@ public final class PlacementGroup<Host: PGHost> {
         switch phase {
         case .gettingInfo, .blocked, .awaitingActing, .gettingAuthority, .gettingLogs, .waitingUpThru: startPeering()
         case .activating:
-            // The member may have activated and trimmed its log since, and could then not apply the same activation
-            // again.
+            // Restart peering instead of resending. The member may already have activated and trimmed its log, and
+            // would then be unable to apply the same activation again.
             if peering.awaiting.contains(osd) { startPeering() }
         case .peered, .leasing, .active:
             erasure?.sessionReset(with: osd)
             salvager.repeatCopySearches(to: osd)
-            guard others.contains(osd) || recovery.fetches(from: osd) else { break }
+            guard others.contains(osd) || recovery.isPulling(from: osd) else { break }
             if phase == .active, members.contains(osd) { send(.started(interval), to: osd) }
             resendWrites(to: osd)
             recoveryPeersChanged(reset: osd)

@@ -6,7 +6,7 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case waitedUpThru
     /// No member of an older interval that may have served could be asked.
     case blockedByDown
-    /// No reachable OSD had an object that the log names, and absent OSDs may have it.
+    /// No reachable OSD had a logged object, but absent OSDs may have it.
     case awaitedHolder
     /// A write or read waited for the recovery of an object.
     case waitedForObject
@@ -46,7 +46,7 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case handedOver
     /// A push sent only what differs from an older clone.
     case pushedOntoClone
-    /// A push sent only what the log names as changed since the receiver's outdated copy.
+    /// A push sent only the ranges that, according to the log, had changed since the receiver's outdated copy.
     case pushedOntoOutdated
     /// A receiver could not use the base of a push.
     case baseRefused
@@ -118,6 +118,6 @@ public enum RareBranch: String, CaseIterable, Sendable {
     case shardRebuilt
     /// A rebuilt shard shares chunks with the shard holder's shard of another base.
     case rebuiltOntoShard
-    /// A shard scan dropped a base that no layout names.
+    /// A shard scan dropped an unreferenced base.
     case orphanDropped
 }

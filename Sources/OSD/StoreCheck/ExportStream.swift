@@ -167,7 +167,7 @@ package enum ExportStream {
         private let write: (Bytes) throws(StoreError) -> Void
         private var checksum: UInt32 = 0
 
-        /// Writes the header. It names the oldest version that has all frames of the stream.
+        /// Writes the header, with the oldest format version that supports all frames of the stream.
         package init(
             from identity: StoreIdentity, hasShards: Bool = false, hasDeltas: Bool = false,
             _ write: @escaping (Bytes) throws(StoreError) -> Void

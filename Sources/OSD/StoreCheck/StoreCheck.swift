@@ -136,7 +136,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         checkMap()
     }
 
-    private mutating func found(
+    private mutating func reportFinding(
         _ kind: StoreFinding.Kind, _ object: ObjectID?, _ detail: String, repairedBy remedy: StoreFinding.Remedy? = nil
     ) {
         contents.findings += 1
@@ -167,9 +167,9 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
                 let copy = try Superblock(UnsafeRawBufferPointer(rebasing: buffer.bytes[..<StoreLimits.blockSize]))
                 // The second copy is written with the first change after the format.
                 guard copy == nil, superblock.generation > 1 else { continue }
-                found(.superblock, nil, "the copy at \(offset) has a bad checksum; the other copy is used")
+                reportFinding(.superblock, nil, "the copy at \(offset) has a bad checksum; the other copy is used")
             } catch {
-                found(.superblock, nil, "the copy at \(offset) cannot be read: \(error)")
+                reportFinding(.superblock, nil, "the copy at \(offset) cannot be read: \(error)")
             }
         }
     }
@@ -191,7 +191,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
                 do throws(WireError) {
                     try body(&self, key, value)
                 } catch {
-                    found(.metadata, nil, "key \(Self.text(key)): \(error)")
+                    reportFinding(.metadata, nil, "key \(Self.text(key)): \(error)")
                 }
                 return true
             }
@@ -233,14 +233,14 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
                 if check.ownership.group(of: id) == nil { check.contents.unclaimedObjects += 1 }
             }
             if record.number >= check.superblock.nextObject {
-                check.found(.metadata, id, "its number \(record.number) is one that a new object would get")
+                check.reportFinding(.metadata, id, "its number \(record.number) is one that a new object would get")
             }
             if record.size > StorageLimits.objectSize {
-                check.found(
+                check.reportFinding(
                     .metadata, id, "its size \(record.size) is over the limit of \(StorageLimits.objectSize) bytes")
             }
             if let other = check.owners[record.number] {
-                check.found(.metadata, id, "it has the number \(record.number) of object \(other.id)")
+                check.reportFinding(.metadata, id, "it has the number \(record.number) of object \(other.id)")
             }
             check.owners[record.number] = Owner(id: id, size: record.size, mayHaveOmap: record.mayHaveOmap)
         }
@@ -253,10 +253,10 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
             let number = try reader.readU64().byteSwapped
             check.contents.omapKeys += 1
             guard let owner = check.owners[number] else {
-                return check.found(.orphan, nil, "an omap key of object number \(number), which does not exist")
+                return check.reportFinding(.orphan, nil, "an omap key of object number \(number), which does not exist")
             }
             if !owner.mayHaveOmap {
-                check.found(.orphan, owner.id, "it has an omap key, and its record says that there is none")
+                check.reportFinding(.orphan, owner.id, "it has an omap key, and its record says that there is none")
             }
         }
     }
@@ -281,7 +281,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
             var reader = ByteReader(value)
             let extent = try StoreKeys.referencedExtent(key), count = try reader.readU32()
             guard !check.conversion.isMapped(extent) else { return }
-            if count < 2 { check.found(.space, nil, "unit at \(extent) is shared by \(count)") }
+            if count < 2 { check.reportFinding(.space, nil, "unit at \(extent) is shared by \(count)") }
             check.counted[extent] = count
         }
     }
@@ -307,7 +307,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     private mutating func checkMap() {
         let units = unseenUnits.indices.filter { unseenUnits[$0] }.map { UnitExtent(unit: UInt32($0)) }
         for extent in units + unseenParts.sorted(by: { ($0.unit, $0.first) < ($1.unit, $1.first) }) {
-            found(.orphan, nil, "the map of units lists \(extent), which no object has")
+            reportFinding(.orphan, nil, "the map of units lists \(extent), which no object has")
         }
     }
 
@@ -316,7 +316,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
             let hole = try StoreKeys.shortNumber(key)
             check.holes.insert(hole)
             guard (Int(hole) + 1) * StoreLimits.unitsPerHole <= check.contents.allUnits else {
-                return check.found(.space, nil, "a hole at \(hole) MiB is past the end of the device")
+                return check.reportFinding(.space, nil, "a hole at \(hole) MiB is past the end of the device")
             }
         }
     }
@@ -325,7 +325,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         for (unit, count) in counted.sorted(by: { ($0.key.unit, $0.key.first) < ($1.key.unit, $1.key.first) }) {
             let seen = seen[unit, default: 0]
             if seen != count {
-                found(.space, nil, "the unit at \(unit) has \(seen) references, but \(count) were counted")
+                reportFinding(.space, nil, "the unit at \(unit) has \(seen) references, but \(count) were counted")
             }
         }
     }
@@ -349,49 +349,49 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     /// True if the unit's extents are valid, so that its data can be checked.
     private mutating func hasValidExtent(_ unit: UnitRecord, _ number: UInt64, _ index: Int) -> Bool {
         let owner = owners[number]
-        if owner == nil { found(.orphan, nil, "unit \(index) of object number \(number), which does not exist") }
+        if owner == nil { reportFinding(.orphan, nil, "unit \(index) of object number \(number), which does not exist") }
         var isReadable = true
-        unit.forEachExtent { isReadable = isUsable($0, number, index) && isReadable }
+        unit.forEachExtent { isReadable = checkExtent($0, number, index) && isReadable }
         guard isReadable else { return false }
         guard let owner else { return true }
         guard unit.present != 0 else {
-            found(.space, owner.id, "unit \(index) holds nothing")
+            reportFinding(.space, owner.id, "unit \(index) holds nothing")
             return true
         }
         let last = UInt64(15 - unit.present.leadingZeroBitCount) + UInt64(index * StoreLimits.blocksPerUnit)
         if last * UInt64(StoreLimits.blockSize) >= owner.size {
-            found(.space, owner.id, "block \(last) is past its end at \(owner.size) bytes")
+            reportFinding(.space, owner.id, "block \(last) is past its end at \(owner.size) bytes")
         }
         return true
     }
 
     /// Checks one extent of a unit. False if it cannot be read.
-    private mutating func isUsable(_ extent: UnitExtent, _ number: UInt64, _ index: Int) -> Bool {
+    private mutating func checkExtent(_ extent: UnitExtent, _ number: UInt64, _ index: Int) -> Bool {
         let owner = owners[number]?.id
         // A unit that several objects share is counted once.
         if holder(of: extent.unit) == 0 { contents.units += 1 }
         guard Int(extent.unit) < contents.allUnits else {
-            found(.space, owner, "unit \(index) is at \(extent), the store has \(contents.allUnits)")
+            reportFinding(.space, owner, "unit \(index) is at \(extent), the store has \(contents.allUnits)")
             return false
         }
         if holes.contains(extent.unit / UInt32(StoreLimits.unitsPerHole)) {
-            found(.space, owner, "unit \(index) is at \(extent), where the file has a hole")
+            reportFinding(.space, owner, "unit \(index) is at \(extent), where the file has a hole")
             return false
         }
         let isShared = counted[extent] != nil
         if isShared { seen[extent, default: 0] += 1 }
         let isListed = extent.isPart ? unseenParts.remove(extent) != nil : unseenUnits[Int(extent.unit)]
         if !extent.isPart { unseenUnits[Int(extent.unit)] = false }
-        guard let holder = hold(extent, number) else {
+        guard let holder = claimExtent(extent, number) else {
             if conversion.isMapped(extent), !isListed {
-                found(.space, owner, "unit \(index) is at \(extent), which the map of units lists as free")
+                reportFinding(.space, owner, "unit \(index) is at \(extent), which the map of units lists as free")
             }
             return true
         }
         if !isShared {
             let other =
                 owners[holder]?.id.description ?? (holder == Self.sharedUnitMark ? "others" : "number \(holder)")
-            found(.space, owner, "unit \(index) is at \(extent), which belongs to object \(other) too")
+            reportFinding(.space, owner, "unit \(index) is at \(extent), which belongs to object \(other) too")
         }
         return true
     }
@@ -399,7 +399,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     private func holder(of unit: UInt32) -> UInt64 { Int(unit) < holders.count ? holders[Int(unit)] : 0 }
 
     /// Records that the object uses the extent. Returns another object that already uses some of it.
-    private mutating func hold(_ extent: UnitExtent, _ number: UInt64) -> UInt64? {
+    private mutating func claimExtent(_ extent: UnitExtent, _ number: UInt64) -> UInt64? {
         let holder = holders[Int(extent.unit)]
         guard extent.isPart else {
             holders[Int(extent.unit)] = number
@@ -438,7 +438,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
                 do throws(DeviceError) {
                     try device.readNow(into: bytes, at: (inJournal ?? finalBlock) * UInt64(StoreLimits.blockSize))
                 } catch {
-                    found(.data, owners[number]?.id, "block \(index * StoreLimits.blocksPerUnit + block): \(error)")
+                    reportFinding(.data, owners[number]?.id, "block \(index * StoreLimits.blocksPerUnit + block): \(error)")
                     continue
                 }
             }
@@ -446,7 +446,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
             let at = UInt64(index * StoreLimits.blocksPerUnit + block)
             let checksum = Checksum.crc32c(UnsafeRawBufferPointer(bytes)) ^ UnitRecord.seed(object: number, block: at)
             if checksum != unit.checksums[block] {
-                found(.data, owners[number]?.id, "block \(at) does not match its checksum")
+                reportFinding(.data, owners[number]?.id, "block \(at) does not match its checksum")
             }
         }
     }

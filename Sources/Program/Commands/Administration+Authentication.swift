@@ -28,7 +28,7 @@ while !report.waiting.isEmpty, try await poller.wait() {
         // The service of this host looks for the key in its data directory.
         let own = cluster == nil ? LocalFile.target(ofLink: KeyFiles.defaultFile) : nil
         let file = path ?? own ?? KeyFiles.candidates(.administrator, cluster: cluster, in: KeyFiles.directory)[0]
-        try keep(report.administrator, in: file, makingDirectory: path == nil)
+        try saveKey(report.administrator, in: file, makingDirectory: path == nil)
         _ = try await sendChange("auth require")
         output.printMessage("authentication is enabled. The key of client.admin is in \(file)")
         output.printMessage(
@@ -56,7 +56,7 @@ while !report.waiting.isEmpty, try await poller.wait() {
     }
 
     /// Sets the capabilities of an entity.
-    package func allow(_ name: EntityName, _ capabilities: [String: String]) async throws(CommandError) {
+    package func setCapabilities(_ name: EntityName, _ capabilities: [String: String]) async throws(CommandError) {
         let wanted = Dictionary(uniqueKeysWithValues: capabilities.map { ("caps \($0.key)", $0.value) })
         _ = try await sendChange("auth caps", wanted.merging(["entity": name.text]) { $1 })
     }
@@ -73,7 +73,7 @@ while !report.waiting.isEmpty, try await poller.wait() {
     }
 
     /// Writes the keyring, unless it has this key already. A keyring with another key is not replaced: it may be for another cluster.
-    private func keep(_ entity: EntityReport, in path: String, makingDirectory: Bool) throws(CommandError) {
+    private func saveKey(_ entity: EntityReport, in path: String, makingDirectory: Bool) throws(CommandError) {
         guard let local = entity.entry else {
             throw CommandError(errno: EPROTO, "the monitor sent a key that cannot be read")
         }

@@ -27,10 +27,10 @@ package enum CephArguments {
 
     /// Turns the named arguments of a command on pools, as in `osd pool get --pool rbd --var size`, into positional ones.
     /// The command's words must come first, perhaps after `ceph`.
-    package static func positional(_ ordered: [String]) -> [String] {
+    package static func convertToPositional(_ ordered: [String]) -> [String] {
         let program = ordered.prefix(ordered.first == "ceph" ? 1 : 0)
         let rest = Array(ordered.dropFirst(program.count))
-        return rest.starts(with: ["osd", "pool"]) ? program + CephSignature.positional(rest) : ordered
+        return rest.starts(with: ["osd", "pool"]) ? program + CephSignature.convertOptionsToPositional(rest) : ordered
     }
 
     /// Options that select the cluster, the identity and the output format.

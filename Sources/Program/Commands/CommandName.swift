@@ -52,7 +52,7 @@ package struct CommandName {
             } else if command.takesGroupFirst, group.isEmpty, argument.first?.isNumber == true, !rest.isEmpty {
                 group = [argument]
             } else {
-                throw unknown(words, argument)
+                throw unknownCommandError(words, argument)
             }
         }
         return words + options + group + rest
@@ -83,9 +83,9 @@ package struct CommandName {
         "reweight", "reweight-subtree", "rm", "rollback", "setcrushmap", "truncate", "tunables",
     ]
 
-    private func unknown(_ parents: [String], _ argument: String) -> CommandError {
+    private func unknownCommandError(_ parents: [String], _ argument: String) -> CommandError {
         // A typing error must not lead the user to a command that moves or removes data.
-        let known = all(below: []).filter { Self.destructiveCommands.isDisjoint(with: $0) }
+        let known = commandPaths(below: []).filter { Self.destructiveCommands.isDisjoint(with: $0) }
         // Compares only the first characters. A word longer than any command is not a typing error, and the time grows
         // with the square of the length.
         let typed = argument.prefix(32)
@@ -104,10 +104,10 @@ package struct CommandName {
     }
 
     /// The words of every command below this one, each after its parents.
-    private func all(below parents: [String]) -> [[String]] {
+    private func commandPaths(below parents: [String]) -> [[String]] {
         below().flatMap { command in
             let words = parents + [command.names[0]]
-            return [words] + command.all(below: words)
+            return [words] + command.commandPaths(below: words)
         }
     }
 }

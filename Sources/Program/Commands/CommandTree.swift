@@ -27,8 +27,8 @@ package enum CommandTree {
     package static let osd: [any ParsableCommand.Type] =
         ClusterCommands.subcommands("osd") + [
             BalanceCommand.self, BlocklistCommand.self, CRUSHCommand.self, PoolCommand.self, StoreCommand.self,
-            BulkScrubCommand<Shallow, OfOSD>.self, BulkScrubCommand<Deep, OfOSD>.self,
-            BulkScrubCommand<Repairing, OfOSD>.self,
+            BulkScrubCommand<Shallow, OSDScrubScope>.self, BulkScrubCommand<Deep, OSDScrubScope>.self,
+            BulkScrubCommand<Repairing, OSDScrubScope>.self,
         ]
 }
 

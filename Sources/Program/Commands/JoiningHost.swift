@@ -12,7 +12,7 @@ package struct JoiningHost: Sendable {
     private let name: EntityName
     private let directory: String
 
-    /// For how many seconds `end` tries to reach monitors, because they may be electing a leader.
+    /// How many seconds `end` keeps trying to reach the monitors, which may be electing a leader.
     private static let timeLimit = 30
 
     /// Joins with a token, and stores the key and the membership in the directory.

@@ -125,8 +125,9 @@ package struct Membership: Hashable, Sendable {
         }
     }
 
-    /// Changes the known daemons, and keeps the number of OSDs in step, so that no start replaces a removed one.
-    package mutating func changeKnown(_ body: (inout KnownDaemons) -> Void) {
+    /// Changes the known daemons, and adjusts the wanted number of OSDs, so that a later start does not recreate a
+    /// removed OSD.
+    package mutating func updateKnownDaemons(_ body: (inout KnownDaemons) -> Void) {
         let before = known.stores.values.count { !$0.isRemoved }
         body(&known)
         let change = known.stores.values.count { !$0.isRemoved } - before

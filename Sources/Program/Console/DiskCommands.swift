@@ -129,7 +129,7 @@ struct DiskCommand: AsyncParsableCommand {
             // A disk without encryption needs no monitors.
             if let keys {
                 source = .file(keys)
-            } else if let (monitors, key) = try? host.access() {
+            } else if let (monitors, key) = try? host.monitorsAndKey() {
                 source = .monitors(monitors, key)
             }
             if case .osd(let id) = HostPart(disk.hasPrefix("osd.") ? disk : "osd." + disk) {
@@ -152,8 +152,8 @@ struct HostOptions: ParsableArguments {
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var identity: IdentityOptions
 
-    /// The host's own files apply, unless options name others.
-    func access() throws(CommandError) -> ([Endpoint], KeySource) {
+    /// The monitor addresses and the key. They come from this host's files, unless options override them.
+    func monitorsAndKey() throws(CommandError) -> ([Endpoint], KeySource) {
         let own = Membership.key(in: HostUnits.directory)
         let key = identity.keyring == nil && own.entry != nil ? own : identity.key(of: cluster.cluster)
         if !cluster.isNamed, let member = try Membership(in: HostUnits.directory) { return (member.monitors, key) }
@@ -162,7 +162,7 @@ struct HostOptions: ParsableArguments {
 
     func withDisks(_ body: (HostDisks) async throws(CommandError) -> Void) async throws(CommandError) {
         guard geteuid() == 0 else { throw CommandError(errno: EPERM, "this command works on disks: run it as root") }
-        let (monitors, key) = try access()
+        let (monitors, key) = try monitorsAndKey()
         try await HostDisks.with(monitors: monitors, key: key, printMessage: announce, body)
     }
 }

@@ -52,7 +52,7 @@ struct MetadataServerCommand: AsyncParsableCommand {
             (keyArguments.id, keyArguments.keyring, keyArguments.cluster) = (id, keyring, cluster.cluster)
             let (monitors, key) = (try cluster.monitors, KeySource(keyArguments.or(Invocation.current.identity)))
             try await ProcessRunner.run(as: "mds", announce: announce) { [server] serving in
-                serving(try await .metadataServer(server, monitors: monitors, key: key))
+                serving(try await .startMetadataServer(server, monitors: monitors, key: key))
             }
         }
     }

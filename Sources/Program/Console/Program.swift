@@ -22,7 +22,7 @@ package enum Program {
             var arguments = Array(typed.dropFirst())
             calling = try Invocation(
                 program, environment: { getenv($0).map { String(cString: $0) } }, arguments: &arguments)
-            arguments = OutputFormat.separated(in: arguments)
+            arguments = OutputFormat.splitAttachedValues(in: arguments)
             if program == .ceph { arguments = CephArguments.normal(arguments) }
             if program == .rados, arguments.isEmpty {
                 throw CommandError(errno: 1, "-h or --help for usage", isUsage: true)
@@ -61,7 +61,7 @@ package enum Program {
         var last: CommandError?
         while let line = readLine() {
             do {
-                let arguments = CephArguments.normal(OutputFormat.separated(in: try CephArguments.split(line)))
+                let arguments = CephArguments.normal(OutputFormat.splitAttachedValues(in: try CephArguments.split(line)))
                 if arguments.isEmpty { continue }
                 if ["quit", "exit", "q"].contains(arguments[0]) { break }
                 try await run(options + arguments, of: path)
@@ -139,7 +139,7 @@ package enum Program {
             arguments.insert(called, at: 0)
             root = CommandName([]) { [command] }
         }
-        arguments = CephArguments.positional(try root.ordered(arguments))
+        arguments = CephArguments.convertToPositional(try root.ordered(arguments))
         return try Shortcut.command(below: NacreCommand.self, arguments) ?? NacreCommand.parseAsRoot(arguments)
     }
 

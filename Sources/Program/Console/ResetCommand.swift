@@ -20,7 +20,7 @@ struct ResetCommand: AsyncParsableCommand {
     }
 }
 
-/// Throws unless the user agrees that what the sentence names is destroyed.
+/// Asks the user to confirm the destruction that `sentence` describes. Throws unless the user agrees.
 func confirmDestruction(_ sentence: String) throws(CommandError) {
     guard isatty(STDIN_FILENO) == 1 else {
         throw CommandError(errno: EPERM, "\(sentence): to destroy that, add --yes-i-really-mean-it")

@@ -164,7 +164,7 @@ struct UpCommand: AsyncParsableCommand {
         up.printMessage = announce
         up.isSetup = setup
         (up.encrypts, up.clusterNetwork, up.ports) = (encryption.encrypt, clusterNetwork, ports)
-        if setup, up.isService { try refuseForgottenOptions() }
+        if setup, up.isService { try refuseUnsavedOptions() }
         if startServices { return try await up.startServices() }
         if let only {
             let address = try MetricsServer.ListenAddress(metrics.metricsListen, port: MetricsServer.port)
@@ -181,8 +181,9 @@ struct UpCommand: AsyncParsableCommand {
         }
     }
 
-    /// The services get these options only from their file of settings.
-    private func refuseForgottenOptions() throws(CommandError) {
+    /// Refuses options that are missing from `/etc/default/nacre`, because the services read these options only from
+    /// that file.
+    private func refuseUnsavedOptions() throws(CommandError) {
         func values(_ text: String?) -> [String]? { text.map { [$0] } }
         func flag(_ isGiven: Bool) -> [String]? { isGiven ? [] : nil }
         let given: [String: [String]?] = [

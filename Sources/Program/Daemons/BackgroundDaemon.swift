@@ -17,7 +17,8 @@ extension RunningDaemon {
     ) async throws(CommandError) -> RunningDaemon {
         let logger = DaemonLog.logger(service.rawValue)
         let cluster = try await connect(to: monitors, key, logger, as: service.rawValue)
-        // A key that may not report may not do the work either.
+        // A first report checks the key: a key without permission to report also lacks permission for the service's
+        // work.
         let report = ServiceReport(service, name: name).encoded
         do throws(CommandError) {
             let command = ServiceReport.words.joined(separator: " ")
@@ -26,11 +27,11 @@ extension RunningDaemon {
             await cluster.shutdown()
             throw error
         }
-        return background(ready: "\(service.rawValue) \(name)") { await service.run(on: cluster, name: name, logger) }
+        return startBackgroundTask(ready: "\(service.rawValue) \(name)") { await service.run(on: cluster, name: name, logger) }
     }
 
     /// A daemon that consists of a task, which is cancelled to stop it.
-    static func background(ready: String?, _ body: @escaping @Sendable () async -> Void) -> RunningDaemon {
+    static func startBackgroundTask(ready: String?, _ body: @escaping @Sendable () async -> Void) -> RunningDaemon {
         let task = Task { await body() }
         return RunningDaemon(
             ready: ready, failed: { nil },

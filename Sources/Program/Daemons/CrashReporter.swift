@@ -8,8 +8,8 @@ import Reports
 import Synchronization
 import Wire
 
-/// Makes a crash of this process leave a report, and sends the reports of this host to the monitors. So a daemon that
-/// cannot start any more is reported by its neighbours.
+/// Writes a report if this process crashes, and uploads all of this host's reports to the monitors. So if a daemon can
+/// no longer start, the other daemons on its host upload its reports.
 enum CrashReporter {
     typealias Key = @Sendable () async -> Keyring.Entry?
 
@@ -24,7 +24,7 @@ enum CrashReporter {
 
     /// Call this once, before any daemon starts.
     static func install(for daemon: String) {
-        describe { $0.daemon = daemon }
+        updateReportHeader { $0.daemon = daemon }
         let directory = CrashDirectory.current.flatMap { $0.prepare() ? $0 : nil }
         nacre_crash_install(directory?.path ?? "")
         guard let directory else {
@@ -33,15 +33,16 @@ enum CrashReporter {
         Task { await PeriodicJobs().run("crash reports", every: period) { try await upload(directory) } }
     }
 
-    /// Gives the name of an OSD that runs alone, once it is known.
-    static func identify(_ osd: OSDID) { describe { if $0.daemon == "osd" { $0.daemon = "\(osd)" } } }
+    /// Sets the daemon name for crash reports once the OSD's id is known. Applies only to an OSD that has its own
+    /// process.
+    static func setDaemonName(_ osd: OSDID) { updateReportHeader { if $0.daemon == "osd" { $0.daemon = "\(osd)" } } }
 
-    /// Says how this process reaches its cluster.
-    static func use(_ monitors: [Endpoint], key: @escaping Key) {
-        describe { ($0.monitors, $0.key) = (monitors, key) }
+    /// Sets the monitors and the key for uploading reports.
+    static func setMonitors(_ monitors: [Endpoint], key: @escaping Key) {
+        updateReportHeader { ($0.monitors, $0.key) = (monitors, key) }
     }
 
-    private static func describe(after change: (inout State) -> Void) {
+    private static func updateReportHeader(after change: (inout State) -> Void) {
         state.withLock { state in
             change(&state)
             let lines =
@@ -62,7 +63,7 @@ enum CrashReporter {
         let voters = (try? await cluster.map().monitors.map(\.endpoint)) ?? []
         let addresses = Set((own.monitors + voters).map(\.description))
         for (name, text) in reports {
-            // A user's clusters share the directory.
+            // All clusters of a user share the directory, so skip the reports of other clusters.
             let monitors = CrashReport.values("monitor", in: text)
             guard monitors.isEmpty || !addresses.isDisjoint(with: monitors) else { continue }
             let command = CrashReport.postCommand.split(separator: " ").map(String.init)

@@ -2,12 +2,12 @@ import RADOS
 import Reports
 import Wire
 
-/// Tells the monitors what a gateway or a service waits for, what has failed, and how its jobs are doing.
+/// Reports the blocked requests, the failures and the job status of a gateway or service to the monitors.
 struct DaemonReporter: Sendable {
-    /// What a gateway knows beyond its first connection.
+    /// Additional state that a gateway reports, besides the state of its first cluster connection.
     struct GatewayDetails: Sendable {
         var connections: [Cluster] = []
-        /// The oldest request that may not have been sent to the cluster.
+        /// The gateway's oldest pending request. It might not have been sent to the cluster yet.
         var wait: DaemonReport.Wait?
         var faults: [String]?
         var invalidRules: [String]?
@@ -15,14 +15,16 @@ struct DaemonReporter: Sendable {
 
     private let task: Task<Void, Never>
 
-    /// A request of a gateway is a little older than the one that it has caused, whose age is also rounded down.
+    /// The tolerance for comparing request ages. A gateway request is slightly older than the cluster request that it
+    /// caused, and the cluster request's age is rounded down.
     private static let marginSeconds: UInt64 = 10
 
     init(_ cluster: Cluster, kind: String, name: String, more: @escaping @Sendable () async -> GatewayDetails = { GatewayDetails() }) {
         task = Task {
             var report = DaemonReport(kind: kind, name: name)
             await PeriodicJobs().run("report", every: DaemonReport.period) {
-                // Without a quorum, the answer takes long, and the ages of requests must still be measured.
+                // Do not wait for the reply. It is slow without a quorum, and request ages must still be sampled
+                // meanwhile.
                 let input = await Self.fill(report, cluster, await more()).json()
                 Task { try? await cluster.command(DaemonReport.words, input: input, timeout: DaemonReport.period) }
             }

@@ -15,7 +15,8 @@ import Wire
 
 /// A daemon that runs in this process.
 package struct RunningDaemon: Sendable {
-    /// Its kind and address, for the line that announces it: `mon 127.0.0.1:6789`. Nil if it is not announced.
+    /// The daemon's kind and address for the startup message, such as `mon 127.0.0.1:6789`. Nil if no message is
+    /// printed.
     package let ready: String?
     /// Returns the error when the daemon has failed; nil if the process can continue without it.
     package let failed: @Sendable () async -> CommandError?
@@ -49,7 +50,7 @@ package struct BusyPolling: Sendable {
     /// The longest useful value.
     package static let longest: UInt32 = 10_000
 
-    /// With 0, it sleeps immediately.
+    /// The polling time. With 0, the event loop sleeps immediately.
     package var microseconds: UInt32
 
     package init(microseconds: UInt32) { self.microseconds = microseconds }
@@ -85,7 +86,7 @@ extension RunningDaemon {
                 forMonitor: configuration.name, of: configuration.join, key: key)
             (configuration.firstMap, configuration.key) = (bootstrapState.firstMap, bootstrapState.key)
         }
-        return try await monitorServing(configuration).daemon
+        return try await startMonitorWithInfo(configuration).daemon
     }
 
     /// False if there is no monitor in the directory, or if its creation was interrupted.
@@ -94,9 +95,9 @@ extension RunningDaemon {
     }
 
     /// Starts a monitor with a complete configuration. Also returns information about it.
-    static func monitorServing(
+    static func startMonitorWithInfo(
         _ configuration: MonitorConfiguration
-    ) async throws(CommandError) -> (daemon: RunningDaemon, serving: MonitorDaemon.Serving) {
+    ) async throws(CommandError) -> (daemon: RunningDaemon, serving: MonitorDaemon.ServingInfo) {
         var configuration = configuration
         if !hasMaps(in: configuration.directory) { try MountPoints.check(configuration.directory) }
         let location =
@@ -112,7 +113,7 @@ extension RunningDaemon {
         let monitor = MonitorDaemon(configuration)
         do {
             let serving = try await monitor.start()
-            CrashReporter.use([serving.endpoint]) { await monitor.clientKey() }
+            CrashReporter.setMonitors([serving.endpoint]) { await monitor.clientKey() }
             let daemon = RunningDaemon(
                 ready: "mon \(serving.endpoint)",
                 failed: { await monitor.ended().map { CommandError(errno: $0.errno, $0.description) } },
@@ -130,7 +131,7 @@ extension RunningDaemon {
     package static func osd(
         _ configuration: OSDConfiguration, classes: ObjectClasses = .builtIn, polling: BusyPolling = .standard
     ) async throws(CommandError) -> RunningDaemon {
-        try await osdServing(configuration, classes: classes, polling: polling).daemon
+        try await startOSDWithInfo(configuration, classes: classes, polling: polling).daemon
     }
 
     /// Registers a new OSD and creates its store, without starting it.
@@ -147,7 +148,7 @@ extension RunningDaemon {
     }
 
     /// Starts an OSD. Also returns its number, which the monitor may have chosen, and the id of its store.
-    static func osdServing(
+    static func startOSDWithInfo(
         _ configuration: OSDConfiguration, classes: ObjectClasses, polling: BusyPolling
     ) async throws(CommandError) -> (daemon: RunningDaemon, id: OSDID, store: UniqueID) {
         if access(configuration.directory + "/block", F_OK) != 0 { try MountPoints.check(configuration.directory) }
@@ -161,8 +162,8 @@ extension RunningDaemon {
         configuration.withoutRing = Environment.disablesRing
         configuration.classes = classes
         configuration.makeLookups = { [monitors = configuration.monitors] osd, key in
-            CrashReporter.identify(osd)
-            CrashReporter.use(monitors, key: key)
+            CrashReporter.setDaemonName(osd)
+            CrashReporter.setMonitors(monitors, key: key)
             return OSDLookups(for: osd, monitors: monitors, key: key)
         }
         do {

@@ -1,8 +1,8 @@
 import CommandSupport
 import Glibc
 
-/// The services beyond disks. Their code is in the folders `Further`. A build for disks only has the folders `DisksOnly`
-/// instead.
+/// The services other than block storage. Their code is in the `Further` folders. A block-only build compiles the
+/// `DisksOnly` folders instead.
 package enum FurtherServices {
     /// The error for a service that this build lacks.
     package static func missing(_ service: String) -> CommandError {

@@ -52,7 +52,7 @@ package final class GatewayReporter: Sendable {
         }
     }
 
-    /// Earlier releases would take an S3 gateway for one that serves images.
+    /// Whether to send reports. Monitors of earlier releases would mistake an S3 gateway for an NBD gateway.
     private var isWanted: Bool {
         get async { use != nil ? true : (try? await cluster.map().supports(.s3GatewayRecords)) == true }
     }
@@ -61,7 +61,7 @@ package final class GatewayReporter: Sendable {
     /// inactive, so reports do not wait for it.
     private func trackCephClients() async {
         guard let use else { return }
-        // Without it, only statistics are missing, so health does not show it.
+        // A failure of this job only loses statistics, so it raises no health warning.
         await PeriodicJobs().run("statistics of Ceph's clients", every: Self.period) {
             use.update(try await cluster.namedImageUses(for: baseReport.name))
         }

@@ -4,13 +4,13 @@ import Glibc
 /// Finds the address of this host that another host sees.
 enum LocalAddress {
     /// The address that the system would use to reach this endpoint; nothing is sent. Nil if there is none.
-    static func sourceAddress(_ endpoint: Endpoint) -> String? { ofSocket(endpoint, connect) }
+    static func sourceAddress(_ endpoint: Endpoint) -> String? { probeSocketAddress(endpoint, connect) }
 
     /// Whether this address can be used for listening, on any port. The host may get it only after the start of this process.
-    static func isBindable(_ host: String) -> Bool { ofSocket(Endpoint(host: host, port: 0), bind) != nil }
+    static func isBindable(_ host: String) -> Bool { probeSocketAddress(Endpoint(host: host, port: 0), bind) != nil }
 
     /// Whether the system can resolve a name.
-    static func isKnown(_ host: String) -> Bool {
+    static func isResolvable(_ host: String) -> Bool {
         var found: UnsafeMutablePointer<addrinfo>?
         guard getaddrinfo(host, nil, nil, &found) == 0 else { return false }
         freeaddrinfo(found)
@@ -21,13 +21,13 @@ enum LocalAddress {
     /// and for names that clearly mean loopback.
     static func loopback(of endpoint: Endpoint) -> String? {
         guard endpoint.isName, !endpoint.host.contains("localhost"),
-            let address = ofSocket(Endpoint(host: endpoint.host, port: 0), bind)
+            let address = probeSocketAddress(Endpoint(host: endpoint.host, port: 0), bind)
         else { return nil }
         return Endpoint(host: address, port: 0).isLoopback ? address : nil
     }
 
     /// The address of a socket after `take` was called with the endpoint. Nil if that fails.
-    private static func ofSocket(
+    private static func probeSocketAddress(
         _ endpoint: Endpoint, _ take: (Int32, UnsafePointer<sockaddr>, socklen_t) -> Int32
     ) -> String? {
         var wanted = addrinfo()

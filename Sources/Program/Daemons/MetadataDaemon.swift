@@ -8,7 +8,8 @@ package struct MetadataServerConfiguration: Sendable {
     package static let standardCacheMiB = 256
 
     package var name: String
-    /// Nil for the address towards the monitors. Port 0 stands for the first free one of `ports`.
+    /// The listen address; nil selects the local address that reaches the monitors. Port 0 selects the first free port
+    /// in `ports`.
     package var listen: Endpoint?
     package var ports: ClosedRange<UInt16> = 6800...7568
     package var cacheMiB = standardCacheMiB
@@ -18,12 +19,12 @@ package struct MetadataServerConfiguration: Sendable {
 
 extension RunningDaemon {
     /// Starts a metadata server as a process of its own. A server that was replaced connects again, as a standby.
-    package static func metadataServer(
+    package static func startMetadataServer(
         _ configuration: MetadataServerConfiguration, monitors: [Endpoint], key: KeySource
     ) async throws(CommandError) -> RunningDaemon {
         let logger = DaemonLog.logger("mds")
         let first = try await FurtherServices.startMetadataServer(configuration, monitors: monitors, key: key, logger)
-        return background(ready: "mds \(configuration.name)") {
+        return startBackgroundTask(ready: "mds \(configuration.name)") {
             await first()
             while await Poller(every: .seconds(1)).next() {
                 do throws(CommandError) {

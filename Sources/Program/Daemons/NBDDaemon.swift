@@ -27,7 +27,7 @@ package struct NBDConfiguration: Sendable {
     package var isExclusive = false
     /// Whether writes wait for space instead of failing.
     package var waitsForSpace = false
-    /// False for a server that only shows that it can start.
+    /// False if the server starts only to verify the setup, and serves no clients.
     package var servesClients = true
     /// Whether other hosts may reach it.
     package var allowRemote = false
@@ -35,13 +35,13 @@ package struct NBDConfiguration: Sendable {
     package var encryption: ServerEncryption?
     /// Which clients may open what; nil if every client may open everything.
     package var access: ExportAccess?
-    /// Whether it ends when no client can reach it any more.
+    /// Whether the server exits once no client can reach it.
     package var exitsWhenUnreachable = false
     /// How its event loops wait.
     package var polling = BusyPolling.standard
     /// The maximum number of event loops that serve images.
     package var loops = min(System.coreCount, Self.mostLoops)
-    /// With more loops, each would be underused, and would still need a connection to every OSD.
+    /// The upper limit for `loops`. More loops would be underused, and each would still need a connection to every OSD.
     package static let mostLoops = 64
 
     package init(listen: [ListenAddress], sockets: [InheritedSocket] = []) {
@@ -66,7 +66,7 @@ package struct NBDConfiguration: Sendable {
     /// Refuses addresses that other hosts can reach, unless all clients must authenticate, or this is explicitly
     /// allowed.
     fileprivate func check(_ logger: Logger) throws(CommandError) {
-        warnOfSerials(logger)
+        warnOfDuplicateSerials(logger)
         if let encryption, encryption.isRequired, encryption.authenticatesClients { return }
         for address in addresses where !address.isLocal {
             guard allowRemote else {
@@ -84,7 +84,7 @@ package struct NBDConfiguration: Sendable {
     }
 
     /// A machine with two disks that have the same serial number may find either one under that name.
-    private func warnOfSerials(_ logger: Logger) {
+    private func warnOfDuplicateSerials(_ logger: Logger) {
         var exports: [[UInt8]: String] = [:]
         for (path, export) in machines {
             let serial = Array(DiskProperties.serial(of: serials[path] ?? export))
@@ -143,7 +143,7 @@ package struct NBDConfiguration: Sendable {
             let (exitsWhenUnreachable, all) = (exitsWhenUnreachable && virtioServers.isEmpty, virtioServers)
             return RunningDaemon(
                 ready: "nbd " + bound.joined(separator: " "),
-                failed: { await exitsWhenUnreachable ? OrphanedServerCheck.end(of: server) : nil },
+                failed: { await exitsWhenUnreachable ? OrphanedServerCheck.waitUntilOrphaned(of: server) : nil },
                 reload: { [encryption] in
                     guard let encryption else { return }
                     do {
@@ -220,13 +220,13 @@ extension RunningDaemon {
         }
     }
 
-    /// Connects to the cluster. Waits as long for a quorum as for unreachable monitors, because hosts boot at different
-    /// speeds after a power cut.
+    /// Connects to the cluster. A missing quorum has the same timeout as unreachable monitors, because hosts boot at
+    /// different speeds after a power cut.
     static func connect(
         to monitors: [Endpoint], _ key: KeySource, _ logger: Logger, as kind: String = "nbd"
     ) async throws(CommandError) -> Cluster {
         let name = ClientName.own(kind)
-        CrashReporter.use(monitors) { key.again?() ?? key.entry }
+        CrashReporter.setMonitors(monitors) { key.again?() ?? key.entry }
         let poller = Poller(every: .seconds(1), timeout: .seconds(30))
         while true {
             do throws(RADOSError) {

@@ -15,7 +15,8 @@ actor OSDLookups: CephLookups {
     private let key: @Sendable () -> Keyring.Entry?
     private var connection: Task<Cluster?, Never>?
     private var hasEnded = false
-    /// A diff lists the versions of every object, and most images need no check.
+    /// Caches the images that need no version check, which most do not. A diff lists the versions of every object, and
+    /// would otherwise repeat the check for each.
     private var imagesWithoutGaps: Set<ImageKey> = []
 
     private struct ImageKey: Hashable {
@@ -67,7 +68,7 @@ actor OSDLookups: CephLookups {
                 guard try await cluster.map().pools[clone.pool] != nil else { return .proceed }
                 let isNeeded = try await Images(pool: try await Self.pool(of: clone, cluster)).clonesNeedParent(
                     of: String(clone.name), header: parent.name, in: parent.pool, at: snap)
-                // librbd takes ENOENT for success, and keeps a parent that still has clones.
+                // librbd treats ENOENT as success. The clone then stays registered, so librbd keeps its parent.
                 return isNeeded ? .failed(Errno.noEntry) : .proceed
             case .removal(let header):
                 let id = String(header.name[ImageNaming.headerPrefix.utf8.count..<header.name.count])
@@ -121,7 +122,7 @@ actor OSDLookups: CephLookups {
             return .proceed
         }
         // All objects are refused, because `rbd export-diff` can hang if it fails after it has begun to read.
-        if try await object.imageShowsBlocks() { return .failed(Errno.notSupported) }
+        if try await object.hasBlockLevelLayer() { return .failed(Errno.notSupported) }
         if object.imageMayHaveGaps { return try await object.hasGap() ? .failed(Errno.notSupported) : .proceed }
         if imagesWithoutGaps.count >= Self.rememberedImages { imagesWithoutGaps = [] }
         imagesWithoutGaps.insert(image)

@@ -9,8 +9,8 @@ enum OrphanedServerCheck {
     private static let period: Duration = .seconds(5)
 
     /// Returns when the server has become useless, with the reason; nil when the task is cancelled.
-    static func end<Directory: ExportDirectory>(of server: NBDServer<Directory>) async -> CommandError? {
-        while await server.isUseful() {
+    static func waitUntilOrphaned<Directory: ExportDirectory>(of server: NBDServer<Directory>) async -> CommandError? {
+        while await server.hasOrAcceptsClients() {
             guard await Poller(every: period).next() else { return nil }
         }
         return CommandError(

@@ -40,7 +40,7 @@ package enum ProcessRunner {
         // If a peer disconnects, a write must fail, and the process must not end.
         signal(SIGPIPE, SIG_IGN)
         CrashReporter.install(for: name)
-        allowOpenFiles()
+        raiseOpenFileLimit()
         let terminal = Terminal(), successor = Successor(ignoresHangup: terminal.isIgnored)
         let sources = [SIGTERM, SIGINT, SIGHUP, LocalServices.renewal].map { number in
             signal(number, SIG_IGN)
@@ -99,15 +99,15 @@ package enum ProcessRunner {
             }
         }
         ServiceManager.notify(.stopping)
-        end(after: endingSeconds, status: failure?.errno ?? ETIMEDOUT)
+        scheduleForcedExit(after: endingSeconds, status: failure?.errno ?? ETIMEDOUT)
         for daemon in running.reversed() { await daemon.stop() }
         if let failure { throw failure }
-        if isRenewed { throw successor.begin() }
+        if isRenewed { throw successor.replaceProcess() }
     }
 
     /// Forces the process to exit after a timeout. A hung disk prevents its daemon from stopping, and RocksDB then
     /// prevents a normal exit, so the service manager would wait forever. Acknowledged data is already on disk.
-    private static func end(after seconds: Int, status: Int32) {
+    private static func scheduleForcedExit(after seconds: Int, status: Int32) {
         let end = DispatchTime.now() + .seconds(seconds)
         // The log may be on that disk, too.
         DispatchQueue.global().asyncAfter(deadline: end) {
@@ -119,7 +119,7 @@ package enum ProcessRunner {
 
     /// Raises the limit of open files as far as allowed. Several metadata stores and the connections need more than the
     /// usual 1024, and a file that cannot be opened is as bad as one that cannot be read.
-    private static func allowOpenFiles() {
+    private static func raiseOpenFileLimit() {
         let files = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
         var limit = rlimit()
         guard getrlimit(files, &limit) == 0 else { return }
@@ -134,8 +134,9 @@ package enum ProcessRunner {
         return max(1, Int(clamping: limit.rlim_cur) - 128)
     }
 
-    /// Starting takes several times the memory that is needed afterwards: an OSD reads through its journal, and most of
-    /// the code never runs again. After that, PGs peer and count their objects, which takes less.
+    /// Returns unused memory to the system. Startup needs several times as much memory as normal operation: an OSD
+    /// reads its whole journal, and most of the startup code never runs again. A smaller peak follows while PGs peer
+    /// and count their objects.
     private static func releaseFreeMemory() async {
         nacre_memory_give_back()
         try? await Task.sleep(for: .seconds(5))
@@ -166,7 +167,7 @@ private struct Terminal {
     }
 }
 
-/// The program that replaces this process: the executable that is then installed at this program's path.
+/// Replaces this process with the executable that is installed at this program's path at the time of the restart.
 private struct Successor {
     private let path: String?
     private let ignoresHangup: Bool
@@ -178,7 +179,7 @@ private struct Successor {
     }
 
     /// Executes the program with the same arguments and environment. Returns only on failure.
-    func begin() -> CommandError {
+    func replaceProcess() -> CommandError {
         let failure = path.map { nacre_continue_as($0, CommandLine.unsafeArgv, ignoresHangup ? 1 : 0) } ?? ENOENT
         return CommandError(
             errno: failure, "\(path ?? "this program") cannot be started again: \(String(cString: strerror(failure)))")

@@ -12,7 +12,7 @@ package struct S3Configuration: Sendable {
     package var domains: [String] = []
     /// A directory with the server's certificate, as for NBD; nil for plain HTTP.
     package var certificates: String?
-    /// The proxies that may speak for their clients.
+    /// The proxies that are trusted to forward information about their clients.
     private(set) var proxies: [IPNetwork] = []
     /// The files with the master keys, and for the access log.
     package var masterKeys: String?

@@ -7,7 +7,7 @@ import NBD
 package enum ServiceManager {
     /// The notifications.
     package enum Notification: String {
-        /// Everything serves.
+        /// All daemons are ready.
         case ready = "READY=1"
         /// The process is about to end.
         case stopping = "STOPPING=1"

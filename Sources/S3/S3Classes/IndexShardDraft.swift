@@ -98,7 +98,7 @@ struct IndexShardDraft {
             if change.action == .remove, change.expected == nil { return }
             throw .errno(Errno.canceled)
         }
-        guard change.expected ?? version.encoded == version.encoded, try has(version, change.rank) else {
+        guard change.expected ?? version.encoded == version.encoded, try hasRank(version, change.rank) else {
             throw .errno(Errno.canceled)
         }
         var (entry, authority) = (version.entry, change.authority)
@@ -118,7 +118,7 @@ struct IndexShardDraft {
         try rows.link(entry, name, as: version.kind)
     }
 
-    private mutating func has(_ version: Version, _ rank: VersionChange.Rank) throws(ClassFailure) -> Bool {
+    private mutating func hasRank(_ version: Version, _ rank: VersionChange.Rank) throws(ClassFailure) -> Bool {
         guard rank != .any else { return true }
         let isNewest = try rows.newest(version.name)?.encoded == version.encoded
         guard rank == .only else { return isNewest == (rank == .newest) }

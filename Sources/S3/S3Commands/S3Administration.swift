@@ -21,7 +21,7 @@ package struct S3Administration: Sendable {
         services.freeSpace = { await freeSpace(in: cluster) }
         services.settings = { await cluster.clientSettings() ?? DaemonSettings() }
         services.announce = { bucket throws(RADOSError) in
-            // A gateway that does not answer has dropped its cache when the notification times out.
+            // A timeout is harmless: by then, the cache of any gateway that did not answer has expired.
             do throws(RADOSError) { _ = try await index.notify(BucketCatalog.announcements, Bytes(bucket.text)) } catch
             {
                 guard error.isAnswer, error.errno == ENOENT else { throw error }
@@ -72,7 +72,7 @@ package struct S3Administration: Sendable {
         let day = DaemonOption.lifecycleDay.name
         do throws(any Error) {
             let reply = try await cluster.command(["config", "get"], arguments: ["who": "client", "key": day])
-            // Monitors that do not know the option have no other value for it.
+            // If the monitors do not know the option, its default applies.
             if reply.errno == ENOENT { return DaemonSettings() }
             guard reply.errno == 0 else { throw CommandError(errno: reply.errno, reply.message) }
             return DaemonSettings([day: String(reply.output).filter(\.isNumber)])

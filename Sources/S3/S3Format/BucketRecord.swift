@@ -44,7 +44,7 @@ public struct BucketRecord: Hashable, Sendable {
 
     public var encoded: Bytes {
         .encoding { writer in
-            writer.record(isExtended: changes > 0) { writer in
+            writer.writeRecord(isExtended: changes > 0) { writer in
                 id.encode(into: &writer)
                 writer.writeName(owner)
                 writer.writeU64(created)
@@ -178,7 +178,7 @@ public struct KeyRecord: Hashable, Sendable, CustomStringConvertible {
 
     public var encoded: Bytes {
         .encoding { writer in
-            writer.record(isExtended: scope != nil) { writer in
+            writer.writeRecord(isExtended: scope != nil) { writer in
                 writer.writeString(secret)
                 writer.writeName(user)
             } extension: { writer in

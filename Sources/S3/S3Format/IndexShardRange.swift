@@ -39,8 +39,8 @@ public struct IndexShardRange: Hashable, Sendable {
         public var other: IndexShardID
         /// True if the range moves from `other` to this shard.
         public var isArriving: Bool
-        /// For a merge into the preceding shard: that shard's `changes` when the move began. It accepts the omap
-        /// entries only while its count is still the same.
+        /// For a merge into the preceding shard: the value of that shard's `changes` when the move began. The preceding
+        /// shard accepts the omap entries only if its `changes` still has this value.
         public var otherChanges: UInt64
 
         public init(start: Bytes, other: IndexShardID, isArriving: Bool, otherChanges: UInt64 = 0) {

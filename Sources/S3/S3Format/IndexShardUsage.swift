@@ -29,11 +29,11 @@ public struct IndexShardUsage: Hashable, Sendable {
         }
     }
 
-    /// The stored totals. A gateway without support for versions cannot decode those of a shard that has any, so it
-    /// never splits or merges that shard.
+    /// The encoded totals. If the shard has versions, a gateway without versioning support cannot decode its totals.
+    /// This keeps such a gateway from splitting or merging the shard.
     public var encoded: Bytes {
         .encoding(capacity: 48) { writer in
-            writer.record(isExtended: versions > 0) { writer in
+            writer.writeRecord(isExtended: versions > 0) { writer in
                 for sum in [objects, bytes, rows] { writer.writeU64(sum) }
             } extension: { writer in
                 for sum in [versions, versionBytes] { writer.writeU64(sum) }

@@ -7,8 +7,8 @@ public enum InstanceRecord {
     public static let prefix = "run."
     /// The omap key prefix of the blocks.
     public static let rows = Bytes("r")
-    /// The omap key prefix of the pools, other than `s3.data`, that the instance has written to. Their IDs follow in
-    /// decimal.
+    /// The key prefix of the omap entries that list the pools this instance has written to, except `s3.data`. Each key
+    /// ends with a pool ID in decimal.
     public static let pools = "p"
 
     public static func object(_ run: UInt64) -> ObjectName { ObjectName(prefix + String(run, radix: 16)) }

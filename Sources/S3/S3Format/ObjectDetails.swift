@@ -68,7 +68,7 @@ public struct ObjectDetails: Hashable, Sendable {
             }
         }
         return .encoding { writer in
-            writer.record(isExtended: isExtended) { writer in
+            writer.writeRecord(isExtended: isExtended) { writer in
                 write(fields, into: &writer)
             } extension: { writer in
                 write(tags, into: &writer)

@@ -109,7 +109,7 @@ public struct ObjectEntry: Hashable, Sendable {
 
     public var encoded: Bytes {
         .encoding(capacity: 112) { writer in
-            writer.record(isExtended: isExtended) { writer in
+            writer.writeRecord(isExtended: isExtended) { writer in
                 writer.writeU64(modified)
                 writer.writeU64(size)
                 tag.encode(into: &writer)

@@ -54,7 +54,7 @@ public struct UploadRecord: Hashable, Sendable {
 
     public var encoded: Bytes {
         .encoding { writer in
-            writer.record(isExtended: !lock.isEmpty) { writer in
+            writer.writeRecord(isExtended: !lock.isEmpty) { writer in
                 bucket.encode(into: &writer)
                 writer.writeName(key)
                 writer.writeU64(startTime)
@@ -176,7 +176,7 @@ public struct Manifest: Hashable, Sendable {
 
     public var encoded: Bytes {
         .encoding(capacity: 48 * parts.count + 16) { writer in
-            writer.record(isExtended: parts.contains { $0.body.pool != nil }) { writer in
+            writer.writeRecord(isExtended: parts.contains { $0.body.pool != nil }) { writer in
                 writer.writeArray(parts) { writer, part in
                     writer.writeU16(part.number)
                     writer.writeU64(part.size)

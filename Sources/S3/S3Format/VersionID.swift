@@ -82,7 +82,7 @@ public struct VersionPosition: Hashable, Comparable, Sendable {
     }
 }
 
-/// The `history` row, which a name has while it has `version` rows.
+/// The `history` row of an object name. It exists only while the name has `version` rows.
 public struct VersionHistory: Hashable, Sendable {
     /// The number of `version` rows.
     public var count: UInt32 = 0

@@ -7,8 +7,8 @@ enum GatewayLimits {
     static let maxHeaderCount = 256
     /// The maximum size of one socket read, in bytes.
     static let readBytes = 32 << 10
-    /// The maximum number of queued reads of a body, if there is memory for more than one. Beyond that, TCP flow
-    /// control stops the client.
+    /// The maximum number of queued socket reads for a request body. If memory is short, the limit can drop to one. At
+    /// the limit, TCP flow control stops the client.
     static let readsAhead = 8
     /// The memory charged for a connection, including its read buffer, and the extra charge for TLS.
     static let connectionMemory = readBytes + (8 << 10)

@@ -74,7 +74,7 @@ final class GatewayState {
         hasReportedRefusal = true
     }
 
-    func ended(_ connection: S3Connection) {
+    func connectionDidClose(_ connection: S3Connection) {
         connections[ObjectIdentifier(connection)] = nil
         if isStopping, connections.isEmpty { finish() }
     }

@@ -56,7 +56,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     }
 
     /// Accounts for received bytes. Returns false if they must not be decoded.
-    func admits(_ count: Int) -> Bool {
+    func admitBytes(_ count: Int) -> Bool {
         guard !isClosing else { return false }
         receivedBytes += count
         if requestLease == nil { requestLease = server.service.memory.admit(GatewayLimits.requestMemory) }
@@ -110,7 +110,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         self.context = nil
         exchange?.stream.fail(S3Error(.incompleteBody, "The connection was closed"))
         resumeSending()
-        server.ended(self)
+        server.connectionDidClose(self)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -164,7 +164,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         if length > GatewayLimits.readBytes {
             exchange.buffer = service.memory.buffer(
                 upTo: 2 * min(length, GatewayLimits.readsAhead * GatewayLimits.readBytes))
-            setReads(exchange.reads)
+            setMaxReads(exchange.reads)
         }
         Task(executorPreference: server.executor) { [request] in
             await self.handle(await service.handle(request, stream), to: exchange)
@@ -172,7 +172,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     }
 
     /// The channel keeps a buffer for each read in one event loop iteration.
-    private func setReads(_ count: Int) {
+    private func setMaxReads(_ count: Int) {
         try? context?.channel.syncOptions?.setOption(.maxMessagesPerRead, value: UInt(count))
     }
 
@@ -201,7 +201,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
 
     private func handle(_ response: S3Response, to exchange: Exchange) async {
         let closes = exchange.isLast || !exchange.stream.isEnded || server.isStopping
-        if exchange.buffer.take() != nil { setReads(1) }
+        if exchange.buffer.take() != nil { setMaxReads(1) }
         // The body was empty. Without this, botocore misreads the next response on the connection, and hangs.
         if exchange.expectsContinue, !closes { sendContinue(for: exchange) }
         send(response, connection: closes ? "close" : exchange.isHTTP10 ? "keep-alive" : nil)

@@ -49,10 +49,10 @@ public final class S3Server: Sendable {
             .childChannelOption(.writeBufferWaterMark, value: marks)
             .childChannelInitializer { [limits] channel in
                 channel.eventLoop.makeCompletedFuture {
-                    guard let (responseWriter, connection) = try state.value.accept() else { throw RejectionReason() }
+                    guard let (responseWriter, connection) = try state.value.accept() else { throw ConnectionRejected() }
                     let pipeline = channel.pipeline.syncOperations
                     try pipeline.addHandler(
-                        InboundHandler(responseWriter) { [unowned connection] in connection.admits($0) })
+                        InboundHandler(responseWriter) { [unowned connection] in connection.admitBytes($0) })
                     try pipeline.addHandler(ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: limits)))
                     try pipeline.addHandler(connection)
                 }
@@ -111,4 +111,4 @@ public struct S3ListenFailure: Error, Hashable, Sendable, CustomStringConvertibl
 }
 
 /// Why an accepted connection is closed at once.
-private struct RejectionReason: Error {}
+private struct ConnectionRejected: Error {}

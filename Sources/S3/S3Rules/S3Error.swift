@@ -110,12 +110,12 @@ public struct S3Error: Error, Sendable, CustomStringConvertible {
     /// True if the cluster did not answer, so the request may still take effect.
     package var isUncertain = false
 
-    /// Set if the object class refused a change to the versions of a name.
+    /// The reason, if the object class refused to change an object's versions.
     package var refusal: VersionRefusal?
     /// The HTTP status.
     package let status: Int
 
-    /// Creates an error. `status` overrides the code's HTTP status, where Swift uses another one.
+    /// Creates an error. `status` overrides the code's HTTP status, for cases in which the Swift API differs from S3.
     public init(_ code: Code, _ description: String, status: Int? = nil) {
         (self.code, self.description, self.status) = (code, description, status ?? code.status)
     }
@@ -134,6 +134,7 @@ public struct S3Error: Error, Sendable, CustomStringConvertible {
         isUncertain = true
     }
 
-    /// This error for a request that was queued behind the failed one and never sent.
+    /// A copy with only the code and the description. It is for requests that were queued behind the failed request.
+    /// They were never sent, so their outcome is not uncertain.
     package var forUnsentRequest: S3Error { S3Error(code, description) }
 }

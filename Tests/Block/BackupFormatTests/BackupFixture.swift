@@ -125,7 +125,7 @@ struct BackupFixture: Sendable {
     @discardableResult
     func backUp(
         _ scheduler: any StepScheduler = ImmediateScheduler(), change: ((inout ModelImage) -> Void)? = nil
-    ) async throws -> ImageBackups.Written {
+    ) async throws -> ImageBackups.WriteResult {
         let (name, content) = facts.change { facts in
             let name = Name("b\(facts.contents.count)")
             let content = image.change { image in
@@ -155,7 +155,7 @@ struct BackupFixture: Sendable {
 
     /// Prunes with a retention policy that expires all backups.
     @discardableResult
-    func prune(_ scheduler: any StepScheduler = ImmediateScheduler()) async throws -> ImageBackups.Pruned {
+    func prune(_ scheduler: any StepScheduler = ImmediateScheduler()) async throws -> ImageBackups.PruneOutcome {
         let access = ModelAccess(image: image, scheduler: scheduler)
         return try await ImageBackups(of: access, at: try target(scheduler)).prune { backups in
             facts.change { $0.doomed.formUnion(backups.dropLast().map(\.head.name)) }

@@ -6,7 +6,7 @@ import Testing
     private func waiting(_ ranges: [Range<UInt64>]) -> SpaceWait<Int> {
         var wait = SpaceWait<Int>()
         for (index, range) in ranges.enumerated() {
-            if let entry = wait.begin(index, on: range) { wait.foundNoSpace(entry) }
+            if let entry = wait.begin(index, on: range) { wait.queueForRetry(entry) }
         }
         return wait
     }
@@ -25,7 +25,7 @@ import Testing
             let entry = try #require(first)
             #expect(second == nil)
             probed.append(entry.change)
-            wait.foundNoSpace(entry)
+            wait.queueForRetry(entry)
         }
         #expect(probed == [0, 1, 0, 1])
     }

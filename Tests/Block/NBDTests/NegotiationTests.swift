@@ -167,17 +167,17 @@ import Testing
 
     @Test func clientMakingProgressDoesNotTimeOut() {
         var idle = Handshake(flags: nil)
-        #expect(idle.machine.timeExpired() == .close(.tooSlow))
+        #expect(idle.machine.handleTimeout() == .close(.tooSlow))
         var listing = Handshake()
         for _ in 0..<100 {
             _ = listing.send(ClientBytes.info(OptionCode.info, "x"))
-            for _ in 0..<3 { #expect(listing.machine.timeExpired() == .wait, "the server is to move") }
+            for _ in 0..<3 { #expect(listing.machine.handleTimeout() == .wait, "the server is to move") }
             _ = listing.machine.replyWithInfo(disk, &listing.output)
             _ = listing.send(ClientBytes.option(99, [1, 2, 3]))
-            #expect(listing.machine.timeExpired() == .wait)
+            #expect(listing.machine.handleTimeout() == .wait)
         }
         _ = listing.send(ClientBytes.option(99, length: 1000))
-        #expect(listing.machine.timeExpired() == .close(.tooSlow), "half an option is none")
+        #expect(listing.machine.handleTimeout() == .close(.tooSlow), "half an option is none")
     }
 
     @Test func refusedClientGetsReason() {
@@ -188,7 +188,7 @@ import Testing
                     == .wait)
             #expect(handshake.drain() == ServerBytes.option(code, .policy, Array("full".utf8)))
         }
-        #expect(handshake.machine.timeExpired() == .close(.tooSlow), "and keeps its place no longer than it takes")
+        #expect(handshake.machine.handleTimeout() == .close(.tooSlow), "and keeps its place no longer than it takes")
     }
 
     // MARK: Attacks

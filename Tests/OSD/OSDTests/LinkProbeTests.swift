@@ -24,7 +24,7 @@ import Wire
     /// The public network works. The cluster network answers so many messages of each probe.
     private mutating func run(rounds: Int, answers: Int) {
         for _ in 0..<rounds {
-            for target in probes.nextRound(in: map).targets {
+            for target in probes.startNextRound(in: map).targets {
                 #expect(target.osd == OSDID(2))
                 lastSession += 1
                 let session = SessionID(lastSession)

@@ -21,7 +21,7 @@ package struct BackupKey: Sendable {
     package var text: String { bytes.hexadecimal }
 
     /// Derives a subkey for one purpose.
-    fileprivate func derived(_ purpose: String) -> Bytes { Digest.hmac(Bytes(purpose), key: bytes) }
+    fileprivate func deriveSubkey(_ purpose: String) -> Bytes { Digest.hmac(Bytes(purpose), key: bytes) }
 }
 
 /// Compresses objects with zstd, and encrypts them if the target has a key. An encrypted object consists of a random
@@ -40,8 +40,8 @@ struct BackupCodec: Sendable {
         guard nacre_zstd_load() == 1 else {
             throw BackupError(errno: ELIBACC, "libzstd is not installed: install the package libzstd1")
         }
-        (self.key, digestKey) = (key, key?.derived("digest"))
-        keyCheck = key?.derived("check")[0..<8] ?? Bytes(repeating: 0, count: 8)
+        (self.key, digestKey) = (key, key?.deriveSubkey("digest"))
+        keyCheck = key?.deriveSubkey("check")[0..<8] ?? Bytes(repeating: 0, count: 8)
     }
 
     /// Throws unless the stored fingerprint `check` matches this key.
@@ -63,7 +63,7 @@ struct BackupCodec: Sendable {
     }
 
     /// The maximum stored size of `count` bytes of content.
-    static func bound(_ count: Int) -> Int { nacre_zstd_bound(count) + AESGCM.nonceSize + AESGCM.tagSize }
+    static func maxPackedSize(_ count: Int) -> Int { nacre_zstd_bound(count) + AESGCM.nonceSize + AESGCM.tagSize }
 
     func pack(_ content: Bytes, label: String) -> Bytes {
         var count = 0
@@ -76,7 +76,7 @@ struct BackupCodec: Sendable {
         guard let key else { return compressed[0..<count] }
         let nonce = Bytes.unguessable(AESGCM.nonceSize)
         let sealed = AESGCM.seal(
-            compressed[0..<count], header: Bytes(label), key: key.derived("seal \(label)"), nonce: nonce)
+            compressed[0..<count], header: Bytes(label), key: key.deriveSubkey("seal \(label)"), nonce: nonce)
         return .encoding(capacity: nonce.count + sealed.count) {
             $0.writeRaw(nonce)
             $0.writeRaw(sealed)
@@ -89,7 +89,7 @@ struct BackupCodec: Sendable {
         if let key {
             guard stored.count >= AESGCM.nonceSize,
                 let opened = AESGCM.open(
-                    stored[AESGCM.nonceSize..<stored.count], header: Bytes(label), key: key.derived("seal \(label)"),
+                    stored[AESGCM.nonceSize..<stored.count], header: Bytes(label), key: key.deriveSubkey("seal \(label)"),
                     nonce: stored[0..<AESGCM.nonceSize])
             else { return nil }
             frame = opened

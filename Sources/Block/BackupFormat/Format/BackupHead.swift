@@ -69,8 +69,8 @@ package struct BackupSubject: Codable, Hashable, Sendable {
     package var pool: BackedUpPool?
     /// The group that the image was in, if it was backed up alone.
     package var memberOf: Name?
-    /// The image's predecessors: the ids of the backups that it was restored from, its id before a migration, and its
-    /// id in a mirror.
+    /// The ids of the image's predecessors. They include the ids of the backups that the image was restored from, the
+    /// image's id before a migration, and its id in a mirror.
     package var origins: [String]?
 
     package init(name: Name, time: UInt64, image: ImageProperties) {
@@ -92,7 +92,7 @@ package struct BackupHead: Codable, Hashable, Sendable {
     var path: String
     /// The id of the image's first chain. It distinguishes images with the same name, even in copies of one cluster.
     package var id: String
-    /// Orders the backups with one id, without a clock.
+    /// A counter that orders the backups with the same `id`, without relying on a clock.
     package var sequence: UInt64
     package var blockSize: Int
     /// The number of entries in the block table.

@@ -51,7 +51,7 @@ package struct Attempt: Hashable, Sendable, CustomStringConvertible {
 
     var manifest: String { "manifests/\(self)" }
     var blocks: String { "blocks/\(self)" }
-    func block(_ index: UInt64) -> String { "\(blocks)/\(index.padded(to: 13))" }
+    func blockPath(_ index: UInt64) -> String { "\(blocks)/\(index.padded(to: 13))" }
 }
 
 /// The contents of `commits/N`: `backup ATTEMPT` or `end ATTEMPT`, and a newline.

@@ -21,7 +21,7 @@ package struct BlockEntry: Hashable, Sendable {
     var attempt: Attempt
     var digest: BlockDigest
 
-    var name: String { attempt.block(index) }
+    var name: String { attempt.blockPath(index) }
 }
 
 /// A backup: its head, and the table of its blocks. Numbers are little-endian.
@@ -83,15 +83,15 @@ package struct Manifest: Sendable {
     }
 
     /// The number of bytes needed to decode the head, given the first bytes of the manifest.
-    static func bytesOfHead(_ first: Bytes) -> Int {
+    static func headLength(_ first: Bytes) -> Int {
         guard first.count >= prefixBytes else { return prefixBytes }
         let length = first.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 16, as: UInt32.self) }
-        return prefixBytes + min(Int(length), BackupCodec.bound(BackupLimits.headBytes)) + digestBytes
+        return prefixBytes + min(Int(length), BackupCodec.maxPackedSize(BackupLimits.headBytes)) + digestBytes
     }
 
-    /// `path` is the manifest's name at the target.
-    static func head(_ bytes: Bytes, _ codec: BackupCodec, label: String, path: String) throws -> BackupHead {
-        let end = bytesOfHead(bytes)
+    /// Decodes the head of a manifest. `path` is the manifest's name at the target.
+    static func decodeHead(_ bytes: Bytes, _ codec: BackupCodec, label: String, path: String) throws -> BackupHead {
+        let end = headLength(bytes)
         guard bytes.count >= end, bytes[0..<end - digestBytes].sha256 == bytes[end - digestBytes..<end] else {
             throw damaged
         }
@@ -112,8 +112,8 @@ package struct Manifest: Sendable {
 
 extension Manifest {
     init(_ bytes: Bytes, _ codec: BackupCodec, label: String, path: String) throws {
-        let head = try Self.head(bytes, codec, label: label, path: path)
-        let (packed, count) = (bytes[Self.bytesOfHead(bytes)..<bytes.count], head.blocks * Self.entryBytes)
+        let head = try Self.decodeHead(bytes, codec, label: label, path: path)
+        let (packed, count) = (bytes[Self.headLength(bytes)..<bytes.count], head.blocks * Self.entryBytes)
         guard let table = codec.unpack(packed, label: label + "#table", atMost: count), table.count == count,
             table.sha256.hexadecimal == head.tableDigest
         else { throw Self.damaged }

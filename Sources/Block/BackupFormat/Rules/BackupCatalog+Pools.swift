@@ -22,16 +22,16 @@ extension BackupCatalog {
     /// The suffix of backup names from a group's own schedule.
     package static let groupSuffix = "-group"
 
-    /// The newest backup of each image that a pool has ever had, or the one with this name. `poolSpec` is a pool or a
-    /// namespace.
+    /// Selects one backup for each image that the pool has ever had: the backup called `name`, or the newest if `name`
+    /// is nil. `poolSpec` is a pool or a namespace.
     package func selection(in poolSpec: String, name: Name?, id: String?) throws -> PoolSelection {
         let own = restricted(to: poolSpec, id: id), found = name.map(own.run) ?? own
         guard !found.backups.isEmpty else { throw missing("an image in '\(poolSpec)'", name: name, id: id) }
-        var selection = found.newest(checksNewerDamage: name == nil, id: id)
+        var selection = found.selectNewest(checksNewerDamage: name == nil, id: id)
         for image in own.imagesOutside(found) { selection.failures.append(missing("'\(image)'", name: name, id: id)) }
         selection.failures += unattributedDamage
-        // Without a name, older backups replace those that the newest run lacks.
-        if let run = name ?? own.runs(of: poolSpec).first {
+        // If no name was given, an image that is missing from the newest run uses an older backup.
+        if let run = name ?? own.runNames(of: poolSpec).first {
             let part = own.run(run), older = name == nil ? own.imagesOutside(part).count : 0
             let named = name == nil ? unattributedDamage.count : selection.failures.count
             if case let missingCount = part.missingCount(in: poolSpec) - older, missingCount > named {
@@ -42,10 +42,10 @@ extension BackupCatalog {
         return selection
     }
 
-    /// The backups of one run of a pool. `latestRun` selects the newest run. If that is incomplete and the previous run
-    /// is complete, it selects the previous run.
+    /// Selects the backups of one run of a pool. `latestRun` stands for the newest run. But if the newest run is
+    /// incomplete and the previous run is complete, the previous run is used.
     package func selection(in poolSpec: String, run wanted: Name, id: String?) throws -> PoolSelection {
-        let own = restricted(to: poolSpec, id: id), runs = own.runs(of: poolSpec)
+        let own = restricted(to: poolSpec, id: id), runs = own.runNames(of: poolSpec)
         // Check completeness for the whole pool, because a run's image count includes all namespaces.
         let pool = String(poolSpec.prefix { $0 != "/" }), whole = restricted(to: pool, id: id)
         func isComplete(_ name: Name) -> Bool { whole.run(name).missingCount(in: pool) == 0 }
@@ -53,7 +53,7 @@ extension BackupCatalog {
         guard let name = wanted == Self.latestRun ? latest : wanted, case let found = own.run(name),
             let time = found.backups.map(\.head.time).min()
         else { throw missing("an image in '\(poolSpec)'", name: wanted == Self.latestRun ? nil : wanted, id: id) }
-        var selection = found.newest(checksNewerDamage: false, id: id)
+        var selection = found.selectNewest(checksNewerDamage: false, id: id)
         if wanted == Self.latestRun {
             selection.notices.append(
                 "restoring the run '\(name)'" + (name == runs[0] ? "" : ", because '\(runs[0])' is not complete"))
@@ -76,7 +76,7 @@ extension BackupCatalog {
         ).max()
         for image in own.imagesOutside(found) {
             let backups = byImage[image] ?? [], last = backups.max { $0.age < $1.age }
-            // An image with earlier and later backups has existed at the time of the run.
+            // If an image has backups from both before and after the run, it existed during the run.
             let hasExisted =
                 backups.contains { $0.head.time < time && $0.head.id == last?.head.id } && last?.head.time ?? 0 > time
             if hasExisted || backups.contains(where: { $0.head.name == previousRun }) {
@@ -126,15 +126,15 @@ extension BackupCatalog {
 
     /// The names of the runs, the newest first. Runs of single namespaces are used only if no run covers all of
     /// `poolSpec`.
-    private func runs(of poolSpec: String) -> [Name] {
+    private func runNames(of poolSpec: String) -> [Name] {
         let marked = backups.filter { $0.head.pool != nil || $0.head.run?.schedule == "pool" }
         let whole = marked.filter { !$0.head.backup.isOfNamespace(within: poolSpec) }
         return Dictionary(grouping: [whole, marked].first { !$0.isEmpty } ?? backups, by: \.head.name)
-            .map { (Self.start(of: $1.map(\.head)), $0) }.sorted(by: >).map(\.1)
+            .map { (Self.startTime(of: $1.map(\.head)), $0) }.sorted(by: >).map(\.1)
     }
 
     /// The start time of a run. Ignores backups from an earlier run with the same name.
-    private static func start(of run: [BackupHead]) -> UInt64 {
+    private static func startTime(of run: [BackupHead]) -> UInt64 {
         let times = Dictionary(run.map { ($0.image.name, $0.time) }, uniquingKeysWith: max).values.sorted()
         return times.suffix(max(1, run.max { $0.time < $1.time }?.pool?.images ?? .max)).first ?? 0
     }
@@ -178,7 +178,7 @@ extension BackupCatalog {
 
     /// Selects the newest backup of each image, and a consistent set for each group. With `checksNewerDamage`, an image fails
     /// if a damaged backup may be newer.
-    private func newest(checksNewerDamage: Bool, id: String?) -> PoolSelection {
+    private func selectNewest(checksNewerDamage: Bool, id: String?) -> PoolSelection {
         var (selection, selected) = (PoolSelection(), [Name: StoredBackup]())
         var catalog = self
         if !checksNewerDamage { catalog.damaged = [] }

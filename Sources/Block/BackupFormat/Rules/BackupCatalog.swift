@@ -47,8 +47,8 @@ package struct BackupCatalog: Sendable {
             ?? Name("unknown/\(backup.chain.imageID)")
     }
 
-    /// Filters the backups by image, backup name and id. A nil filter matches all. The id may be abbreviated, or be
-    /// that of the image or its cluster.
+    /// Filters the backups by image, backup name and id. A nil filter matches all. `id` is a prefix of `BackupHead.id`,
+    /// a full image id, or a full cluster id.
     package func matching(image: Name? = nil, name: Name? = nil, id: String? = nil) -> BackupCatalog {
         func isNamed(_ chain: ChainName) -> Bool { id == nil || id == chain.imageID || id == chain.clusterID }
         func hasID(_ backup: StoredBackup) -> Bool { isNamed(backup.chain) || backup.head.id.hasPrefix(id ?? "") }
@@ -66,12 +66,12 @@ package struct BackupCatalog: Sendable {
     /// The backups of one image, optionally filtered by backup name. Throws if none match, or if the image name is
     /// ambiguous.
     package func backupsOfOneImage(_ image: Name, name: Name?, id: String?) throws -> BackupCatalog {
-        let found = try existing(image, name: name, id: id)
+        let found = try requireMatches(image, name: name, id: id)
         try Self.requireOneID(found.backups, of: image)
         return found
     }
 
-    private func existing(_ image: Name, name: Name?, id: String?) throws -> BackupCatalog {
+    private func requireMatches(_ image: Name, name: Name?, id: String?) throws -> BackupCatalog {
         let found = matching(image: image, name: name, id: id)
         guard !found.backups.isEmpty || !found.damaged.isEmpty else {
             throw missing("'\(image)'", name: name, id: id)
@@ -115,11 +115,12 @@ package struct BackupCatalog: Sendable {
         return BackupError(errno: ENOENT, "\(label) has no \(what)\(unknown): see 'nacre backup ls'")
     }
 
-    /// The image's backup with this name, or its newest backup if `name` is nil. Throws if a damaged one may be newer.
+    /// The image's backup with this name, or its newest backup if `name` is nil. Throws if a damaged backup might be
+    /// newer than the result.
     package func backup(of image: Name, name: Name?, id: String?) throws -> StoredBackup {
-        let found = try existing(image, name: name, id: id)
+        let found = try requireMatches(image, name: name, id: id)
         try Self.requireOneLineage(found.backups, of: image)
-        let states = Dictionary(grouping: found.backups, by: \.head.id).values.compactMap(Self.newestState)
+        let states = Dictionary(grouping: found.backups, by: \.head.id).values.compactMap(Self.backupWithNewestData)
         guard let newest = states.max(by: { $0.age < $1.age }) else {
             throw found.damaged[0].error.withContext("backup '\(found.damaged[0].name)' of '\(image)'")
         }
@@ -128,7 +129,7 @@ package struct BackupCatalog: Sendable {
     }
 
     /// The backup with the image's most recent data. A later backup of an older snapshot does not count.
-    private static func newestState(of backups: [StoredBackup]) -> StoredBackup? {
+    private static func backupWithNewestData(of backups: [StoredBackup]) -> StoredBackup? {
         backups.reduce(nil) { newest, next in
             guard let newest, let taken = next.head.snapshotTime else { return next }
             return taken < newest.head.snapshotTime ?? newest.head.time ? newest : next
@@ -186,8 +187,8 @@ package struct BackupCatalog: Sendable {
 extension BackupTarget {
     /// All backups. Throws if the share is not mounted, or if the key or the credentials cannot read any backup.
     package func catalog() async throws -> BackupCatalog {
-        let chains = try await chains()
-        if chains.isEmpty { _ = try await marker() }
+        let chains = try await listChains()
+        if chains.isEmpty { _ = try await readMarker() }
         let catalog = try await catalog(of: chains)
         if catalog.backups.isEmpty, let refused = catalog.damaged.first(where: { $0.error.kind != .damaged }) {
             throw refused.error.withContext(label)
@@ -212,15 +213,15 @@ extension BackupTarget {
 extension Chain {
     /// Lists the chain's backups. A backup exists if both its commit and the winning attempt's manifest exist.
     fileprivate func catalog(width: Int) async throws -> BackupCatalog {
-        var highest = try await highest()
+        var highest = try await readHighestCommitNumber()
         while true {
             var catalog = BackupCatalog(label: target.label)
-            try await numbers(upTo: highest).map(\.number).pipeline(width: width) {
+            try await listBackupNumbers(upTo: highest).map(\.number).pipeline(width: width) {
                 [highest] number -> Result<StoredBackup?, BackupError> in
                 do {
-                    let commit = try await commit(number)
+                    let commit = try await readCommit(number)
                     if commit.isEnd { return .success(nil) }
-                    guard let head = try await head(commit.attempt) else {
+                    guard let head = try await readHead(commit.attempt) else {
                         return number == highest ? .failure(.missingManifest) : .success(nil)
                     }
                     return .success(StoredBackup(chain: name, attempt: commit.attempt, head: head))
@@ -235,7 +236,7 @@ extension Chain {
                 }
             }
             // If the newest manifest is missing, check for a newer commit: the backup may have been removed since.
-            guard catalog.damaged.last?.error == .missingManifest, case let now = try await self.highest(),
+            guard catalog.damaged.last?.error == .missingManifest, case let now = try await self.readHighestCommitNumber(),
                 now > highest
             else { return catalog }
             highest = now

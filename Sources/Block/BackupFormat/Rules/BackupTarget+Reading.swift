@@ -4,8 +4,8 @@ import Wire
 
 /// Reading the data of backups. Every block is compared with its digest before it is returned.
 extension BackupTarget {
-    /// Passes the blocks of a backup that are not zeros to `body`, in order, from the one at `offset` on. `progress`
-    /// counts blocks. If `skip` is given, it receives the byte range and the error of each damaged block, and reading
+    /// Passes the backup's non-zero blocks to `body` in order, starting with the block at `offset`. `progress` counts
+    /// blocks. If `skip` is given, it receives the byte range and the error of each damaged block, and reading
     /// continues.
     package func read(
         _ backup: StoredBackup, from offset: UInt64 = 0, skip: ((Range<UInt64>, BackupError) -> Void)? = nil,
@@ -25,7 +25,7 @@ extension BackupTarget {
                 case .success(let content): try await body(range.lowerBound, content)
                 case .failure(let error):
                     // Do not skip blocks that are missing because the backup was removed.
-                    guard let skip, case let failure = await annotated(error, backup), failure.errno != ENOENT else {
+                    guard let skip, case let failure = await annotateError(error, backup), failure.errno != ENOENT else {
                         throw error
                     }
                     skip(range, failure)
@@ -35,12 +35,12 @@ extension BackupTarget {
             }
             precondition(done == blocks.count, "\(done) of the \(blocks.count) blocks of \(backup) were read")
         } catch let error as BackupError {
-            throw await annotated(error, backup)
+            throw await annotateError(error, backup)
         }
     }
 
-    /// Reads all blocks of these backups, each only once, and returns what is wrong with each backup that cannot be
-    /// restored. `progress` counts the blocks of all backups.
+    /// Reads all blocks of these backups, and reads shared blocks only once. Returns an error for each backup that
+    /// cannot be restored. `progress` counts the blocks of all backups.
     package func verify(
         _ backups: [StoredBackup], progress: (_ done: UInt64, _ total: UInt64) -> Void = { _, _ in }
     ) async throws -> [StoredBackup: BackupError] {
@@ -71,7 +71,7 @@ extension BackupTarget {
                 throw errors.count == 1 ? first : .damaged("\(first), and \(errors.count - 1) more cannot be read")
             } catch let error as BackupError {
                 guard error.isUnreadable else { throw error.withContext(backup.description) }
-                let failure = await annotated(error, backup)
+                let failure = await annotateError(error, backup)
                 // Do not report a backup that was removed during the check.
                 if failure.errno != ENOENT { failures[backup] = failure }
             }
@@ -80,14 +80,14 @@ extension BackupTarget {
     }
 
     private func blocks(of backup: StoredBackup) async throws -> [BlockEntry] {
-        guard let manifest = try await self[backup.chain].manifest(backup.attempt), manifest.head == backup.head else {
+        guard let manifest = try await self[backup.chain].readManifest(backup.attempt), manifest.head == backup.head else {
             throw BackupError.missingManifest
         }
         return manifest.blocks
     }
 
     /// Adds the backup's name to the error. Returns ENOENT instead if the backup was removed.
-    private func annotated(_ error: BackupError, _ backup: StoredBackup) async -> BackupError {
+    private func annotateError(_ error: BackupError, _ backup: StoredBackup) async -> BackupError {
         let path = self[backup.chain].path(backup.attempt.manifest)
         do {
             if error.kind == .damaged, try await store.read(path, first: 1) == nil {
@@ -101,7 +101,7 @@ extension BackupTarget {
 }
 
 extension Chain {
-    /// Like `read`, but throws only if the target fails.
+    /// Like `read`, but returns a failure result for a damaged block. Throws only if the target itself fails.
     fileprivate func readOrDamage(_ block: BlockEntry, count: Int) async throws -> Result<Bytes, BackupError> {
         do { return .success(try await read(block, count: count)) } catch let error as BackupError {
             guard error.kind == .damaged else { throw error }

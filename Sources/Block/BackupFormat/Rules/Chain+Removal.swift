@@ -10,7 +10,7 @@ extension Chain {
     func removeBackup(_ number: UInt64) async throws -> Bool {
         // End the chain before removing its newest backup. Otherwise a running worker could commit a backup that
         // references the deleted blocks.
-        if try await highest() == number {
+        if try await readHighestCommitNumber() == number {
             let end = Commit(attempt: Attempt(number: number + 1, id: target.environment.random()), isEnd: true)
             do { _ = try await tryCommit(end) } catch let error as BackupError where error.errno == ENOSPC {
                 throw BackupError(
@@ -21,7 +21,7 @@ extension Chain {
         // Another worker may have died before its commit was durable.
         try await store.sync([path("commits")])
         var isRemoved = true
-        for attempt in try await attempts().first(where: { $0.number == number })?.attempts ?? [] {
+        for attempt in try await listAttempts().first(where: { $0.number == number })?.attempts ?? [] {
             if try await !store.remove(path(attempt.manifest)) { isRemoved = false }
         }
         return isRemoved
@@ -30,24 +30,25 @@ extension Chain {
     /// Ends a chain whose last backup is unfinished, and deletes that backup's blocks. Returns false if nothing was
     /// deleted.
     func abandonUnfinished() async throws -> Bool {
-        let next = try await highest() + 1
+        let next = try await readHighestCommitNumber() + 1
         let attempts = try await store.list(path("blocks")).sorted().compactMap(Attempt.init)
         guard let unfinished = attempts.first(where: { $0.number == next }) else { return false }
         _ = try await tryCommit(Commit(attempt: unfinished, isEnd: true))
         return try await collectGarbage() == nil
     }
 
-    /// Deletes the blocks and manifests that no backup needs. Locked ones stay for a later call. Deletes nothing if a
-    /// backup cannot be read, and returns that backup.
+    /// Deletes the blocks and manifests that no backup needs. Locked objects stay until a later call. If a backup is
+    /// unreadable, deletes nothing and returns that backup.
     func collectGarbage() async throws -> DamagedBackup? {
         var missing: UInt64?
         for _ in 0..<BackupLimits.conflictRetries {
-            let highest = try await highest()
+            let highest = try await readHighestCommitNumber()
             switch try await scanReferences(upTo: highest) {
             case .damaged(let backup): return backup
             case .changed: continue
             case .newestMissing:
-                // A removal writes a higher commit first. If the retry finds none, the manifest is lost.
+                // Removing the newest backup first writes a commit with a higher number. If the retry finds no such
+                // commit, the manifest was lost rather than removed.
                 if missing == highest { return DamagedBackup(chain: name, number: highest, error: .missingManifest) }
                 missing = highest
             case .complete(let needed, let lost, let listed):
@@ -83,8 +84,8 @@ extension Chain {
     }
 
     private enum ReferenceScan {
-        /// `needed` has the referenced block indices of each attempt. `listed` has all attempts with a manifest, and
-        /// `lost` has those among them that did not commit.
+        /// `needed` has the referenced block indices of each attempt. `listed` has all attempts with a manifest. `lost`
+        /// has the listed attempts that did not commit.
         case complete(needed: [Attempt: Set<UInt64>], lost: [Attempt], listed: Set<Attempt>)
         /// A manifest was listed, and has vanished.
         case changed
@@ -95,18 +96,18 @@ extension Chain {
     private func scanReferences(upTo highest: UInt64) async throws -> ReferenceScan {
         var needed: [Attempt: Set<UInt64>] = [:]
         var lost: [Attempt] = []
-        let numbers = try await numbers(upTo: highest)
+        let numbers = try await listBackupNumbers(upTo: highest)
         precondition(numbers.last?.number ?? 0 == highest, "the scan of \(name) omits its newest commit, \(highest)")
         for (number, attempts) in numbers {
             do {
-                let commit = try await commit(number)
+                let commit = try await readCommit(number)
                 lost += attempts.filter { commit.isEnd || $0 != commit.attempt }
                 if commit.isEnd { continue }
                 guard attempts.contains(commit.attempt) else {
                     if number == highest { return .newestMissing }
                     continue
                 }
-                guard let manifest = try await manifest(commit.attempt) else { return .changed }
+                guard let manifest = try await readManifest(commit.attempt) else { return .changed }
                 for block in manifest.blocks { needed[block.attempt, default: []].insert(block.index) }
             } catch let error as BackupError where error.isUnreadable {
                 return .damaged(DamagedBackup(chain: name, number: number, error: error))
@@ -116,8 +117,8 @@ extension Chain {
     }
 
     /// The backup numbers up to `highest` that have manifests. Always includes `highest`, unless the chain is empty.
-    func numbers(upTo highest: UInt64) async throws -> [(number: UInt64, attempts: [Attempt])] {
-        let found = try await attempts().filter { $0.number <= highest }
+    func listBackupNumbers(upTo highest: UInt64) async throws -> [(number: UInt64, attempts: [Attempt])] {
+        let found = try await listAttempts().filter { $0.number <= highest }
         return found.last?.number ?? 0 == highest ? found : found + [(highest, [])]
     }
 }

@@ -22,13 +22,13 @@ struct Chain: Sendable {
 
     // MARK: Commits
 
-    /// The highest number that has a commit; 0 if none has.
-    func highest() async throws -> UInt64 {
+    /// Reads the highest commit number; 0 if the chain has no commits.
+    func readHighestCommitNumber() async throws -> UInt64 {
         try await store.list(path("commits")).compactMap(Commit.number).max() ?? 0
     }
 
     /// Reads a commit. A missing commit counts as damage.
-    func commit(_ number: UInt64) async throws -> Commit {
+    func readCommit(_ number: UInt64) async throws -> Commit {
         try await retryingOnDamage {
             let bytes = try await store.read(path(Commit.name(number)), first: BackupLimits.controlFileBytes)
             guard let commit = bytes.flatMap({ Commit($0, number: number) }) else {
@@ -46,36 +46,36 @@ struct Chain: Sendable {
         precondition(own.attempt.number > 0, "commit numbers begin at 1")
         let name = path(Commit.name(own.attempt.number))
         do { _ = try await store.createExclusively(name, with: own.encoded) } catch let failure as BackupError {
-            guard let winner = try? await commit(own.attempt.number) else { throw failure }
+            guard let winner = try? await readCommit(own.attempt.number) else { throw failure }
             try await store.sync([path("commits"), self.name.description, "."])
             return winner
         }
-        return try await commit(own.attempt.number)
+        return try await readCommit(own.attempt.number)
     }
 
     // MARK: Manifests
 
     /// All attempts that have a manifest, committed or not, grouped by backup number.
-    func attempts() async throws -> [(number: UInt64, attempts: [Attempt])] {
+    func listAttempts() async throws -> [(number: UInt64, attempts: [Attempt])] {
         let all = try await store.list(path("manifests")).compactMap(Attempt.init).sorted { $0.id < $1.id }
         return Dictionary(grouping: all, by: \.number).sorted { $0.key < $1.key }.map { ($0, $1) }
     }
 
     /// Nil if the manifest does not exist.
-    func head(_ attempt: Attempt) async throws -> BackupHead? {
+    func readHead(_ attempt: Attempt) async throws -> BackupHead? {
         try await retryingOnDamage {
             let name = path(attempt.manifest)
             guard var bytes = try await store.read(name, first: BackupLimits.firstReadBytes) else { return nil }
-            if case let needed = Manifest.bytesOfHead(bytes), needed > bytes.count {
+            if case let needed = Manifest.headLength(bytes), needed > bytes.count {
                 guard let more = try await store.read(name, first: needed) else { return nil }
                 bytes = more
             }
-            return try Manifest.head(bytes, target.codec, label: label(attempt.manifest), path: name)
+            return try Manifest.decodeHead(bytes, target.codec, label: label(attempt.manifest), path: name)
         }
     }
 
     /// Nil if the manifest does not exist.
-    func manifest(_ attempt: Attempt) async throws -> Manifest? {
+    func readManifest(_ attempt: Attempt) async throws -> Manifest? {
         try await retryingOnDamage {
             let name = path(attempt.manifest)
             guard let bytes = try await store.read(name, first: BackupLimits.manifestBytes) else { return nil }
@@ -92,7 +92,7 @@ struct Chain: Sendable {
 
     private func readOnce(_ block: BlockEntry, count: Int) async throws -> Bytes {
         let name = path(block.name)
-        guard let stored = try await store.read(name, first: BackupCodec.bound(count)) else {
+        guard let stored = try await store.read(name, first: BackupCodec.maxPackedSize(count)) else {
             throw BackupError.damaged("block \(name) is missing")
         }
         guard let content = target.codec.unpack(stored, label: label(block.name), atMost: count),
@@ -101,11 +101,11 @@ struct Chain: Sendable {
         return content
     }
 
-    /// Deletes the blocks of an attempt, except those with these indices. Locked ones stay.
+    /// Deletes the blocks of an attempt, except for the indices in `kept`. Locked blocks stay.
     func deleteBlocks(of attempt: Attempt, except kept: Set<UInt64> = []) async throws {
         let stored = try await store.list(path(attempt.blocks)).compactMap { UInt64($0) }
         try await stored.filter { !kept.contains($0) }.sorted().pipeline(width: target.environment.width) {
-            _ = try await store.remove(path(attempt.block($0)))
+            _ = try await store.remove(path(attempt.blockPath($0)))
         }
         if kept.isEmpty { try await store.removeFolder(path(attempt.blocks)) }
     }

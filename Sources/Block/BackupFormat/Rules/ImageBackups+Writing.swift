@@ -5,8 +5,9 @@ import Wire
 package protocol BackupSource: Sendable {
     /// Passes the ranges that have data to `body`, in order, from `offset` on.
     func rangesWithData(from offset: UInt64, _ body: (Range<UInt64>) -> Void) async throws
-    /// Passes the ranges below `end` that may differ from the hidden snapshot with this token to `body`, in order. They
-    /// include ranges that a resize has truncated since then. False if there is no such earlier snapshot.
+    /// Compares this snapshot with the earlier hidden snapshot that has `token`. Passes the possibly changed ranges
+    /// below `end` to `body`, in order. Ranges that a resize has truncated in between count as changed. Returns false
+    /// if there is no such earlier snapshot.
     func rangesChanged(since token: String, below end: UInt64, _ body: (Range<UInt64>) -> Void) async throws -> Bool
     /// Nil if nothing is stored in the range.
     func read(_ range: Range<UInt64>) async throws -> Bytes?
@@ -16,7 +17,7 @@ package protocol BackupSource: Sendable {
 
 /// Making a backup.
 extension ImageBackups {
-    package struct Written: Sendable {
+    package struct WriteResult: Sendable {
         package var backup: StoredBackup
         /// True if another worker has made the backup.
         package var alreadyExisted = false
@@ -25,23 +26,24 @@ extension ImageBackups {
         package var findings: [BackupFinding] = []
     }
 
-    /// Makes a backup, unless the image has one that `isDone` accepts. `progress` receives the completed and total
-    /// block counts, and `sent` the size of each upload. With `isFull`, no existing block is reused.
+    /// Makes a backup, unless `isDone` returns true for an existing backup of the image. `progress` receives the
+    /// completed and total block counts. `sent` receives the size of each upload. With `isFull`, no existing block is
+    /// reused.
     package func write(
         _ subject: BackupSubject, from source: any BackupSource, isFull: Bool = false, isDone: (BackupHead) -> Bool,
         progress: (_ done: UInt64, _ total: UInt64) -> Void = { _, _ in }, sent: (Int) -> Void = { _ in }
-    ) async throws -> Written {
+    ) async throws -> WriteResult {
         guard ChainName.isValidComponent(recordStore.imageID) else {
             throw BackupError.invalid("the image's id has special characters: back up a copy of it")
         }
         var (isFullOfLeftovers, hasReclaimed) = (false, false)
         for _ in 0..<BackupLimits.conflictRetries {
-            // Read the record before the commits, and update it by compare-and-swap. This guarantees that the record
-            // lists every commit of this cluster that is seen here.
+            // Read the record before the commits, and update it by compare-and-swap. Then, if a commit found here comes
+            // from this cluster, the record is guaranteed to list it.
             let old = try await recordStore.record()
-            var (record, base) = try await next(after: try old.map(ImageRecord.init), isFull: isFull)
+            var (record, base) = try await chooseChainAndBase(after: try old.map(ImageRecord.init), isFull: isFull)
             if let done = try await catalog(record).backups.last(where: { isDone($0.head) }) {
-                return Written(backup: done, alreadyExisted: true)
+                return WriteResult(backup: done, alreadyExisted: true)
             }
             precondition(!isFull || base == nil, "a full backup of \(recordStore.name) has a base")
             let attempt = Attempt(number: (base?.attempt.number ?? 0) + 1, id: target.environment.random())
@@ -60,7 +62,7 @@ extension ImageBackups {
             }
             let result: BackupHead?
             do { result = try await upload.run(head, progress, sent) } catch let error as BackupError {
-                // The blocks of interrupted attempts may be what fills the target.
+                // The target may be full because of blocks from interrupted attempts, so try once to reclaim them.
                 guard error.errno == ENOSPC, hasOtherAttempts, !hasReclaimed else { throw error }
                 isFullOfLeftovers = true
                 continue
@@ -68,7 +70,7 @@ extension ImageBackups {
             guard let made = result else { continue }
             // Delete the blocks of interrupted attempts. If this fails, a later removal deletes them.
             if hasOtherAttempts { _ = try? await chain.collectGarbage() }
-            return Written(
+            return WriteResult(
                 backup: StoredBackup(chain: chain.name, attempt: attempt, head: made),
                 previousToken: base?.manifest.head.token, findings: findings(record))
         }
@@ -77,7 +79,7 @@ extension ImageBackups {
 
     /// Chooses the chain for the next backup, and starts a new one if necessary. Returns the updated record and the
     /// base backup, if there is one.
-    private func next(
+    private func chooseChainAndBase(
         after record: ImageRecord?, isFull: Bool
     ) async throws -> (ImageRecord, (attempt: Attempt, manifest: Manifest)?) {
         let fresh = target.environment.random().digits

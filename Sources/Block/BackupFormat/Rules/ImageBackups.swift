@@ -23,8 +23,8 @@ package struct ImageBackups: Sendable {
         try await target.catalog(of: record?.chains.map { chain($0).name } ?? [])
     }
 
-    /// What `prune` has done.
-    package struct Pruned: Sendable {
+    /// The result of `prune`.
+    package struct PruneOutcome: Sendable {
         package var removed: [StoredBackup] = []
         package var newest: StoredBackup?
         package var findings: [BackupFinding] = []
@@ -32,11 +32,11 @@ package struct ImageBackups: Sendable {
 
     /// Removes the backups that `expired` selects, except the newest, and then collects garbage. Locked backups stay
     /// until a later call.
-    package func prune(_ expired: ([StoredBackup]) -> [StoredBackup]) async throws -> Pruned {
-        guard let bytes = try await recordStore.record() else { return Pruned() }
+    package func prune(_ expired: ([StoredBackup]) -> [StoredBackup]) async throws -> PruneOutcome {
+        guard let bytes = try await recordStore.record() else { return PruneOutcome() }
         var record = try ImageRecord(bytes)
         let catalog = try await catalog(record)
-        var pruned = Pruned(newest: catalog.backups.last, findings: findings(record))
+        var pruned = PruneOutcome(newest: catalog.backups.last, findings: findings(record))
         // Remove nothing if a copy of the cluster has written to the chain. The next backup starts a new chain.
         if case .foreign = try await state(of: record, needsManifest: false) { return pruned }
         // Expire nothing while a backup is damaged, because retention cannot tell which good backups are still needed.
@@ -79,7 +79,8 @@ package struct ImageBackups: Sendable {
     /// The state of the image's active chain, according to its newest commit.
     enum ChainState {
         case empty
-        /// The next backup may build on this one. The manifest is nil if it was not asked for.
+        /// The next backup can use this attempt's backup as its base. The manifest is nil unless the caller requested
+        /// it.
         case open(Attempt, Manifest?)
         /// The next backup begins a new chain.
         case closed
@@ -88,27 +89,27 @@ package struct ImageBackups: Sendable {
 
     func state(of record: ImageRecord, needsManifest: Bool) async throws -> ChainState {
         let chain = chain(record.chains[record.chains.count - 1])
-        let highest = try await chain.highest()
+        let highest = try await chain.readHighestCommitNumber()
         // If the target has lost commits, close the chain so that their numbers are not reused.
         guard highest >= record.highest else { return .closed }
         guard highest > 0 else { return .empty }
         do {
-            let commit = try await chain.commit(highest)
+            let commit = try await chain.readCommit(highest)
             // Any cluster may write an end commit, so the commit before it shows who owns the chain.
-            let newest = commit.isEnd && highest > 1 ? try await chain.commit(highest - 1) : commit
+            let newest = commit.isEnd && highest > 1 ? try await chain.readCommit(highest - 1) : commit
             if newest.attempt.number >= record.highest, !record.attempts.contains(newest.attempt.description) {
                 return .foreign
             }
             guard !commit.isEnd else { return .closed }
             guard needsManifest else { return .open(commit.attempt, nil) }
-            return try await chain.manifest(commit.attempt).map { .open(commit.attempt, $0) } ?? .closed
+            return try await chain.readManifest(commit.attempt).map { .open(commit.attempt, $0) } ?? .closed
         } catch let error as BackupError where error.isUnreadable { return .closed }
     }
 }
 
 extension Chain {
     fileprivate func isEmpty() async throws -> Bool {
-        guard try await attempts().isEmpty else { return false }
+        guard try await listAttempts().isEmpty else { return false }
         return try await store.list(path("blocks")).isEmpty
     }
 }
@@ -119,8 +120,8 @@ extension BackupTarget {
         try await self[backup.chain].removeBackup(backup.attempt.number)
     }
 
-    /// Removes backups, and frees the space that only they have used. Throws EPERM for one that is still locked.
-    /// Returns the damaged backups that keep space from being freed.
+    /// Removes backups, and frees the blocks that no other backup uses. Throws EPERM if a backup is still locked.
+    /// Returns any damaged backups that prevent garbage collection.
     package func remove(_ selected: BackupCatalog) async throws -> [DamagedBackup] {
         try await requireWritable()
         // Check the locks first, because even a failed removal can end the chain.
@@ -149,13 +150,13 @@ extension BackupTarget {
 
     /// The cluster's backups of all images except `imageIDs`.
     package func catalog(ofCluster clusterID: String, except imageIDs: Set<String>) async throws -> BackupCatalog {
-        try await catalog(of: try await chains().filter { $0.clusterID == clusterID && !imageIDs.contains($0.imageID) })
+        try await catalog(of: try await listChains().filter { $0.clusterID == clusterID && !imageIDs.contains($0.imageID) })
     }
 
     /// Deletes the cluster's unfinished backups of all images except `imageIDs`. False if there are none.
     package func abandonUnfinished(ofCluster clusterID: String, except imageIDs: Set<String>) async throws -> Bool {
         var hasFreed = false
-        for chain in try await chains() where chain.clusterID == clusterID && !imageIDs.contains(chain.imageID) {
+        for chain in try await listChains() where chain.clusterID == clusterID && !imageIDs.contains(chain.imageID) {
             if try await self[chain].abandonUnfinished() { hasFreed = true }
         }
         return hasFreed
@@ -165,6 +166,6 @@ extension BackupTarget {
     package func collectGarbage(for image: Name, in catalog: BackupCatalog) async throws {
         try await requireWritable()
         let others = Set(catalog.backups.map(\.chain)).subtracting(catalog.matching(image: image).backups.map(\.chain))
-        for chain in try await chains() where !others.contains(chain) { _ = try await self[chain].collectGarbage() }
+        for chain in try await listChains() where !others.contains(chain) { _ = try await self[chain].collectGarbage() }
     }
 }

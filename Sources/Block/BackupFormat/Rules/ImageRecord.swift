@@ -17,7 +17,7 @@ package protocol ImageRecordStore: Sendable {
 /// must come from a copy of the cluster.
 struct ImageRecord: Codable, Sendable {
     /// A commit that a copy of the cluster has written.
-    struct Foreign: Codable, Sendable {
+    struct ForeignCommit: Codable, Sendable {
         var chain: String
         var time: UInt64
     }
@@ -25,15 +25,15 @@ struct ImageRecord: Codable, Sendable {
     var version = 1
     /// See `BackupHead.id`.
     var id: String
-    /// The ids of the chains in which this image may remove backups. It writes to the last one.
+    /// The ids of the chains in which this image is allowed to remove backups. New backups go to the last chain.
     var chains: [String]
-    /// The highest number that the last chain is known to have.
+    /// The highest known commit number of the last chain.
     var highest: UInt64 = 0
     /// The attempts in the last chain from number `highest` on, as `N.ATTEMPT`.
     var attempts: [String] = []
     /// How many attempts were begun.
     var sequence: UInt64 = 0
-    var foreign: Foreign?
+    var foreign: ForeignCommit?
 
     init(firstChain chain: String) { (id, chains) = (chain, [chain]) }
 

@@ -40,7 +40,7 @@ struct Upload: Sendable {
         var manifest = Manifest(head: head, blocks: [])
         do {
             let began = target.environment.now()
-            let plan = try await plan(head)
+            let plan = try await makePlan(head)
             try await writeBlocks(plan, into: &manifest, progress, sent)
             checkReferences(of: manifest)
             manifest.head.locks = locks(of: manifest, began: began)
@@ -61,8 +61,8 @@ struct Upload: Sendable {
         return nil
     }
 
-    /// Frees the space of interrupted attempts. Commits a copy of the base under this number, which turns their blocks
-    /// into garbage. Without a base, it ends the chain instead.
+    /// Frees the space of interrupted attempts. Commits a copy of the base under this backup number, so that the blocks
+    /// of the interrupted attempts become garbage. If there is no base, ends the chain instead.
     func reclaimInterruptedAttempts(_ head: BackupHead) async throws {
         checkInvariants(of: head)
         if var manifest = base {
@@ -92,11 +92,12 @@ struct Upload: Sendable {
         }
     }
 
-    private func plan(_ head: BackupHead) async throws -> Plan {
+    private func makePlan(_ head: BackupHead) async throws -> Plan {
         let (size, blockSize) = (head.image.size, UInt64(head.blockSize))
         var plan = Plan()
         if let base, let token = base.head.token, head.token != nil {
-            // After a resize, the block at the smaller size has another length.
+            // A resize changes the length of the block in which the smaller size ends, so that block does not count as
+            // unchanged.
             let common = base.head.image.size == size ? size : min(size, base.head.image.size) / blockSize * blockSize
             if try await source.rangesChanged(since: token, below: common, { plan.add($0, blockSize: blockSize) }) {
                 (plan.baseToken, plan.unchangedBelow) = (token, (common + blockSize - 1) / blockSize)

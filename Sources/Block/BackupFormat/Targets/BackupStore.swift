@@ -7,7 +7,7 @@ package protocol BackupStore: Sendable {
     /// The first `count` bytes, or all if there are fewer; nil if the name does not exist. If the name has several
     /// versions, this reads the oldest.
     func read(_ name: String, first count: Int) async throws -> Bytes?
-    /// Stores bytes under a name that nobody else writes. A failure may leave a part of them.
+    /// Stores bytes under a name that nobody else writes. A failure may leave a partial object.
     func write(_ bytes: Bytes, as name: String) async throws
     /// Creates the object atomically and durably. Returns false if it already exists.
     func createExclusively(_ name: String, with bytes: Bytes) async throws -> Bool

@@ -39,7 +39,7 @@ package final class BackupTarget: Sendable {
         return try BackupTarget(settings, store: store, protection: protection)
     }
 
-    /// Checks a target that is being added, and writes its marker. Writes nothing to a read-only one.
+    /// Checks a target that is being added, and writes its marker. Writes nothing if the target is read-only.
     package static func probe(_ settings: TargetSettings) async throws -> Protection {
         let (store, protection) = try await settings.openStore(create: !settings.isReadOnly)
         try await BackupTarget(settings, store: store, protection: protection).probe()
@@ -56,7 +56,7 @@ package final class BackupTarget: Sendable {
         }
         if let found {
             try Marker.check(found, codec, of: label)
-        } else if try await !chains().isEmpty {
+        } else if try await !listChains().isEmpty {
             // Checks the key.
             _ = try await catalog()
         }
@@ -80,10 +80,10 @@ package final class BackupTarget: Sendable {
             throw BackupError(
                 errno: EROFS, "\(label) is read-only: `nacre backup target set TARGET --no-read-only` changes that")
         }
-        try Marker.check(try await marker(), codec, of: label)
+        try Marker.check(try await readMarker(), codec, of: label)
     }
 
-    func marker() async throws -> Bytes {
+    func readMarker() async throws -> Bytes {
         guard let bytes = try await store.read(Marker.name, first: BackupLimits.controlFileBytes) else {
             throw BackupError(
                 errno: ENOENT, "\(label) lacks the file '\(Marker.name)': mount its share, or check its location",
@@ -93,7 +93,7 @@ package final class BackupTarget: Sendable {
     }
 
     /// All chains at the target.
-    func chains() async throws -> [ChainName] { try await store.list("").compactMap(ChainName.init).sorted() }
+    func listChains() async throws -> [ChainName] { try await store.list("").compactMap(ChainName.init).sorted() }
 
     subscript(chain: ChainName) -> Chain { Chain(name: chain, target: self) }
 }

@@ -1,8 +1,8 @@
 import Glibc
 import Synchronization
 
-/// Runs a function that blocks on a thread of its own. A hung share therefore occupies no thread that others need, and
-/// a cancelled task returns at once and leaves the thread behind.
+/// Runs a blocking function on a dedicated thread, so that a hung share does not occupy a shared thread. If the task is
+/// cancelled, the call returns at once and the thread keeps running.
 final class BlockingCall<Output: Sendable>: Sendable {
     private enum State {
         case new
@@ -12,7 +12,7 @@ final class BlockingCall<Output: Sendable>: Sendable {
 
     private let state = Mutex(State.new)
 
-    /// `body` gets a function that tells whether its result is no longer wanted.
+    /// `body` can call `isCancelled` to check whether the caller has stopped waiting.
     static func run(_ body: @escaping @Sendable (_ isCancelled: @escaping @Sendable () -> Bool) throws -> Output)
         async throws -> Output
     {

@@ -1,7 +1,7 @@
 import Glibc
 import Wire
 
-/// A target in a bucket. With versioning, only the oldest version of a name counts, and delete markers do not. So
+/// A target in a bucket. With versioning, reads use the oldest version of an object and ignore delete markers. So
 /// changing a backup requires the permission to delete versions.
 struct BucketStore: BackupStore {
     private struct Version {
@@ -24,12 +24,12 @@ struct BucketStore: BackupStore {
         // Use fewer retries for the first request, so that an unreachable server is reported quickly.
         let tries = client.tries
         client.tries = 4
-        if let versioning = try await configuration("versioning") {
+        if let versioning = try await readConfiguration("versioning") {
             // A bucket whose versioning is suspended still has its versions.
             protection.isVersioned = versioning["Status"]?.text.isEmpty == false
         }
         client.tries = tries
-        guard protection.isVersioned, let lock = try await configuration("object-lock") else { return }
+        guard protection.isVersioned, let lock = try await readConfiguration("object-lock") else { return }
         hasObjectLock = lock["ObjectLockEnabled"]?.text == "Enabled"
         let retention = lock["Rule"]?["DefaultRetention"]
         func number(_ name: String) -> UInt64 { UInt64(retention?[name].flatMap { UInt32($0.text) } ?? 0) }
@@ -38,7 +38,7 @@ struct BucketStore: BackupStore {
     }
 
     /// Reads a bucket configuration; nil if it is absent, forbidden or not supported.
-    private func configuration(_ name: String) async throws -> XMLElement? {
+    private func readConfiguration(_ name: String) async throws -> XMLElement? {
         let response = try await client.send(.init(query: [(name, "")]))
         if response.isSuccess { return response.document }
         let isUnreported = ["AccessDenied", "ObjectLockConfigurationNotFoundError"].contains(response.code)
@@ -52,12 +52,12 @@ struct BucketStore: BackupStore {
         var request = S3Client.Request(key: prefix + name, headers: ["range": "bytes=0-\(count - 1)"])
         request.limit = max(request.limit, count)
         if protection.isVersioned {
-            guard let oldest = try await versions(of: name).last(where: { !$0.isDeleteMarker }) else { return nil }
+            guard let oldest = try await listVersions(of: name).last(where: { !$0.isDeleteMarker }) else { return nil }
             request.query = [("versionId", oldest.id)]
         }
         let response = try await client.send(request)
         if response.isSuccess { return response.body[0..<min(count, response.body.count)] }
-        // No range of an empty object can be read.
+        // A range request on an empty object fails with status 416.
         if response.status == 416 { return .empty }
         guard Self.isMissing(response) else { throw client.failure(response, "to read \(name)") }
         return nil
@@ -75,9 +75,9 @@ struct BucketStore: BackupStore {
     func createExclusively(_ name: String, with bytes: Bytes) async throws -> Bool {
         let response = try await client.send(
             .init(method: "PUT", key: prefix + name, headers: ["if-none-match": "*"], body: bytes))
-        // With versions, the oldest one wins, so the condition is not needed.
-        if response.status == 501, try await configuration("versioning")?["Status"]?.text == "Enabled" {
-            guard try await versions(of: name).isEmpty else { return false }
+        // In a versioned bucket, the oldest version wins, so the write need not be conditional.
+        if response.status == 501, try await readConfiguration("versioning")?["Status"]?.text == "Enabled" {
+            guard try await listVersions(of: name).isEmpty else { return false }
             try await write(bytes, as: name)
             return true
         }
@@ -100,7 +100,7 @@ struct BucketStore: BackupStore {
     }
 
     /// The versions of an object, newest first.
-    private func versions(of name: String) async throws -> [Version] {
+    private func listVersions(of name: String) async throws -> [Version] {
         var versions: [Version] = []
         try await forEachEntry(beginningWith: prefix + name) { entry in
             guard entry["Key"]?.text == prefix + name, let id = entry["VersionId"]?.text else { return }
@@ -109,7 +109,7 @@ struct BucketStore: BackupStore {
         return versions
     }
 
-    /// Passes the objects or versions and the folders of all pages of a listing to `body`.
+    /// Reads all pages of a listing, and passes each object, version or folder to `body`.
     private func forEachEntry(beginningWith start: String, _ body: (XMLElement) -> Void) async throws {
         let isVersioned = protection.isVersioned
         let markers =
@@ -137,7 +137,7 @@ struct BucketStore: BackupStore {
 
     func remove(_ name: String) async throws -> Bool {
         // Delete the oldest version last. Otherwise reads would return a newer version.
-        let queries = protection.isVersioned ? try await versions(of: name).map { [("versionId", $0.id)] } : [[]]
+        let queries = protection.isVersioned ? try await listVersions(of: name).map { [("versionId", $0.id)] } : [[]]
         for query in queries {
             let response = try await client.send(.init(method: "DELETE", key: prefix + name, query: query))
             guard protection.isVersioned || !response.head.contains("x-amz-delete-marker: true") else {
@@ -155,7 +155,7 @@ struct BucketStore: BackupStore {
         return true
     }
 
-    // A bucket has no folders, and acknowledges only what is durable.
+    // Removing and syncing folders are no-ops: a bucket has no folders, and acknowledged writes are already durable.
     func removeFolder(_ folder: String) {}
     func sync(_ folders: [String]) {}
 }

@@ -31,11 +31,11 @@ final class DirectoryStore: BackupStore {
 
     /// With `create`, the directory is created if its parent exists.
     static func open(_ path: String, label: String, create: Bool) async throws -> DirectoryStore {
-        try await call(label) { try DirectoryStore(path, label: label, create: create) }
+        try await runBlocking(label) { try DirectoryStore(path, label: label, create: create) }
     }
 
     func read(_ name: String, first count: Int) async throws -> Bytes? {
-        try await Self.call(label) { [self] () -> Bytes? in
+        try await Self.runBlocking(label) { [self] () -> Bytes? in
             let file = openat(root, name, O_RDONLY | O_CLOEXEC)
             if file < 0, errno == ENOENT || errno == ENOTDIR { return nil }
             guard file >= 0 else { throw failure("reading", name) }
@@ -56,11 +56,11 @@ final class DirectoryStore: BackupStore {
     }
 
     func write(_ bytes: Bytes, as name: String) async throws {
-        try await Self.call(label) { [self] in try create(name, bytes) }
+        try await Self.runBlocking(label) { [self] in try create(name, bytes) }
     }
 
     func createExclusively(_ name: String, with bytes: Bytes) async throws -> Bool {
-        try await Self.call(label) { [self] in
+        try await Self.runBlocking(label) { [self] in
             let temporary = "\(name).\(UInt64.random(in: 0...UInt64.max).digits).new"
             try create(temporary, bytes)
             defer { unlinkat(root, temporary, 0) }
@@ -77,7 +77,7 @@ final class DirectoryStore: BackupStore {
     }
 
     func list(_ folder: String) async throws -> [String] {
-        try await Self.call(label) { [self] in
+        try await Self.runBlocking(label) { [self] in
             let path = folder.isEmpty ? "." : folder
             let descriptor = openat(root, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
             if descriptor < 0, errno == ENOENT || errno == ENOTDIR { return [] }
@@ -99,18 +99,18 @@ final class DirectoryStore: BackupStore {
     }
 
     func remove(_ name: String) async throws -> Bool {
-        try await Self.call(label) { [self] in
+        try await Self.runBlocking(label) { [self] in
             guard unlinkat(root, name, 0) == 0 || errno == ENOENT else { throw failure("removing", name) }
             return true
         }
     }
 
     func removeFolder(_ folder: String) async throws {
-        try await Self.call(label) { [self] in _ = unlinkat(root, folder, AT_REMOVEDIR) }
+        try await Self.runBlocking(label) { [self] in _ = unlinkat(root, folder, AT_REMOVEDIR) }
     }
 
     func sync(_ folders: [String]) async throws {
-        try await Self.call(label) { [self] in for folder in folders { try sync(folder: folder) } }
+        try await Self.runBlocking(label) { [self] in for folder in folders { try sync(folder: folder) } }
     }
 
     private func sync(folder: String) throws {
@@ -148,7 +148,7 @@ final class DirectoryStore: BackupStore {
             unlinkat(root, name, 0)
             throw error
         }
-        // A backup is not read again soon, and must not displace what the host has cached.
+        // Drop the file from the page cache. A backup is not read again soon, and must not evict the host's other data.
         posix_fadvise(file, 0, 0, POSIX_FADV_DONTNEED)
     }
 
@@ -157,7 +157,7 @@ final class DirectoryStore: BackupStore {
         name.indices.filter { name[$0] == "/" }.map { String(name[..<$0]) }
     }
 
-    private static func call<Output: Sendable>(
+    private static func runBlocking<Output: Sendable>(
         _ label: String, _ body: @escaping @Sendable () throws -> Output
     ) async throws -> Output {
         let time = BackupLimits.directoryTime
@@ -171,7 +171,8 @@ final class DirectoryStore: BackupStore {
 
     private func failure(_ action: String, _ name: String) -> BackupError { Self.failure(label, "\(action) \(name)") }
 
-    /// A bad sector damages one file. It must not keep the other backups from being listed and restored.
+    /// The error for an unreadable file. A bad sector damages only that file, so the other backups must remain
+    /// available for listing and restoring.
     private func failure(ofContents name: String) -> BackupError {
         let error = failure("reading", name)
         return [EIO, EBADMSG, EUCLEAN, EISDIR].contains(error.errno) ? .damaged(error.description) : error
@@ -180,7 +181,7 @@ final class DirectoryStore: BackupStore {
     /// The error for the current `errno`.
     private static func failure(_ label: String, _ what: @autoclosure () -> String) -> BackupError {
         let code = errno
-        if code == ENOSPC || code == EDQUOT { return .full(label, errno: code) }
+        if code == ENOSPC || code == EDQUOT { return .targetFullError(label, errno: code) }
         let isUnavailable = [ESTALE, ENOTCONN, EHOSTDOWN, EHOSTUNREACH, ETIMEDOUT].contains(code)
         return BackupError(
             errno: code, "\(label): \(what()): \(String(cString: strerror(code)))",
@@ -189,7 +190,7 @@ final class DirectoryStore: BackupStore {
 }
 
 extension BackupError {
-    static func full(_ target: String, errno: Int32) -> BackupError {
+    static func targetFullError(_ target: String, errno: Int32) -> BackupError {
         BackupError(errno: errno, "\(target) is full: remove old backups, or give it more space")
     }
 }

@@ -3,7 +3,7 @@ import Glibc
 import SecureTransport
 import Wire
 
-/// Signs requests for one bucket, sends them, and repeats those that may succeed later.
+/// Signs and sends the requests for one bucket, and retries after temporary failures.
 struct S3Client: Sendable {
     struct Request: Sendable {
         var method = "GET"
@@ -119,7 +119,7 @@ struct S3Client: Sendable {
     /// The error for a response that refuses `action`.
     func failure(_ response: Response, _ action: String) -> BackupError {
         let code = response.code
-        if response.isFull { return .full(label, errno: code == "QuotaExceeded" ? EDQUOT : ENOSPC) }
+        if response.isFull { return .targetFullError(label, errno: code == "QuotaExceeded" ? EDQUOT : ENOSPC) }
         switch code {
         case "InvalidAccessKeyId", "SignatureDoesNotMatch":
             return BackupError(errno: EACCES, "\(label) refuses the credentials (\(code)): check both keys")

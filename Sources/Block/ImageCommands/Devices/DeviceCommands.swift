@@ -28,7 +28,7 @@ struct DeviceTypeOptions: ParsableArguments {
     var deviceType = DeviceType.nbd
 }
 
-/// The option for a virtual machine to notify of a resize.
+/// The option that selects the virtual machine to be notified of a resize.
 struct MachineOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
@@ -267,7 +267,7 @@ extension DeviceCommand {
             let gateways = try mapping.gateway.map { text throws(CommandError) in try HostDevices.gateways(text) }
             do throws(MappingError) {
                 _ = try DeviceMapper().attach(device, at: gateways)
-                try DeviceSupervision.begin()
+                try DeviceSupervision.startIfNeeded()
             } catch {
                 throw CommandError(error)
             }
@@ -350,7 +350,7 @@ private struct DeviceRow: Report {
     var device: String
     /// The image's identity, which stays unique even if its name is reused.
     var cookie: String
-    /// The number of the attachment under which it uses the image.
+    /// The number of the attachment through which the device uses the image.
     var attachment: UInt64?
 
     init(_ device: MappedDevice) {

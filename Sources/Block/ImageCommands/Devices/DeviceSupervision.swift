@@ -18,7 +18,7 @@ enum DeviceSupervision {
     }
 
     /// Starts the device supervisor unless one is running on this host. The supervisor outlives the caller.
-    static func begin() throws(MappingError) {
+    static func startIfNeeded() throws(MappingError) {
         guard let lock = try SupervisorLock(waits: false) else { return }
         lock.release()
         // Uses the executable's real path, which process listings show.

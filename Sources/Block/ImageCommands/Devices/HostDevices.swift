@@ -19,8 +19,8 @@ struct HostDevices {
         mapping.cluster = cluster
         let gateways = try Self.gateways(gateway)
         do throws(MappingError) {
-            let device = try Self.mapper().map(spec.description, at: gateways, mapping)
-            try DeviceSupervision.begin()
+            let device = try Self.makeMapper().map(spec.description, at: gateways, mapping)
+            try DeviceSupervision.startIfNeeded()
             return device
         } catch {
             throw CommandError(error)
@@ -123,7 +123,7 @@ while table.device(device.number)?.size != size, poller.nextBlocking() {}
     }
 
     /// Loads the driver if it is missing, as `rbd` does.
-    private static func mapper() throws(MappingError) -> DeviceMapper {
+    private static func makeMapper() throws(MappingError) -> DeviceMapper {
         do throws(MappingError) { return try DeviceMapper() } catch {
             guard error.errno == ENODEV, DeviceSupervision.loadDriver() else { throw error }
             return try DeviceMapper()

@@ -37,7 +37,7 @@ final class VirtualMachine {
                 errno: reason, "no virtual machine answers at \(path): \(String(cString: strerror(reason)))")
         }
         // QEMU's greeting.
-        _ = try line()
+        _ = try readLine()
         let _: Empty = try execute(Request<Empty>(execute: "qmp_capabilities"))
     }
 
@@ -124,7 +124,7 @@ final class VirtualMachine {
     }
 
     /// Throws when the machine has no disk with this image.
-    func require(_ image: MachineDisk) throws(CommandError) { _ = try media(image) }
+    func requireDisk(_ image: MachineDisk) throws(CommandError) { _ = try media(image) }
 
     private func media(_ image: MachineDisk) throws(CommandError) -> [Disk.Medium] {
         let disks: [Disk] = try execute(Request<Empty>(execute: "query-block"))
@@ -144,8 +144,9 @@ final class VirtualMachine {
         }
     }
 
-    /// QEMU reads an export's size only on connecting, so this switches its disks to a new connection without losing a
-    /// request. Closing the old connection instead would fail the next request, unless QEMU was configured to wait.
+    /// QEMU reads an export's size only when it connects. So this switches QEMU's disks to a new connection, without
+    /// losing a request. Simply closing the old connection would fail the next request, unless QEMU was configured to
+    /// wait.
     private func reconnect(_ source: MachineDisk.NetworkSource) throws(CommandError) {
         let nodes: [Disk.Medium] = try execute(Request<Empty>(execute: "query-named-block-nodes"))
         let names = Set(nodes.compactMap(\.node))
@@ -190,7 +191,7 @@ final class VirtualMachine {
         guard send(socket, bytes, bytes.count, Int32(MSG_NOSIGNAL)) == bytes.count else { throw protocolError }
         while true {
             // Asynchronous events may arrive in between. They contain neither an error nor a result.
-            guard let reply = try? JSONDecoder().decode(Reply<Result>.self, from: Data(try line())) else {
+            guard let reply = try? JSONDecoder().decode(Reply<Result>.self, from: Data(try readLine())) else {
                 throw protocolError
             }
             if let error = reply.error {
@@ -200,7 +201,7 @@ final class VirtualMachine {
         }
     }
 
-    private func line() throws(CommandError) -> [UInt8] {
+    private func readLine() throws(CommandError) -> [UInt8] {
         while true {
             if let end = input.firstIndex(of: UInt8(ascii: "\n")) {
                 let line = Array(input[..<end])

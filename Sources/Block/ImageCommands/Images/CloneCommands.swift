@@ -145,7 +145,7 @@ extension RBDCommand {
 }
 
 extension Cluster {
-    /// Whether the setting `ceph_clients` is on. False for a key that may not read settings.
+    /// Whether the setting `ceph_clients` is on. False if this client's key lacks permission to read settings.
     fileprivate func admitsCephClients() async throws(RADOSError) -> Bool {
         let reply = try await command(
             ["config", "get"], arguments: ["who": "osd", "key": DaemonOption.cephClients.name])

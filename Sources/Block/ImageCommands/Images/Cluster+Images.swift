@@ -34,13 +34,13 @@ extension Cluster {
             }
     }
 
-    /// Collects the results of `body` for the named namespace, for a pool and its namespaces, or for all pools if none
-    /// is named. With `isAlone`, a pool's namespaces are skipped. Pools that this client's key may not access are
-    /// skipped unless they are named.
+    /// Collects the results of `body` for the given namespace, for a pool and its namespaces, or for all pools if none
+    /// is given. With `isAlone`, a pool's namespaces are skipped. A pool that denies access to this client's key is
+    /// skipped, unless it was given explicitly.
     func find<Found>(
         in named: PoolSpec?, isAlone: Bool = false, _ body: (Images) async throws -> [Found]
     ) async throws -> [(place: PoolSpec, found: [Found])] {
-        func allowed<Value>(_ body: () async throws -> [Value]) async throws -> [Value] {
+        func skippingDenied<Value>(_ body: () async throws -> [Value]) async throws -> [Value] {
             do { return try await body() } catch let error as RBDError {
                 guard named == nil, error.errno == EPERM else { throw error }
                 return []
@@ -51,11 +51,11 @@ extension Cluster {
             locations = [named]
         } else {
             let pools = if let named { [named.pool] } else { try await pools().map(\.name) }
-            for pool in pools { locations += try await allowed { try await self.poolAndNamespaces(in: pool) } }
+            for pool in pools { locations += try await skippingDenied { try await self.poolAndNamespaces(in: pool) } }
         }
         var found: [(place: PoolSpec, found: [Found])] = []
         for place in locations {
-            found.append((place, try await allowed { try await body(try await images(in: place)) }))
+            found.append((place, try await skippingDenied { try await body(try await images(in: place)) }))
         }
         return found
     }

@@ -35,7 +35,7 @@ struct ConfigCommand: AsyncParsableCommand {
             }
 
             func run() async throws {
-                try await clientOptions.administrate { monitor in
+                try await clientOptions.withAdministration { monitor in
                     let rows = try await monitor.imageSettings(of: entity).map {
                         Row(name: $0.name, value: $0.value, section: $0.section)
                     }
@@ -55,10 +55,10 @@ struct ConfigCommand: AsyncParsableCommand {
             @Argument(help: "The setting's name.") var key: String
             @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
-                try await clientOptions.administrate { monitor in
+                try await clientOptions.withAdministration { monitor in
                     guard let found = try await monitor.imageSettings(of: entity).first(where: { $0.name == key })
                     else { throw CommandError(errno: ENOENT, "\(key) is not set for \(entity)") }
-                    clientOptions.output.show(Bare(found.value)) { $0.value + "\n" }
+                    clientOptions.output.show(SingleValueReport(found.value)) { $0.value + "\n" }
                 }
             }
         }
@@ -72,7 +72,7 @@ struct ConfigCommand: AsyncParsableCommand {
             @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 do throws(RBDError) { try ImageSetting.check(key, value) } catch { throw CommandError(error) }
-                try await clientOptions.administrate { try await $0.setImageSetting(key, to: value, of: entity) }
+                try await clientOptions.withAdministration { try await $0.setImageSetting(key, to: value, of: entity) }
             }
         }
 
@@ -83,7 +83,7 @@ struct ConfigCommand: AsyncParsableCommand {
             @Argument(help: "The setting's name.") var key: String
             @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
-                try await clientOptions.administrate { try await $0.setImageSetting(key, to: nil, of: entity) }
+                try await clientOptions.withAdministration { try await $0.setImageSetting(key, to: nil, of: entity) }
             }
         }
     }
@@ -225,7 +225,7 @@ private enum SettingsOwner {
             let (own, shared) = try await settings(in: cluster)
             let found = if case .image = self { own } else { shared }
             guard let value = found[key] else { throw CommandError(errno: ENOENT, "\(key) is not set for \(name)") }
-            clientOptions.output.show(Bare(value)) { $0.value + "\n" }
+            clientOptions.output.show(SingleValueReport(value)) { $0.value + "\n" }
         }
     }
 

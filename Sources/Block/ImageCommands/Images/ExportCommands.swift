@@ -148,7 +148,7 @@ extension Cluster {
 }
 
 extension Images {
-    /// An image, the snapshot that is read, and the earlier one that it is compared with.
+    /// Looks up the image, the end snapshot of a diff, and the earlier snapshot at which the diff starts.
     func diffEndpoints(
         _ spec: ImageSpec, since from: Name?
     ) async throws -> (ImageInfo, ImageSnapshot?, ImageSnapshot?) {

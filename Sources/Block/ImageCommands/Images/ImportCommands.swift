@@ -50,7 +50,7 @@ extension RBDCommand {
                 try await progress.runInterruptible("Importing image") { report in
                     let pool = try await cluster.existingPool(spec.place)
                     let options = try request.options(like: CephSettings.current.layout)
-                    if NBDSource.isNamed(by: path) {
+                    if NBDSource.isNBDURI(by: path) {
                         guard format != .complete else {
                             throw CommandError(
                                 errno: EINVAL,
@@ -61,7 +61,7 @@ extension RBDCommand {
                     }
                     let file = try InputFile(path)
                     let beginning = try file.peek()
-                    switch format ?? ImageImport.format(beginning) {
+                    switch format ?? ImageImport.detectFormat(beginning) {
                     case .raw:
                         try await RawImport.run(file, to: spec.image, pool, options, grain, report)
                         guard let format = DiskFileFormat(beginning: beginning) else { return }
@@ -149,10 +149,10 @@ extension RBDCommand {
                 switch step {
                 case .record(let record): try file.write(record.encoded(.alone))
                 case .needsFirst:
-                    guard let piece = try older.next() else { throw ImageImport.truncated(older) }
+                    guard let piece = try older.next() else { throw ImageImport.truncationError(older) }
                     merger.appendFirst(piece)
                 case .needsSecond:
-                    guard let piece = try newer.next() else { throw ImageImport.truncated(newer) }
+                    guard let piece = try newer.next() else { throw ImageImport.truncationError(newer) }
                     merger.appendSecond(piece)
                 case .ended: return try file.complete()
                 }

@@ -353,11 +353,12 @@ private struct ImageStatus: Report {
     }
 }
 
-/// The clients that may not change an image, in the output of `rbd status`.
+/// The clients that are barred from changing an image, in the output of `rbd status`.
 private struct FencingReport: Codable {
     /// The clients of a gateway.
     struct Clients: Codable {
-        /// The gateway's host and addresses, perhaps after those of the clients; or `device` and an id.
+        /// The gateway's host and addresses, optionally preceded by the clients' addresses. For a mapped device, this
+        /// is `device` and an id.
         var gateway: String
         /// When the bar expires if the clients stay disconnected; absent while they are connected.
         var until: String?

@@ -19,7 +19,7 @@ struct MetadataCommand: AsyncParsableCommand {
             let spec = try target.imageSpec
             try await clientOptions.images(in: spec.place) { images in
                 let metadata = try await images.metadata(of: spec.image)
-                let values = Bare(Dictionary(metadata.map { ($0.key, $0.value) }) { $1 })
+                let values = SingleValueReport(Dictionary(metadata.map { ($0.key, $0.value) }) { $1 })
                 clientOptions.output.show(values, as: XMLNames("metadatas")) { _ in
                     guard !metadata.isEmpty else { return "There are 0 metadata on this image." }
                     let title =
@@ -43,7 +43,7 @@ struct MetadataCommand: AsyncParsableCommand {
                 guard let entry = found.first(where: { $0.key == arguments[0] }) else {
                     throw CommandError(errno: ENOENT, "image '\(spec)' has no metadata '\(arguments[0])'")
                 }
-                clientOptions.output.show(Bare(entry.value)) { $0.value + "\n" }
+                clientOptions.output.show(SingleValueReport(entry.value)) { $0.value + "\n" }
             }
         }
     }

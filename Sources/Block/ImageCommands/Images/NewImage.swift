@@ -17,7 +17,7 @@ package struct NewImage: Sendable {
         stripeUnit: String? = nil, stripeCount: UInt64? = nil, dataPool: Name? = nil, isShared: Bool = false
     ) throws(CommandError) {
         guard format == 2 else {
-            throw Self.invalid("image format \(format) is not supported: give 2, or leave it out")
+            throw Self.invalidArgumentError("image format \(format) is not supported: give 2, or leave it out")
         }
         let features = features.isEmpty ? CephSettings.current.features : features
         let named = try Self.features(named: features)
@@ -64,7 +64,7 @@ package struct NewImage: Sendable {
         let names = arguments.flatMap { $0.split(separator: ",") }
         for name in names where !ignorable.contains(where: { $0.name == name }) {
             guard name != ImageFeature.dataPool.name else {
-                throw invalid("image feature 'data-pool' comes with the option --data-pool POOL: leave it out")
+                throw invalidArgumentError("image feature 'data-pool' comes with the option --data-pool POOL: leave it out")
             }
             let isKnown = ImageFeature.allCases.contains { $0.name == name }
             throw CommandError(
@@ -75,5 +75,5 @@ package struct NewImage: Sendable {
         return Set(ignorable.filter { feature in names.contains { $0 == feature.name } })
     }
 
-    private static func invalid(_ text: String) -> CommandError { CommandError(errno: EINVAL, text) }
+    private static func invalidArgumentError(_ text: String) -> CommandError { CommandError(errno: EINVAL, text) }
 }

@@ -10,7 +10,7 @@ package enum NoSlowRequestReason {
         case monitors(String)
         /// The format level is too low for OSDs to measure the stages of requests.
         case level
-        /// This many of the OSDs do not report slow requests of Ceph's clients.
+        /// The number of OSDs that do not report slow requests of Ceph's clients, and the total number.
         case osds(Int, of: Int)
 
         /// Nil if all OSDs that are up have reported, and the format level is high enough.

@@ -39,7 +39,7 @@ extension RBDCommand {
             @OptionGroup var clientOptions: ClientOptions
             func run() async throws {
                 let pool = try target.name
-                try await clientOptions.administrate {
+                try await clientOptions.withAdministration {
                     clientOptions.output.printMessage(try await $0.sendChange("osd pool init", ["pool": pool.text]))
                 }
             }

@@ -97,14 +97,14 @@ extension RBDCommand {
                 try await progress.runInterruptible("Thick provisioning") { report in
                     let pool = try await cluster.existingPool(spec.place)
                     try await ImageImport.create(spec.image, pool, image.size, image.options) { creator in
-                        try await Self.fill(spec.image, pool, as: creator.actor, image.size.rawValue, report)
+                        try await Self.fillWithZeros(spec.image, pool, as: creator.actor, image.size.rawValue, report)
                     }
                 }
             }
         }
 
         /// Fills the whole space of a new image with zeros.
-        private static func fill(_ name: Name, _ pool: RADOSPool, as actor: ImageActor, _ size: UInt64, _ report: Progress?) async throws {
+        private static func fillWithZeros(_ name: Name, _ pool: RADOSPool, as actor: ImageActor, _ size: UInt64, _ report: Progress?) async throws {
             try await AsyncImage.writing(to: name, in: pool, as: actor) { writer in
                 let zeros = Bytes(repeating: 0, count: 4 << 20)
                 for offset in stride(from: 0, to: size, by: zeros.count) {
@@ -162,7 +162,7 @@ extension Cluster {
         let images = try await images(in: spec.place)
         let info = try await images.info(spec.image)
         let identity = try await ImageIdentity(info, of: images.poolID, in: self).description
-        try machine?.require(devices.disk(identity))
+        try machine?.requireDisk(devices.disk(identity))
         try await progress.run("Resizing image") {
             try await images.resize(spec.image, to: size, allowShrink: allowShrink, progress: $0)
         }

@@ -26,7 +26,8 @@ struct SlowCommand: AsyncParsableCommand {
     func run() async throws {
         let spec = try target.imageSpec
         try await clientOptions.rbd { cluster in
-            // These come first, because the image's clients may be unreachable for the same reason.
+            // Fetch the health checks first: the problem that slows requests may also make the image's clients
+            // unreachable.
             let health = (try? await cluster.command(["health"])).flatMap { try? HealthReport(json: $0.output) }
             func details(_ check: String) -> [String] { health?.checks[check]?.detail.map(\.message) ?? [] }
             for line in Self.causes.flatMap(details) { clientOptions.output.printMessage(line) }
@@ -36,15 +37,15 @@ struct SlowCommand: AsyncParsableCommand {
             var rows = users.flatMap { user, requests in
                 (requests ?? []).map { SlowOperation($0, by: user.name, to: spec) }
             }
-            let known = await Self.uses(cluster)
-            rows += Self.requests(to: info, in: images, known.uses).map { client, request in
+            let known = await Self.fetchImageUses(cluster)
+            rows += Self.slowestRequests(to: info, in: images, known.uses).map { client, request in
                 let user = users.first { $0.user.client == client }?.user.name
                 return SlowOperation(request, by: user ?? "client", to: spec)
             }
             rows.sort {
                 ($0.request.isUnderWay ? 1 : 0, $0.request.total) > ($1.request.isUnderWay ? 1 : 0, $1.request.total)
             }
-            if !rows.isEmpty { try await Self.locate(&rows, info, cluster, writes: details("SLOW_OPS")) }
+            if !rows.isEmpty { try await Self.addWaitLocations(&rows, info, cluster, writes: details("SLOW_OPS")) }
             clientOptions.output.show(SlowOperations(rows), as: XMLNames("historic_ops")) { _ in Self.text(rows) }
             if rows.isEmpty, clientOptions.output.format == .plain {
                 let replies = users.map { (user: $0.user, hasReported: $0.requests != nil) }
@@ -54,7 +55,7 @@ struct SlowCommand: AsyncParsableCommand {
     }
 
     /// The OSDs' reports on Ceph's clients, and the reason if they are incomplete.
-    private static func uses(_ cluster: Cluster) async -> (uses: [ImageUse], gap: NoSlowRequestReason.Gap?) {
+    private static func fetchImageUses(_ cluster: Cluster) async -> (uses: [ImageUse], gap: NoSlowRequestReason.Gap?) {
         do {
             let (reports, map) = (try await cluster.imageUses(), try await cluster.map())
             let osds = map.osdsInOrder.filter(\.record.isUp).map(\.id)
@@ -65,7 +66,7 @@ struct SlowCommand: AsyncParsableCommand {
     }
 
     /// The slowest requests of Ceph's clients, by client instance.
-    private static func requests(
+    private static func slowestRequests(
         to info: ImageInfo, in images: Images, _ uses: [ImageUse]
     ) -> [(client: UInt64, request: SlowRequest)] {
         let image = ImageUse.Image(pool: images.poolID, namespace: images.namespace, id: info.id)
@@ -80,7 +81,7 @@ struct SlowCommand: AsyncParsableCommand {
     }
 
     /// Adds the current location to the requests that are still in flight.
-    private static func locate(
+    private static func addWaitLocations(
         _ rows: inout [SlowOperation], _ info: ImageInfo, _ cluster: Cluster, writes: [String]
     ) async throws {
         let map = try await cluster.map()

@@ -56,8 +56,8 @@ struct LayoutOptions: ParsableArguments {
 }
 
 extension SnapshotOptionsGroup {
-    /// The image or snapshot, and the positional argument after it. If options name the image, that is the first
-    /// argument.
+    /// Returns the image or snapshot, and the positional argument that follows it. If options select the image, the
+    /// first positional argument is returned.
     func specAndArgument(_ second: String?) throws(CommandError) -> (ImageSpec, String?) {
         let isNamed = location.image != nil && second == nil
         let found = try ImageSpec(

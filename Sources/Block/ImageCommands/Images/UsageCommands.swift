@@ -148,15 +148,15 @@ private struct UsageReport: Report {
             last.usedSize = moments.reduce(0) { $0 + $1.used }
             images = [last]
         }
-        sum()
+        computeTotals()
     }
 
     mutating func add(_ other: UsageReport) {
         images += other.images
-        sum()
+        computeTotals()
     }
 
-    private mutating func sum() {
+    private mutating func computeTotals() {
         guard images.count > 1 else { return }
         // The size of a snapshot is included in its image.
         totalProvisionedSize = images.reduce(UInt64(0)) { (total: UInt64, row: Row) -> UInt64 in

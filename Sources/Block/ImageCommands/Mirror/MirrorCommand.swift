@@ -77,7 +77,7 @@ struct PromotionOptions: ParsableArguments {
             valueName: "site"))
     var siteIsOff: String?
 
-    /// Promotes images, and returns the failures of single ones.
+    /// Promotes images, and returns an error for each image that could not be promoted.
     func promote(_ images: [MirroredImage], of mirror: PoolMirror) async throws -> [RBDError] {
         var promotion = Promotion(mirror, isForced: force, siteIsOff: siteIsOff) { Terminal.printError($0 + "\n") }
         return try await promotion.promote(images)
@@ -102,7 +102,7 @@ struct PoolArguments: ParsableArguments, TargetArguments {
         )
     }
 
-    /// Like `split`, for what all namespaces of a pool share.
+    /// Like `split`, but rejects a namespace, because the peer and the witness belong to the whole pool.
     func splitPool(_ others: [String]) throws(CommandError) -> (place: PoolSpec, others: [String]) {
         let (place, rest) = try split(others)
         guard place.namespace.isEmpty else {

@@ -186,8 +186,8 @@ struct MirrorImageCommand: AsyncParsableCommand {
     }
 }
 
-extension PoolMirror.Resync {
-    /// Where the data of this site is now; empty if it had none of its own.
+extension PoolMirror.ResyncResult {
+    /// A message that says where the resync has preserved this site's data. Empty if no data existed only at this site.
     func text(about label: String) -> String {
         switch self {
         case .follows(let kept): kept.map { "What only this site had is kept as \(label)@\($0)" } ?? ""

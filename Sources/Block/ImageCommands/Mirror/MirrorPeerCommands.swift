@@ -32,7 +32,7 @@ struct MirrorPeerCommand: AsyncParsableCommand {
             let location = PoolSpec(pool: try location.name)
             try await clientOptions.rbd { cluster in
                 let token = try await cluster.withMirror(in: location) {
-                    try await cluster.token(of: $0, named: siteName, clientOptions)
+                    try await cluster.createToken(of: $0, named: siteName, clientOptions)
                 }
                 Terminal.show(token.text + "\n")
             }
@@ -62,7 +62,7 @@ struct MirrorPeerCommand: AsyncParsableCommand {
                 try await cluster.withMirror(in: location) { mirror in
                     try await mirror.check(peer, forSite: siteName)
                     try await mirror.pair(
-                        with: peer, as: try await cluster.token(of: mirror, named: siteName, clientOptions))
+                        with: peer, as: try await cluster.createToken(of: mirror, named: siteName, clientOptions))
                 }
             }
         }
@@ -85,7 +85,7 @@ struct MirrorPeerCommand: AsyncParsableCommand {
             try await clientOptions.rbd { cluster in
                 try await cluster.withMirror(in: location) { mirror in
                     try await mirror.removePeer(positionals[0], siteIsOff: siteIsOff) {
-                        try await cluster.withdrawKeys(of: mirror.images.poolID)
+                        try await cluster.removeTokenKeys(of: mirror.images.poolID)
                     }
                 }
             }
@@ -106,7 +106,7 @@ struct MirrorWitnessCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await clientOptions.rbd { cluster in
-                Terminal.show(try await cluster.witnessToken(reachedAt: try clientOptions.cluster.monitors).text + "\n")
+                Terminal.show(try await cluster.createWitnessToken(reachedAt: try clientOptions.cluster.monitors).text + "\n")
             }
         }
     }

@@ -58,7 +58,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
                 try await cluster.withMirror(in: location) { mirror in
                     try await mirror.disable()
                     if location.namespace.isEmpty, try await mirror.network.link() != nil {
-                        try await cluster.withdrawKeys(of: mirror.images.poolID)
+                        try await cluster.removeTokenKeys(of: mirror.images.poolID)
                         _ = try await mirror.network.send(.removeLink, to: nil)
                     }
                 }
@@ -172,7 +172,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await change("Demoted", in: try location.spec, clientOptions, where: { $0 == .primary }) {
+            try await changeImages("Demoted", in: try location.spec, clientOptions, where: { $0 == .primary }) {
                 try await $0.enableNewImages()
             } then: { images, mirror in
                 await images.concurrentMap { image async -> RBDError? in
@@ -193,7 +193,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await change("Promoted", in: try location.spec, clientOptions, where: { $0 != .primary }) { [promotion] in
+            try await changeImages("Promoted", in: try location.spec, clientOptions, where: { $0 != .primary }) { [promotion] in
                 promotion.force ? [] : try await $0.awaitNewCopies()
             } then: { [promotion] images, mirror in
                 try await promotion.promote(images, of: mirror)
@@ -211,8 +211,8 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await change("Resynced", in: try location.spec, clientOptions, where: { $0 == .split }) {
-                try await $0.findSplits()
+            try await changeImages("Resynced", in: try location.spec, clientOptions, where: { $0 == .split }) {
+                try await $0.markSupersededImages()
                 return []
             } then: { images, mirror in
                 var failures: [RBDError] = []
@@ -227,9 +227,10 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         }
     }
 
-    /// Changes the images with a role. The namespaces of a pool run together, so that their waits overlap. Prints how many
-    /// images have changed, and each failure. Throws the last one. `prepare` returns the failures of images that are left out.
-    private static func change(
+    /// Applies `body` to the mirrored images whose role matches `isChosen`. A pool's namespaces are processed
+    /// concurrently, so that their waits overlap. Prints the number of changed images and the failures, and throws the
+    /// last failure. `prepare` returns an error for each image that has to be skipped.
+    private static func changeImages(
         _ verb: String, in location: PoolSpec, _ clientOptions: ClientOptions,
         where isChosen: @escaping @Sendable (ImageMirror.Role) -> Bool,
         prepare: @escaping @Sendable (PoolMirror) async throws -> [RBDError],

@@ -85,7 +85,7 @@ struct MirrorPoolReport: Report {
         var imageHealth: Health
         /// The number of images in each state.
         var states: [String: Int]
-        /// The image whose copy is oldest, and the seconds that this lacks.
+        /// The image whose copy lags the most, and its lag in seconds.
         var furthestBehind: Name?
         var secondsBehind: UInt64?
     }

@@ -21,8 +21,8 @@ extension Cluster {
         ("client.mirror-peer.\(pool)", "client.mirror-vote.\(pool)")
     }
 
-    /// The token of a pool. Enables mirroring there for single images, unless it is enabled.
-    func token(of mirror: PoolMirror, named siteName: String?, _ options: ClientOptions) async throws -> SiteToken {
+    /// Creates the token of a pool. If the pool is not mirrored yet, this enables per-image mirroring.
+    func createToken(of mirror: PoolMirror, named siteName: String?, _ options: ClientOptions) async throws -> SiteToken {
         try await mirror.enable(try await mirror.directory.mode() ?? .image, siteName: siteName)
         let (pool, name) = (mirror.images.poolID, mirror.images.pool.name.text)
         let commands: [MirrorRequest.Command] = [.voters, .setPeer, .setWitness]
@@ -31,26 +31,26 @@ extension Cluster {
         let quote = name.contains("'") ? "\"" : "'"
         // The data and the parents of images can be in any pool.
         let osd = "profile rbd-mirror-peer pool=\(quote)\(name)\(quote), allow r class-read object_prefix rbd_"
-        let key = try await key(Self.entities(of: pool).peer, ["mon": monitor.joined(separator: ", "), "osd": osd])
+        let key = try await getOrCreateKey(Self.entities(of: pool).peer, ["mon": monitor.joined(separator: ", "), "osd": osd])
         return SiteToken(
             name: try await mirror.network.link()?.siteName ?? "",
             address: try await address(of: pool, key, reachedAt: try options.cluster.monitors),
-            voteKey: try await self.key(Self.entities(of: pool).voter, ["mon": "allow r"]))
+            voteKey: try await self.getOrCreateKey(Self.entities(of: pool).voter, ["mon": "allow r"]))
     }
 
     /// The token of this cluster as a witness.
-    func witnessToken(reachedAt monitors: [Endpoint]) async throws -> SiteToken {
+    func createWitnessToken(reachedAt monitors: [Endpoint]) async throws -> SiteToken {
         let commands: [MirrorRequest.Command] = [.enrol, .fenceAtWitness]
         let rights = (["allow r"] + commands.map { "allow command '\($0.rawValue)'" }).joined(separator: ", ")
         return SiteToken(
             name: "witness",
             address: try await address(
-                of: nil, try await key("client.mirror-witness", ["mon": rights]), reachedAt: monitors),
-            voteKey: try await key("client.mirror-vote", ["mon": "allow r"]))
+                of: nil, try await getOrCreateKey("client.mirror-witness", ["mon": rights]), reachedAt: monitors),
+            voteKey: try await getOrCreateKey("client.mirror-vote", ["mon": "allow r"]))
     }
 
     /// Removes the keys of a pool's token.
-    func withdrawKeys(of pool: PoolID) async throws {
+    func removeTokenKeys(of pool: PoolID) async throws {
         let (peer, voter) = Self.entities(of: pool)
         for entity in [peer, voter] {
             do { _ = try await administration.sendChange("auth rm", ["entity": entity]) } catch {
@@ -68,8 +68,9 @@ extension Cluster {
         return SiteAddress(cluster: map.cluster, monitors: known.isEmpty ? monitors : known, pool: pool, key: key)
     }
 
-    /// The key of an entity, which gets these capabilities. The pool may have been renamed since it was created.
-    private func key(_ entity: String, _ capabilities: [String: String]) async throws -> Keyring.Entry {
+    /// Returns an entity's key, and sets its capabilities. Existing capabilities may be outdated, because the pool may
+    /// have been renamed.
+    private func getOrCreateKey(_ entity: String, _ capabilities: [String: String]) async throws -> Keyring.Entry {
         let reply: KeyReply = try await administration.report("auth get-or-create-key", ["entity": entity])
         let arguments = Dictionary(uniqueKeysWithValues: capabilities.map { ("caps \($0.key)", $0.value) })
         _ = try await administration.sendChange("auth caps", arguments.merging(["entity": entity]) { $1 })
@@ -106,7 +107,7 @@ extension SiteToken {
             throw CommandError(errno: error.errno, "\(reason): give the file from 'nacre rbd mirror witness token'")
         }
         do {
-            self = try await connection.cluster.witnessToken(reachedAt: monitors)
+            self = try await connection.cluster.createWitnessToken(reachedAt: monitors)
             await connection.close()
         } catch {
             await connection.close()

@@ -123,7 +123,7 @@ final class BenchedImage: Sendable {
                 + "pattern \(bench.pattern.name)")
         screen.show(line: "  SEC       OPS   OPS/SEC   BYTES/SEC")
         try await withThrowingTaskGroup(of: Void.self) { tasks in
-            for _ in 0..<bench.concurrency { tasks.addTask { try await self.work() } }
+            for _ in 0..<bench.concurrency { tasks.addTask { try await self.runWorker() } }
             try await tasks.waitForAll()
         }
         let (reads, writes) = state.withLock { ($0.reads, $0.writes) }
@@ -134,7 +134,7 @@ final class BenchedImage: Sendable {
         screen.show(line: rates("write_", writes, seconds))
     }
 
-    private func work() async throws {
+    private func runWorker() async throws {
         while let (isRead, offset) = draw() {
             try Task.checkCancellation()
             let operation: ImageOperation =
@@ -142,7 +142,7 @@ final class BenchedImage: Sendable {
             if case .failed(let errno) = await image.begin(operation).outcome {
                 throw CommandError(errno: errno, "image '\(image.label)': \(String(cString: strerror(errno)))")
             }
-            count(isRead)
+            recordCompletion(isRead)
         }
     }
 
@@ -161,7 +161,7 @@ final class BenchedImage: Sendable {
     }
 
     /// Counts one more request, and prints a line for every second that has passed.
-    private func count(_ isRead: Bool) {
+    private func recordCompletion(_ isRead: Bool) {
         let seconds = elapsed
         let done = state.withLock { state -> UInt64? in
             if isRead { state.reads += 1 } else { state.writes += 1 }

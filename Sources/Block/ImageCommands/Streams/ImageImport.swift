@@ -8,7 +8,7 @@ import Wire
 /// Imports exports and diffs into images.
 enum ImageImport {
     /// The format of a file, according to its beginning.
-    static func format(_ first: Bytes) -> ExportVersion {
+    static func detectFormat(_ first: Bytes) -> ExportVersion {
         let banner = ExportRecord.banner
         return first.count >= banner.count && first[0..<banner.count] == banner ? .complete : .raw
     }
@@ -20,7 +20,7 @@ enum ImageImport {
         var decoder = ExportDecoder()
         var found = LayoutRequest()
         var metadata: [Metadata] = []
-        let header = try next(&input, file) { (input: inout StreamInput) throws(WireError) -> ExportRecord? in
+        let header = try readRecord(&input, file) { (input: inout StreamInput) throws(WireError) -> ExportRecord? in
             // The records before the diffs describe the image's layout. Options of the command take precedence.
             while let record = try decoder.next(from: &input) {
                 switch record {
@@ -39,14 +39,14 @@ enum ImageImport {
             }
             return nil
         }
-        guard case .diffs? = header else { throw truncated(file) }
+        guard case .diffs? = header else { throw truncationError(file) }
         let options = try request.options(like: found.model(order: request.order))
         // The first diff contains the size.
         try await create(name, pool, ImageLimits.size.lowerBound, options) { [metadata] creator in
             try await creator.setMetadata(metadata, of: name)
             try await withImporter(DiffImporter(name, in: pool, as: creator.actor, isNew: true, grain: grain)) { importer in
                 while true {
-                    let record = try next(&input, file) { (input: inout StreamInput) throws(WireError) in
+                    let record = try readRecord(&input, file) { (input: inout StreamInput) throws(WireError) in
                         try decoder.next(from: &input)
                     }
                     switch record {
@@ -54,7 +54,7 @@ enum ImageImport {
                         try await importer.take(record)
                         report?(input.position, max(file.size ?? .max, 1))
                     case .end?: return
-                    case nil: throw truncated(file)
+                    case nil: throw truncationError(file)
                     default: continue
                     }
                 }
@@ -76,11 +76,11 @@ enum ImageImport {
         let importer = DiffImporter(name, in: pool, isNew: false, grain: grain, report: Notice.printMessage)
         try await withImporter(importer) { importer in
             while !decoder.isEnded {
-                let record = try next(&input, file) { (input: inout StreamInput) throws(WireError) in
+                let record = try readRecord(&input, file) { (input: inout StreamInput) throws(WireError) in
                     try decoder.next(from: &input)
                 }
                 guard let record else {
-                    let truncated = truncated(file)
+                    let truncated = truncationError(file)
                     guard importer.hasChanged else { throw truncated }
                     throw CommandError(
                         errno: truncated.errno,
@@ -94,7 +94,7 @@ enum ImageImport {
     }
 
     /// The next record of a stream; nil if the stream ends first.
-    static func next<Record>(
+    static func readRecord<Record>(
         _ input: inout StreamInput, _ file: InputFile, _ decode: (inout StreamInput) throws(WireError) -> Record?
     ) throws(CommandError) -> Record? {
         while true {
@@ -108,7 +108,7 @@ enum ImageImport {
         }
     }
 
-    static func truncated(_ file: InputFile) -> CommandError {
+    static func truncationError(_ file: InputFile) -> CommandError {
         CommandError(errno: EINVAL, "\(file.path): it is cut off: its end is missing")
     }
 
@@ -156,7 +156,7 @@ enum DiffCheck {
             } catch {
                 throw CommandError(errno: EINVAL, "\(file.path): \(error)")
             }
-            guard let more = try file.read(at: position, 1 << 16) else { throw ImageImport.truncated(file) }
+            guard let more = try file.read(at: position, 1 << 16) else { throw ImageImport.truncationError(file) }
             input.append(more)
             position += UInt64(more.count)
         }

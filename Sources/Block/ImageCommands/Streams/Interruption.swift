@@ -19,7 +19,7 @@ enum Interruption {
                     defer { seen = number }
                     return seen == nil
                 }
-                guard isFirst else { end(by: number) }
+                guard isFirst else { terminateProcess(by: number) }
                 task.cancel()
             }
             source.resume()
@@ -27,12 +27,12 @@ enum Interruption {
         }
         let result = await task.result
         for source in sources { source.cancel() }
-        if case .failure = result, let number = seen.withLock({ $0 }) { end(by: number) }
+        if case .failure = result, let number = seen.withLock({ $0 }) { terminateProcess(by: number) }
         for number in numbers { signal(number, SIG_DFL) }
         try result.get()
     }
 
-    private static func end(by number: Int32) -> Never {
+    private static func terminateProcess(by number: Int32) -> Never {
         signal(number, SIG_DFL)
         kill(getpid(), number)
         // The signal may be blocked.

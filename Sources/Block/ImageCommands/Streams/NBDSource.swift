@@ -19,7 +19,7 @@ final class NBDSource: ImageSource {
     private static let readsAhead = 8
 
     /// Whether a path is the URI of an NBD server.
-    static func isNamed(by path: String) -> Bool {
+    static func isNBDURI(by path: String) -> Bool {
         ["nbd://", "nbds://", "nbd+unix://", "nbds+unix://"].contains { path.hasPrefix($0) }
     }
 
@@ -35,7 +35,7 @@ final class NBDSource: ImageSource {
         (self.connection, self.size) = (connection, UInt64(size))
     }
 
-    /// Closing the connection also ends the reads into our buffers.
+    /// Closing the connection also cancels the pending reads into this object's buffers.
     deinit { nacre_nbd_close(connection) }
 
     private static func failure(_ uri: String) -> CommandError {

@@ -35,13 +35,13 @@ public final class ImageReader {
     /// Gaps shorter than this are read along with the ranges around them, which is cheaper than another request.
     static let maxGapBytes: UInt64 = 64 << 10
 
-    /// Reads what `scan` finds.
+    /// Reads the ranges that `scan` finds.
     public init(_ image: any ImageAccess, _ scan: ExtentScan) {
         self.image = image
         self.scan = scan
     }
 
-    /// Reads what `scan` finds over a link that may be slow. `now` is a clock in seconds.
+    /// Reads the ranges that `scan` finds, over a link that may be slow. `now` is a clock in seconds.
     package convenience init(
         _ image: any ImageAccess, _ scan: ExtentScan, window: ReadWindow, now: @escaping () -> Double
     ) {
@@ -52,7 +52,7 @@ public final class ImageReader {
     /// The next bytes; nil after the last.
     public func next() async throws(RBDError) -> Piece? {
         while pieces.isEmpty {
-            try await fill()
+            try await fillReadahead()
             guard !requests.isEmpty else { return nil }
             let request = requests.removeFirst()
             bytes -= request.range.upperBound - request.range.lowerBound
@@ -65,7 +65,7 @@ public final class ImageReader {
     /// The offset that has been reached.
     public var position: UInt64 { requests.first?.range.lowerBound ?? scan.position }
 
-    private func fill() async throws(RBDError) {
+    private func fillReadahead() async throws(RBDError) {
         while requests.isEmpty || (requests.count < Self.requestsAhead && bytes < window?.bytes ?? Self.bytesAhead) {
             while found.isEmpty, !isScanComplete {
                 guard let more = try await scan.next() else {

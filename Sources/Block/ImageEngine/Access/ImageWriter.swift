@@ -24,7 +24,7 @@ public final class ImageWriter {
         var position = 0
         while position < data.count {
             let start = offset + UInt64(position)
-            // Each request is on one object, so that none waits for another.
+            // Split the write at object boundaries, so that the requests do not wait for each other.
             let remaining = Int(image.objectSize - start % image.objectSize)
             let part = data[position..<min(data.count, position + remaining)]
             try await begin(.write(offset: start, data: part), at: start, part.count)
@@ -74,7 +74,7 @@ public final class ImageWriter {
         while !requests.isEmpty { try await awaitOldestRequest() }
     }
 
-    /// Waits for the requests in progress, however they end. Must be called before the image is closed.
+    /// Waits for the requests in progress, and ignores their results. Must be called before the image is closed.
     public func end() async {
         while let request = requests.popLast() { _ = await request.reply.outcome }
     }

@@ -5,11 +5,13 @@ import Wire
 
 /// Caching which blocks a clone owns.
 ///
-/// The layers below the image never change. The image's own blocks can be cached while no other client adds to them. A
-/// client that wants to write first notifies all clients that have the image open, and waits for their replies
-/// (`Takeover`). The header lists such a client as a possible writer, and also any client that writes without a
-/// takeover. So a reader can cache blocks, too, while the header lists no possible writer and our watch is certainly
-/// valid. Without a valid watch, a writer would not wait for us.
+/// The layers below the image never change. The set of the image's own blocks can be cached while no other client adds
+/// to it.
+///
+/// Before a client writes, it notifies all clients that have the image open, and waits for their replies (`Takeover`).
+/// The header lists that client as a possible writer. It also lists any client that writes without a takeover. So a
+/// reader can use the cache too, if the header lists no possible writer and the reader's watch is certainly valid. A
+/// writer would not wait for a reader whose watch has expired.
 extension Image {
     /// True while the image's own blocks can be cached, because no other client adds to them.
     public var mayRemember: Bool { snapshot != nil || isOnlyWriter || isIdle }
@@ -19,8 +21,8 @@ extension Image {
         if !layering.hasWholeObjects || mayRemember { layering.cacheOwnBlocks(own, isComplete: isComplete, 0, object) }
     }
 
-    /// Always false for a clone that Ceph clients can write to, because they start writing before we have learned of
-    /// them.
+    /// Always false for a clone that Ceph clients can write to, because they start writing before this client is
+    /// notified.
     private var isIdle: Bool {
         guard let layering, !layering.hasWholeObjects, layering.hasOtherWriters == false, !isShutOut else {
             return false
@@ -58,24 +60,24 @@ extension Image {
             } ?? true
         // Another client may have had the image while our watch was not valid.
         let wasWatchValid = objects.now &- tracker.watch.lastRenewalTime < Self.idleNanoseconds
-        if hasOthers != layering.hasOtherWriters || !wasWatchValid { layering.forget() }
+        if hasOthers != layering.hasOtherWriters || !wasWatchValid { layering.invalidateOwnBlockCache() }
         layering.hasOtherWriters = hasOthers
     }
 
     /// The layer that is known to hold all of an object range, so that no assembly is needed. Nil for data that the
     /// image itself certainly has.
     func soleLayer(of range: Range<UInt64>, in object: UInt64, _ layering: Layering) -> Int? {
-        guard layering.isUniform, let own = known(0, object, layering), !own.has(anyOf: range),
+        guard layering.isUniform, let own = completeCachedBlocks(0, object, layering), !own.has(anyOf: range),
             layout.bytes(of: object, before: layering.layers[0].overlap) >= range.upperBound
         else { return nil }
         if let opened = layering.soleLayers[object] { return opened }
         var hasSingleLayer = true
         for layer in 1..<layering.layers.count {
             let overlap = layering.layers[layer].overlap
-            let own = overlap > 0 ? known(layer, object, layering) : .whole
+            let own = overlap > 0 ? completeCachedBlocks(layer, object, layering) : .whole
             guard let own else { return nil }
             if own.contains(range) {
-                if hasSingleLayer, own.isWhole { layering.note(opened: layer, of: object) }
+                if hasSingleLayer, own.isWhole { layering.recordSoleLayer(opened: layer, of: object) }
                 return layer
             }
             let displayName = layout.bytes(of: object, before: overlap)

@@ -2,11 +2,11 @@ import Protocol
 import RADOS
 import Wire
 
-/// Queries an object to find what has changed in it since a snapshot.
+/// Queries an object to find its changes since a snapshot.
 ///
-/// The object's versions describe only its own data. If a parent showed through at the snapshot, or does now, the
-/// object is also asked which blocks it owned at both points in time. A block that it owned at only one of them has
-/// changed. A block that came from the parent at both has not.
+/// The object's versions describe only its own data. If the object inherits parent data now or did at the snapshot, its
+/// owned blocks are also queried for both times. A block has changed if it is owned at only one of these times. A block
+/// that is inherited at both times is unchanged.
 struct ObjectComparison {
     /// One of the two points in time that are compared.
     struct PointInTime {
@@ -16,7 +16,7 @@ struct ObjectComparison {
         let overlapInObject: UInt64
         var own: OwnBlocks?
 
-        /// The ranges where the parent shows through.
+        /// The ranges that are inherited from the parent.
         var parents: RangeSet<UInt64> {
             RangeSet((own ?? OwnBlocks.none).segments(in: 0..<overlapInObject).lazy.filter { !$0.isOwn }.map(\.range))
         }
@@ -37,8 +37,8 @@ struct ObjectComparison {
 
     /// The next query and its snapshot scope; nil when no more queries are needed.
     var nextQuery: (step: ObjectOperation, scope: SnapshotScope)? {
-        // When a snapshot is removed, its versions disappear, and the remaining ones would say that nothing has
-        // changed. OSDs refuse queries about a removed snapshot.
+        // Query at the earlier snapshot, so that the OSD refuses if that snapshot was removed. Removal deletes the
+        // snapshot's versions, and the remaining versions would wrongly show no change.
         if !hasVersions { return (.listSnaps, earlier.scope) }
         if earlier.own == nil { return (BlockOwnership.get, earlier.scope) }
         return now.own == nil ? (BlockOwnership.get, now.scope) : nil
@@ -87,22 +87,22 @@ extension Image {
     private func continueComparison(_ comparison: ObjectComparison) {
         guard let (step, scope) = comparison.nextQuery else {
             let output = DepthExtent.encode(comparison.result)
-            return answered(comparison.part, OperationReply(number: 1, outcome: .done(errno: 0), outputs: [output]))
+            return handlePartReply(comparison.part, OperationReply(number: 1, outcome: .done(errno: 0), outputs: [output]))
         }
         let token = PartToken.comparison(comparisons.add(comparison))
         objects.submit([step], on: comparison.object, scope: scope, token: token.packed, isUrgent: false)
     }
 
     /// Handles the reply to a query of an `ObjectComparison`.
-    func receivedChanges(_ reply: OperationReply, _ number: Int) {
+    func handleComparisonReply(_ reply: OperationReply, _ number: Int) {
         var comparison = comparisons.remove(number)
         let isThere = reply.outcome == .done(errno: 0)
         guard reply.isAnswer, isThere || reply.outcome == .done(errno: Errno.noEntry) else {
-            return answered(comparison.part, reply)
+            return handlePartReply(comparison.part, reply)
         }
         do throws(WireError) { try comparison.add(isThere ? reply.outputs.first ?? .empty : nil) } catch {
             let failure = OperationReply(number: 1, outcome: .done(errno: Errno.inputOutput))
-            return answered(comparison.part, failure)
+            return handlePartReply(comparison.part, failure)
         }
         continueComparison(comparison)
     }

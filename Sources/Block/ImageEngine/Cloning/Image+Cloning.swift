@@ -35,7 +35,7 @@ extension Image {
         switch requests[index].kind {
         case .map(let query, _):
             let hasDepth = query == .depth
-            gather(.extents(hasDepth: hasDepth), layout.ranges(of: range, in: object), from: 0, part, layering)
+            assembleFromLayers(.extents(hasDepth: hasDepth), layout.ranges(of: range, in: object), from: 0, part, layering)
         case .read:
             guard layout.position(of: range.lowerBound, in: object) < layering.layers[0].overlap,
                 !layering.owns(range, object)
@@ -43,18 +43,18 @@ extension Image {
             if let layer = soleLayer(of: range, in: object, layering) {
                 return submitRead(range, object, of: layer, part, layering)
             }
-            gather(.read, layout.ranges(of: range, in: object), from: 0, part, layering)
+            assembleFromLayers(.read, layout.ranges(of: range, in: object), from: 0, part, layering)
         case .write, .discard, .provision:
             // The image may have been removed or rolled back while this part was waiting.
             guard !isRemoved else { return fail(part, Errno.noEntry) }
             guard layout.position(of: 0, in: object) < layering.marked else { return submit(part, index, object) }
             let isWhole = range.count == layout.objectSize
             if case .discard = requests[index].kind, isWhole {
-                // Snapshots get the parent's data before it is hidden.
+                // Copy up the parent's data for the snapshots before this change hides it.
                 if layering.hasWholeObjects, !scopeOfChange(index).context.snaps.isEmpty {
-                    return change(part, layering)
+                    return applyWholeObjectChange(part, layering)
                 }
-                // The object must stay, or the parent would show through again.
+                // Keep the object, because reads of a missing object would return the parent's data again.
                 let steps: [ObjectOperation] = [
                     .tryWhenFull, .create(exclusive: false), .truncate(size: 0),
                     .removeAttribute(name: OwnBlocks.attribute),
@@ -62,25 +62,25 @@ extension Image {
                 return submit(steps, on: object, index, .take(part, object: object, range: nil), layering)
             }
             guard !layering.owns(range, object) else { return submit(part, index, object) }
-            if layering.hasWholeObjects { return change(part, layering) }
-            let edges = edges(of: range, in: object, layering)
+            if layering.hasWholeObjects { return applyWholeObjectChange(part, layering) }
+            let edges = partialEdgeBlocks(of: range, in: object, layering)
             guard !edges.isEmpty else { return write(part, [], layering) }
             layering.queues[object, default: Layering.Queue()].isFetching = true
-            gather(.fill, edges, from: 1, part, layering)
+            assembleFromLayers(.fill, edges, from: 1, part, layering)
         }
     }
 
     /// Fails a part with `errno`.
     func fail(_ part: RequestPart, _ errno: Int32) {
         fail(Int(part.slot), errno)
-        answered(part, OperationReply(number: 1, outcome: .done(errno: 0)))
+        handlePartReply(part, OperationReply(number: 1, outcome: .done(errno: 0)))
     }
 
     // MARK: Writing
 
     /// The partly covered blocks at both ends of a range, if they may still come from the parent. The result is in
     /// image offsets.
-    private func edges(of range: Range<UInt64>, in object: UInt64, _ layering: Layering) -> [Range<UInt64>] {
+    private func partialEdgeBlocks(of range: Range<UInt64>, in object: UInt64, _ layering: Layering) -> [Range<UInt64>] {
         let block = OwnBlocks.block
         let overlap = layering.layers[0].overlap
         var starts: [UInt64] = []
@@ -126,7 +126,7 @@ extension Image {
     }
 
     /// Continues a write once the parent blocks that it waited for have arrived.
-    private func fill(_ gathering: Layering.ReadAssembly, _ layering: Layering) {
+    private func continueWriteWithParentData(_ gathering: Layering.ReadAssembly, _ layering: Layering) {
         let object = locate(of: gathering.part).object
         let isUsable = gathering.errno == 0 && !isRemoved
         if isUsable, layering.hasWholeObjects, copyUp(gathering.pieces, for: gathering.part, layering) { return }
@@ -134,7 +134,7 @@ extension Image {
         if gathering.errno != 0 || isRemoved {
             fail(gathering.part, gathering.errno != 0 ? gathering.errno : Errno.noEntry)
         } else if layering.hasWholeObjects {
-            change(gathering.part, parentData: gathering.pieces, layering)
+            applyWholeObjectChange(gathering.part, parentData: gathering.pieces, layering)
         } else {
             let fillings = gathering.ranges.compactMap { range -> BlockOwnership.Filling? in
                 let data = LayerPieces.join(gathering.pieces, in: range)
@@ -145,7 +145,7 @@ extension Image {
         continueQueue(of: object, layering)
     }
 
-    /// Resumes the parts queued on an object, up to the next one that must read the parent first.
+    /// Resumes the parts queued on an object. Stops at the first part that must read from the parent.
     func continueQueue(of object: UInt64, _ layering: Layering) {
         while let queue = layering.queues[object], !queue.isFetching {
             guard !queue.parts.isEmpty, let next = layering.queues[object]?.parts.removeFirst() else {
@@ -159,7 +159,7 @@ extension Image {
     // MARK: Looking through the layers
 
     /// Assembles the content of these ranges of the image, searching from a layer downwards.
-    func gather(
+    func assembleFromLayers(
         _ purpose: Layering.ReadAssembly.Purpose, _ ranges: [Range<UInt64>], from layer: Int, _ part: RequestPart,
         _ layering: Layering
     ) {
@@ -195,7 +195,7 @@ extension Image {
         var (ranges, needsOwnBlocks) = (ranges, layering.layers[layer].overlap > 0)
         if needsOwnBlocks, case .extents = layering.assemblies[number].purpose {
             // The OSD must be queried anyway for the ranges that have data.
-        } else if needsOwnBlocks, let known = known(layer, object, layering) {
+        } else if needsOwnBlocks, let known = completeCachedBlocks(layer, object, layering) {
             let (own, others) = split(
                 ranges, object, known, layering.layers[layer].layout, layering.layers[layer].overlap)
             queryLayer(for: others, in: layer + 1, number, layering)
@@ -210,7 +210,7 @@ extension Image {
     }
 
     /// The blocks that an object of a layer owns, if the cache has the complete set.
-    func known(_ layer: Int, _ object: UInt64, _ layering: Layering) -> OwnBlocks? {
+    func completeCachedBlocks(_ layer: Int, _ object: UInt64, _ layering: Layering) -> OwnBlocks? {
         if layer == 0 {
             findWriters(layering)
             guard mayRemember, !layering.isChanging(object) else { return nil }
@@ -267,23 +267,23 @@ extension Image {
     // MARK: Replies
 
     /// Handles the reply to a request to one of the layers.
-    func receivedFromLayers(_ reply: OperationReply, _ query: Int) {
+    func handleLayerReply(_ reply: OperationReply, _ query: Int) {
         guard let layering, case .done(let errno) = reply.outcome else {
             preconditionFailure("nobody waits for the reply to query \(query)")
         }
-        switch layering.answered(query) {
+        switch layering.takePendingQuery(query) {
         case .take(let part, let object, let range):
             layering.endChange(of: object)
-            // After a failure, ownership is unknown. A partial write that assumed it would hide the parent's data in
-            // the rest of the block.
+            // Cache the blocks as owned only after a success. After a failure, ownership is unknown. A partial write
+            // that wrongly assumed ownership would hide the parent's data in the rest of the block.
             if errno == 0, reply.isAnswer {
                 var own = OwnBlocks.none
                 if let range { own.insert(range) } else { own = .whole }
                 cacheOwnBlocks(own, isComplete: false, of: object, layering)
             }
-            answered(part, reply)
+            handlePartReply(part, reply)
         case .change(let part, let object): handleChangeReply(part, object, reply, errno, layering)
-        case .copyUp(let part, let object): copiedUp(part, object, reply, errno, layering)
+        case .copyUp(let part, let object): handleCopyUpReply(part, object, reply, errno, layering)
         case .layer(let layerQuery):
             if let (next, waiting) = layering.endQuery() { sendLayerQuery(next, waiting, layering) }
             do throws(WireError) {
@@ -299,9 +299,9 @@ extension Image {
     /// layers.
     func readAgain(_ part: RequestPart, _ reply: OperationReply, _ layering: Layering) {
         let (index, object, range) = locate(of: part)
-        guard requests[index].kind.isRead else { return answered(part, reply) }
-        layering.forgetAll()
-        gather(.read, layout.ranges(of: range, in: object), from: 0, part, layering)
+        guard requests[index].kind.isRead else { return handlePartReply(part, reply) }
+        layering.invalidateAllBlockCaches()
+        assembleFromLayers(.read, layout.ranges(of: range, in: object), from: 0, part, layering)
     }
 
     /// Adds a layer's reply to the result, and looks for the rest in the next layer.
@@ -312,7 +312,7 @@ extension Image {
         if errno == Errno.stale, layerQuery.layer > 0, layering.layers[layerQuery.layer - 1].mayLoseParent {
             // A snapshot is removed only when no clone needs it, so the layer above has all its data by now.
             layering.layers[layerQuery.layer - 1].overlap = 0
-            layering.forgetAll()
+            layering.invalidateAllBlockCaches()
             return self.queryLayer(for: layerQuery.ranges, in: layerQuery.layer - 1, layerQuery.gathering, layering)
         }
         var own = OwnBlocks.whole
@@ -353,7 +353,7 @@ extension Image {
         case .extents(let hasDepth):
             let depth = hasDepth ? UInt32(layer + 1) : 1
             if hasDepth, layering.layers[layer].overlap > 0 {
-                // This also counts blocks that are all zeros, because the next layer does not show through them.
+                // Owned blocks count even if they are all zeros, because they hide the next layer's data.
                 layering.assemblies[number].extents += own.map { DepthExtent(range: $0, depth: depth) }
                 return
             }
@@ -375,7 +375,7 @@ extension Image {
         layering.assemblies[number].outstanding -= 1
         guard layering.assemblies[number].outstanding == 0 else { return }
         let gathering = layering.assemblies.remove(number)
-        if case .fill = gathering.purpose { return fill(gathering, layering) }
+        if case .fill = gathering.purpose { return continueWriteWithParentData(gathering, layering) }
         var reply = OperationReply(number: 1, outcome: .done(errno: gathering.errno))
         if gathering.errno == 0 {
             let range = locate(of: gathering.part).range
@@ -393,6 +393,6 @@ extension Image {
                 reply.outputs = [DepthExtent.encode(extents)]
             }
         }
-        answered(gathering.part, reply)
+        handlePartReply(gathering.part, reply)
     }
 }

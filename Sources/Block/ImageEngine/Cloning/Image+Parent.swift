@@ -2,7 +2,7 @@ import Protocol
 import RADOS
 import Wire
 
-/// What an open image knows about its parent, and how that changes.
+/// Tracks the parent of an open image.
 extension Image {
     /// The layers of an image that is being opened; nil for an image that shows only its own data.
     static func layering(of info: ImageInfo, at snapshot: ImageSnapshot?) -> Layering? {
@@ -26,7 +26,7 @@ extension Image {
         // The overlap grows again if a shrink has to be undone.
         guard overlap != layering.layers[0].overlap else { return false }
         layering.layers[0].overlap = overlap
-        // After a flatten, writes still mark their blocks, because other clients may not know of the flatten yet.
+        // After a flatten, writes still mark their blocks, because other clients might not know of the flatten yet.
         if header.parent != nil, snapshot == nil { layering.marked = overlap }
         return true
     }

@@ -7,12 +7,12 @@ import Wire
 /// incomplete one. If the image has snapshots, the copy-up is a separate request, so that they get the data, too.
 extension Image {
     /// Applies a part's change, if its object exists.
-    func change(_ part: RequestPart, _ layering: Layering) {
+    func applyWholeObjectChange(_ part: RequestPart, _ layering: Layering) {
         submit([.assertExists], part, layering)
     }
 
     /// Creates the object with the parent's data, and applies the part's change.
-    func change(_ part: RequestPart, parentData pieces: [(offset: UInt64, data: Bytes)], _ layering: Layering) {
+    func applyWholeObjectChange(_ part: RequestPart, parentData pieces: [(offset: UInt64, data: Bytes)], _ layering: Layering) {
         let (index, _, range) = locate(of: part)
         let parent = pieces.map { (offset: layout.locate(of: $0.offset).offset, data: $0.data) }
         var kept = [0..<layout.objectSize]
@@ -41,21 +41,21 @@ extension Image {
 
     /// Handles the reply to a copy-up. Unless it failed, the object now has the parent's data, from this client or
     /// another.
-    func copiedUp(_ part: RequestPart, _ object: UInt64, _ reply: OperationReply, _ errno: Int32, _ layering: Layering)
+    func handleCopyUpReply(_ part: RequestPart, _ object: UInt64, _ reply: OperationReply, _ errno: Int32, _ layering: Layering)
     {
         layering.endChange(of: object)
         layering.queues[object]?.isFetching = false
         if !reply.isAnswer || errno != 0 && errno != Errno.exists {
-            answered(part, reply)
+            handlePartReply(part, reply)
         } else {
-            isRemoved ? fail(part, Errno.noEntry) : change(part, layering)
+            isRemoved ? fail(part, Errno.noEntry) : applyWholeObjectChange(part, layering)
         }
         continueQueue(of: object, layering)
     }
 
     private func submit(_ first: [ObjectOperation], _ part: RequestPart, _ layering: Layering) {
         let (index, object, _) = locate(of: part)
-        // The object must stay, or the parent would show through again.
+        // Keep the object, because reads of a missing object would return the parent's data again.
         var steps = first + steps(of: requests[index], object).map { $0 == .remove ? .truncate(size: 0) : $0 }
         if case .discard = requests[index].kind { steps.insert(.tryWhenFull, at: 0) }
         submit(steps, on: object, index, .change(part, object: object), layering)
@@ -67,14 +67,14 @@ extension Image {
         _ part: RequestPart, _ object: UInt64, _ reply: OperationReply, _ errno: Int32, _ layering: Layering
     ) {
         layering.endChange(of: object)
-        guard reply.isAnswer, !isRemoved else { return answered(part, reply) }
+        guard reply.isAnswer, !isRemoved else { return handlePartReply(part, reply) }
         switch errno {
         case 0:
             cacheOwnBlocks(.whole, isComplete: false, of: object, layering)
-            answered(part, reply)
+            handlePartReply(part, reply)
         case Errno.noEntry: fetchParent(object, for: part, layering)
-        case Errno.exists: change(part, layering)
-        default: answered(part, reply)
+        case Errno.exists: applyWholeObjectChange(part, layering)
+        default: handlePartReply(part, reply)
         }
     }
 
@@ -87,6 +87,6 @@ extension Image {
         layering.queues[object, default: Layering.Queue()].isFetching = true
         let overlap = layering.layers[0].overlap
         let displayName = layout.ranges(of: 0..<layout.objectSize, in: object).filter { $0.lowerBound < overlap }
-        gather(.fill, displayName.map { $0.lowerBound..<min($0.upperBound, overlap) }, from: 1, part, layering)
+        assembleFromLayers(.fill, displayName.map { $0.lowerBound..<min($0.upperBound, overlap) }, from: 1, part, layering)
     }
 }

@@ -2,7 +2,7 @@ import Protocol
 import RADOS
 import Wire
 
-/// Reads the data that shows through a clone, for commands.
+/// Reads the data that a clone inherits from its ancestors. Used by commands.
 package struct LayerReader: Sendable {
     private let layers: [(pool: any ObjectPool, layer: ImageLayer)]
 
@@ -71,7 +71,7 @@ extension Images {
         }
     }
 
-    /// A snapshot that shows through a clone.
+    /// A snapshot from which a clone inherits data.
     package struct Ancestor {
         let link: ImageParent
         package let header: ImageHeader

@@ -62,7 +62,7 @@ final class Layering {
     private var activeQueries = 0
     private var waiting: [Int] = []
 
-    /// Parts that wait for an earlier one on their object, which is still fetching blocks of the parent.
+    /// The parts that are queued on an object while an earlier part fetches blocks from the parent.
     struct Queue {
         var isFetching = false
         var parts: [RequestPart] = []
@@ -138,7 +138,7 @@ final class Layering {
     func isChanging(_ object: UInt64) -> Bool { changing[object] != nil }
 
     /// Removes and returns a request whose reply has arrived.
-    func answered(_ queryID: Int) -> PendingQuery { pendingQueries.remove(queryID) }
+    func takePendingQuery(_ queryID: Int) -> PendingQuery { pendingQueries.remove(queryID) }
 
     // MARK: Known blocks
 
@@ -154,20 +154,20 @@ final class Layering {
     }
 
     /// Records that this ancestor layer holds all of an object.
-    func note(opened layer: Int, of object: UInt64) {
+    func recordSoleLayer(opened layer: Int, of object: UInt64) {
         if soleLayers.count >= ImageLimits.rememberedObjects { soleLayers.removeAll(keepingCapacity: true) }
         soleLayers[object] = layer
     }
 
-    /// Drops the image's cached blocks, because other clients may write to it from now on, or could until now.
-    func forget() {
+    /// Drops the image's cached blocks. Called when other clients gain or lose the right to write to the image.
+    func invalidateOwnBlockCache() {
         cacheGeneration += 1
         layers[0].known.removeAll()
     }
 
     /// Drops all cached blocks, because a layer may have gained objects that were known to be missing.
-    func forgetAll() {
-        forget()
+    func invalidateAllBlockCaches() {
+        invalidateOwnBlockCache()
         for index in layers.indices { layers[index].known.removeAll() }
         soleLayers.removeAll()
     }

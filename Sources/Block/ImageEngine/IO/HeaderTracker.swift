@@ -86,8 +86,8 @@ struct HeaderTracker<Change> {
         return true
     }
 
-    /// Starts a renewal that also reads the header. False if none may start, or if one is in progress; another then
-    /// follows it.
+    /// Starts a renewal that also reads the header. Returns false if no renewal can start now. If a renewal is already
+    /// in progress, a second renewal is scheduled to follow it.
     mutating func beginReading(now: UInt64) -> Bool {
         guard !watch.isClosing, !watch.isRemoved else { return false }
         watch.needsAnotherRenewal = watch.isRenewing
@@ -108,13 +108,13 @@ struct HeaderTracker<Change> {
     mutating func readAgain() { watch.needsAnotherRenewal = true }
 
     /// Records the header version that was read and now applies.
-    mutating func read(at version: Version) {
+    mutating func recordHeaderRead(at version: Version) {
         watch.seen = version
         watch.lastRenewalTime = watch.renewalStartedAt
     }
 
-    /// Starts closing the image. True if the watch can be removed now. Otherwise, a renewal must finish first, because
-    /// it would recreate the watch if it were resent.
+    /// Starts closing the image. Returns true if the watch can be removed now. Otherwise, the running renewal must
+    /// finish first, because a resent renewal would recreate the watch.
     mutating func close(leftAt: UInt64, wasDropped: Bool) -> Bool {
         guard !watch.isClosing else { return false }
         (watch.leftAt, watch.wasDropped) = (leftAt, wasDropped)
@@ -136,7 +136,7 @@ struct HeaderTracker<Change> {
     }
 
     /// Marks the image as removed. False if that was already known.
-    mutating func remove() -> Bool {
+    mutating func markRemoved() -> Bool {
         defer { watch.isRemoved = true }
         return !watch.isRemoved
     }
@@ -166,14 +166,14 @@ struct HeaderTracker<Change> {
     }
 
     /// Records a notification that the header has changed. False if no action is needed.
-    mutating func changed(notification number: UInt64) -> Bool {
+    mutating func recordChangeNotice(notification number: UInt64) -> Bool {
         guard !watch.isClosing, !headerReads.notices.contains(where: { $0.number == number }) else { return false }
         headerReads.notices.append((number, headerReads.startedCount + 1))
         return true
     }
 
     /// Records that the result of the latest read is applied.
-    mutating func use() { headerReads.lastAppliedRead = headerReads.startedCount }
+    mutating func markReadApplied() { headerReads.lastAppliedRead = headerReads.startedCount }
 
     /// Starts a new generation. Requests in progress still use the old header state.
     mutating func startNewGeneration(_ outstanding: Int) {
@@ -218,10 +218,10 @@ struct HeaderTracker<Change> {
     // MARK: Ownership
 
     /// Sets the rule that decides whether the image may be changed.
-    mutating func own(by rule: Ownership) { ownership = rule }
+    mutating func setOwnership(by rule: Ownership) { ownership = rule }
 
-    /// Decides what happens to a change that may not start immediately.
-    mutating func changeWanted() -> Ownership.Verdict { ownership.changeWanted() }
+    /// Decides how to handle a change that is not allowed to start immediately.
+    mutating func requestChange() -> Ownership.Verdict { ownership.changeWanted() }
 
     /// Records a successful takeover, which the next header read must confirm.
     mutating func takeoverSucceeded() { ownership.takeoverSucceeded(nextRead: headerReads.startedCount + 1) }
@@ -229,7 +229,7 @@ struct HeaderTracker<Change> {
     /// Records a failed takeover: another client owns the image, or an error occurred.
     mutating func takeoverFailed(_ owner: ImageOwner?) { ownership.takeoverFailed(owner) }
 
-    /// Records that this client may never write again.
+    /// Records that this client is permanently barred from writing.
     mutating func takeoverForbidden() { ownership.takeoverForbidden() }
 
     /// Applies the owner and the lock feature from the current header.
@@ -243,7 +243,7 @@ struct HeaderTracker<Change> {
     mutating func release() { ownership.release() }
 
     /// Queues a change until the image is taken over.
-    mutating func wait(_ change: Change) { held.append(change) }
+    mutating func queueUntilTakeover(_ change: Change) { held.append(change) }
 
     /// Removes and returns the queued changes, which the caller resumes or fails.
     mutating func takeHeld() -> [Change] {

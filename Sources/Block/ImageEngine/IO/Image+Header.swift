@@ -8,13 +8,13 @@ import Wire
 extension Image {
     /// Handles a notification that the header has changed.
     public func headerChanged(notification number: UInt64) {
-        guard tracker.changed(notification: number) else { return }
+        guard tracker.recordChangeNotice(notification: number) else { return }
         isRemoved ? replyToNotices() : renew()
     }
 
     /// Applies the current header.
     func apply(_ header: ImageHeader) {
-        tracker.use()
+        tracker.markReadApplied()
         // This also applies when a snapshot is read, because the new image has it, too.
         if let move = header.move, move.isOld, move.state == .moved {
             tracker.addFormerSnapshots(header.snapshots.map(\.id))
@@ -38,7 +38,7 @@ extension Image {
             if header.size.rawValue != size {
                 size = header.size.rawValue
                 // The client that shrank the image has marked the last block as owned.
-                layering?.forget()
+                layering?.invalidateOwnBlockCache()
                 objects.sizeChanged(to: header.size)
             }
             // Apply the hold before resuming the changes that waited for the takeover.
@@ -55,8 +55,8 @@ extension Image {
     private func isRemovedOrRolledBack(_ header: ImageHeader) -> Bool {
         if header.isBeingRemoved { return true }
         if let snapshot { return !header.snapshots.contains { $0.id == snapshot.id && !$0.isBeingRemoved } }
-        // A rollback starts only when there are no watches, so ours had expired. What we write now would be lost, or
-        // would damage the image after the rollback.
+        // A rollback starts only when there are no watches, so this client's watch must have expired. Further writes
+        // would be lost, or would damage the rolled-back image.
         return header.rollingBack != nil || header.lastRollback != lastRollback
     }
 

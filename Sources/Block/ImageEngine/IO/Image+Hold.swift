@@ -8,8 +8,8 @@ extension Image {
     func apply(hold: Bytes?, before: SnapshotScope? = nil) {
         guard tracker.apply(hold: hold, before: before) else { return }
         if let hold { objects.held(by: hold) }
-        // This is also needed when one hold follows another: the requests that the first one has delayed were started
-        // before the second.
+        // Dispatch even if a new hold directly replaces the old hold. The requests that the old hold delayed started
+        // before the new hold, so they must proceed.
         pump()
     }
 
@@ -22,8 +22,8 @@ extension Image {
         return true
     }
 
-    /// The snapshot scope of a change. A change that continues during a hold may complete before other images know of
-    /// the hold. Later changes to those images are in the snapshot, so this one must be in it, too.
+    /// The snapshot scope of a change. A change that continues during a hold might complete before other images know of
+    /// the hold. The snapshot then includes later changes to those images, so it must include this change too.
     func scopeOfChange(_ request: Int) -> SnapshotScope {
         guard tracker.hold.holder != nil, let before = tracker.hold.before,
             !tracker.hold.delays(requests[request].generation)

@@ -1,4 +1,4 @@
-/// The request to an image that has waited longest, other than for the image's limits.
+/// The longest-waiting request of an image. Waits for the image's rate limits do not count.
 package struct ImageWait: Sendable {
     package enum Cause: Sendable {
         /// The takeover of the image, or its reopening.

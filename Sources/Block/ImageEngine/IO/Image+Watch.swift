@@ -70,7 +70,7 @@ extension Image {
             isUrgent: isUrgent)
     }
 
-    func receivedForHeader(_ reply: OperationReply, _ request: HeaderRequest) {
+    func handleHeaderReply(_ reply: OperationReply, _ request: HeaderRequest) {
         guard case .done(let errno) = reply.outcome else {
             preconditionFailure("a request on the header ended with \(reply.outcome)")
         }
@@ -100,11 +100,12 @@ extension Image {
             handleBlocklisting()
             failHeldBack(Errno.blocklisted)
         } else if errno == 0, outputs.count < ImageHeader.steps.count || outputs.contains(where: \.isEmpty) {
-            // The request created the watch, but it was resent, so the data that it read is lost.
+            // The request created the watch. But the reply to a resent request lacks the read results, so read the
+            // header again.
             tracker.readAgain()
         } else if errno == 0, let header = try? ImageHeader(decoding: outputs) {
             updateOtherWriters(outputs)
-            tracker.read(at: outputs.last.flatMap { try? ObjectStatus(decoding: $0).version } ?? .zero)
+            tracker.recordHeaderRead(at: outputs.last.flatMap { try? ObjectStatus(decoding: $0).version } ?? .zero)
             apply(header)
         }
         renewalEnded()
@@ -112,7 +113,7 @@ extension Image {
 
     /// Marks the image as removed. All operations fail from now on.
     func markRemoved() {
-        guard tracker.remove() else { return }
+        guard tracker.markRemoved() else { return }
         startNewGeneration()
         failHeldBack(Errno.noEntry)
         releaseHeld()

@@ -44,9 +44,9 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     var absentObjects = AbsentObjects()
     /// True if another client instance may continue when this one is blocklisted.
     var mayReopen = false
-    /// When a change last failed because this client may not write, on the clock `ImageObjects.now`.
+    /// When a change last failed because this client was not allowed to write, on the clock `ImageObjects.now`.
     var lastRefusal: UInt64?
-    /// Since when acknowledgements have waited for a vote, if any do.
+    /// The time at which acknowledgements began to wait for a vote. Valid only while some are waiting.
     var firstWithheldReply: UInt64 = 0
     var comparisons = Slots<ObjectComparison>()
 
@@ -200,7 +200,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         precondition(!tracker.watch.isClosing, "an operation on an image that is being closed")
         guard !tracker.watch.isRemoved else { return reply.finish(.failed(errno: Errno.noEntry)) }
         if permit.isChecked || !tracker.mayChange {
-            if permit.isChecked, kind.isChange, waitsForVote(kind, offset, length, reply, beyondEnd: beyondEnd) {
+            if permit.isChecked, kind.isChange, deferUntilVote(kind, offset, length, reply, beyondEnd: beyondEnd) {
                 return
             }
             if !tracker.mayChange, kind.isChange {
@@ -281,7 +281,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         }
     }
 
-    /// False while an older request has yet to reach an object of this one.
+    /// False while an older request has unsent parts for an object that this request touches.
     private func mayProceed(_ index: Int) -> Bool {
         // Field by field: a copy of a request costs more than the comparison.
         let (next, last) = (requests[Int(dispatchQueue[index])].next, requests[Int(dispatchQueue[index])].lastObject)
@@ -294,13 +294,13 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         return true
     }
 
-    /// True when the next part of a request may be sent. Trims and zeroed ranges let other waiting requests go first,
-    /// and send only one part at a time, or a few that carry no data.
+    /// True if the next part of a request can be sent. Discard and write-zeroes requests yield to other waiting
+    /// requests. They then send only one part at a time, or a few parts if these carry no data.
     private func maySendPart(for index: Int) -> Bool {
         guard requests[index].partsInFlight < ImageLimits.partsInFlight, !isHeld(index) else { return false }
         if case .map(_, isOne: true) = requests[index].kind {
-            // The first extent may end in the next object, so no more objects are queried at once than have already
-            // replied.
+            // The first extent might end in the next object. To avoid needless queries, limit the queries in flight to
+            // the number of objects that have already replied.
             let asked = Int(requests[index].next - requests[index].firstObject)
             return requests[index].partsInFlight * 2 <= asked
         }
@@ -354,7 +354,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     private func recordQueueTime(of slot: Int32) {
         guard requests[Int(slot)].next == requests[Int(slot)].firstObject else { return }
         let time = objects.now &- requests[Int(slot)].start
-        if time >= ImageLimits.minRecordedWaitNanoseconds { slow.waited(slot, time) }
+        if time >= ImageLimits.minRecordedWaitNanoseconds { slow.recordWait(slot, time) }
     }
 
     private func forget(_ slot: Int32) {
@@ -447,15 +447,15 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         switch PartToken(token) {
         case .part(let part):
             if let layering, reply.outcome == .done(errno: Errno.stale) { return readAgain(part, reply, layering) }
-            answered(part, reply)
-        case .header(let request): receivedForHeader(reply, request)
-        case .layer(let query): receivedFromLayers(reply, query)
-        case .comparison(let number): receivedChanges(reply, number)
+            handlePartReply(part, reply)
+        case .header(let request): handleHeaderReply(reply, request)
+        case .layer(let query): handleLayerReply(reply, query)
+        case .comparison(let number): handleComparisonReply(reply, number)
         }
     }
 
     /// Handles a part that has completed or failed.
-    func answered(_ part: RequestPart, _ reply: OperationReply) {
+    func handlePartReply(_ part: RequestPart, _ reply: OperationReply) {
         let index = Int(part.slot)
         precondition(
             index < requests.count && requests[index].partsInFlight > 0, "unexpected reply to \(part)")
@@ -473,9 +473,9 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         guard case .done(let errno) = reply.outcome else {
             preconditionFailure("a request ended with \(reply.outcome)")
         }
-        // Data in a missing pool does not read as zeros.
+        // Fail if the OSD did not answer. For example, a missing pool must not read as zeros.
         guard reply.isAnswer || errno == Errno.blocklisted else { return fail(index, Errno.inputOutput) }
-        if reply.times.isKnown { slow.answered(Int32(index), reply.times) }
+        if reply.times.isKnown { slow.recordOSDTimes(Int32(index), reply.times) }
         switch requests[index].kind {
         case .read:
             if errno == Errno.noEntry { return }
@@ -512,7 +512,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         else {
             return
         }
-        count(request, slot)
+        recordStatistics(request, slot)
         forget(slot)
         if permit.isChecked, request.kind.isChange, request.errno == 0 {
             acknowledgeIfPermitted(reply)
@@ -524,10 +524,10 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         if request.generation != tracker.headerReads.generation { outdatedRequestEnded() }
     }
 
-    private func count(_ request: Request, _ slot: Int32) {
+    private func recordStatistics(_ request: Request, _ slot: Int32) {
         guard request.errno == 0 else { return }
         let now = objects.now, time = now &- request.start
-        if slow.isRelevant(time) { slow.ended(request, slot, took: time, at: now) }
+        if slow.isRelevant(time) { slow.recordCompletion(request, slot, took: time, at: now) }
         switch request.kind {
         case .read: statistics.reads.count(request.length, time)
         case .write, .provision: statistics.writes.count(request.length, time)

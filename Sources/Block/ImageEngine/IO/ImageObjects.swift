@@ -2,7 +2,8 @@ import Protocol
 import RADOS
 import Wire
 
-/// What an open image needs from the cluster: the effects of its core. Confined to the client's event loop.
+/// The interface through which the `Image` state machine performs I/O on the cluster. Confined to the client's event
+/// loop.
 public protocol ImageObjects: AnyObject {
     /// Submits a compound request on an object of the image's pool. Ends in `Image.received` with the token, perhaps
     /// before this returns. Requests on one object are done in the order in which they were submitted. Requests on the
@@ -29,14 +30,15 @@ public protocol ImageObjects: AnyObject {
     /// Called when a migration has replaced this image and no request is in flight. The receiver must close this image,
     /// open the new one, and call `Image.resume(for:header:)` on it.
     func moved(to place: ImagePlace)
-    /// Like `moved`, when this client instance is blocklisted: a new one must open the same image, if it may.
+    /// Like `moved`, but called when this client instance is blocklisted. The receiver must open the same image as a
+    /// new client instance, if that is allowed.
     func reopen()
     /// Asks which data objects exist. May end in `Image.objectsListed`, but not before this returns.
     func listObjects(_ listing: UInt64)
     /// The image starts no changes for now. `Image.endHold` must be called after `ImageLimits.holdMilliseconds`.
     func held(by holder: Bytes)
-    /// Asks whether this site is still the primary of a mirrored image. Ends in `Image.voted`, but not before this
-    /// returns. False if nobody can be asked, so that changes fail.
+    /// Asks whether this site is still the primary of a mirrored image. The result arrives through `Image.voted`, after
+    /// this call has returned. Returns false if there are no voters to ask, in which case changes fail.
     func askVoters() -> Bool
 }
 

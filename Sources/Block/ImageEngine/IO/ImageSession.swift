@@ -302,7 +302,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
             return promise.futureResult
         }.get()
         if !user.seat.isEmpty, tookLeave { try? await images.forget(cookie, ofHeader: info.id, info.name) }
-        // A client instance that was blocklisted could not record this itself.
+        // A blocklisted client instance cannot update the header, so the connection's own instance records the close.
         if !user.seat.isEmpty, await findReplacement() == true {
             let key = ImageNaming.displacedKey(user.seat)
             let steps: [ObjectOperation] =
@@ -363,7 +363,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     }
 
     public func takeOver() {
-        // Ceph clients do not wait until we have read the header.
+        // Include the announced owner, because Ceph clients do not wait until this session has read the header.
         let known = user.yields ? [backing.info.header.knownOwner] : [image.knownOwner, announcedOwner]
         let (peers, isOpen) = (users.present, !image.tracker.hasExclusiveLock)
         let claimant = Claimant(
@@ -391,7 +391,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
             guard let self else { return }
             if image.isBeingMoved { return revokeExpiredHold(holder) }
             guard image.endHold(by: holder) else { return }
-            // Otherwise, the next client that opens the image would wait just as long.
+            // Remove the expired hold from the header. Otherwise, the next client that opens the image would wait for
+            // the same timeout.
             let (connection, header) = (self.connection, ImageNaming.header(self.info.id))
             Task {
                 _ = try? await connection.perform(
@@ -404,7 +405,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     public func askVoters() -> Bool {
         guard let term = image.termToConfirm else { return false }
         poll = poll ?? SharedPoll.of(connection)
-        poll?.ask(term) { [weak self, loop, cookie] vote in
+        poll?.requestVote(term) { [weak self, loop, cookie] vote in
             // Ignore a vote that was requested before the image was reopened, because the lease counts from the
             // request.
             loop.execute { [weak self] in if self?.cookie == cookie { self?.image.voted(vote) } }

@@ -38,12 +38,12 @@ struct SlowRequests {
     }
 
     /// Records a wait after a request started.
-    mutating func waited(_ slot: Int32, _ nanoseconds: UInt64) {
+    mutating func recordWait(_ slot: Int32, _ nanoseconds: UInt64) {
         stages[slot, default: Stages()].gateway += nanoseconds
     }
 
     /// Records the times that an OSD reported for a part of a request.
-    mutating func answered(_ slot: Int32, _ times: RequestTimes) {
+    mutating func recordOSDTimes(_ slot: Int32, _ times: RequestTimes) {
         let known = stages[slot]?.osds ?? RequestTimes()
         guard UInt64(times.waited) + UInt64(times.disks) > UInt64(known.waited) + UInt64(known.disks) else { return }
         stages[slot, default: Stages()].osds = times
@@ -53,7 +53,7 @@ struct SlowRequests {
     mutating func forget(_ slot: Int32) { if !stages.isEmpty { stages[slot] = nil } }
 
     /// Records a request that has ended, `time` nanoseconds after it started.
-    mutating func ended<Objects, Reply>(
+    mutating func recordCompletion<Objects, Reply>(
         _ request: Image<Objects, Reply>.Request, _ slot: Int32, took time: UInt64, at now: UInt64
     ) {
         if let slow = describe(request, slot, time) { slowest.add(slow, at: now) }

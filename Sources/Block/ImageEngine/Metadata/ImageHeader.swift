@@ -49,9 +49,10 @@ public struct ImageHeader: Hashable, Sendable {
     public internal(set) var snapshotLimit: UInt64?
     /// The snapshots, the oldest first, including those whose removal has started.
     public internal(set) var snapshots: [ImageSnapshot] = []
-    /// The snapshot that the image was cloned from, while it still shows any of its data.
+    /// The snapshot that the image was cloned from, as long as the image still inherits data from it.
     public package(set) var parent: ImageParent?
-    /// The parent of an image that was flattened recently, while some clients that have it open may still read it.
+    /// The former parent of a recently flattened image. Set while clients that have the image open might still read
+    /// from that parent.
     package var flattened: ImageParent?
 
     /// The parents of the image and of its snapshots.
@@ -61,15 +62,15 @@ public struct ImageHeader: Hashable, Sendable {
         }
     }
 
-    /// True for a whole-object clone, as `rbd` creates them. The parent shows through only where an object does not
-    /// exist.
+    /// True for a whole-object clone, as `rbd` creates them. Such a clone reads from its parent only where an object
+    /// does not exist.
     package var hasWholeObjects: Bool { features & ImageFeature.ownBlocks == 0 }
 
     /// False if several clients may write at once: the feature `exclusive-lock` is off.
     public var hasExclusiveLock: Bool { features & ImageFeature.withoutLock == 0 }
     /// True if flattening also frees the snapshots from the parent: the feature `deep-flatten` is on.
     package var flattensDeeply: Bool { features & ImageFeature.deepFlatten.rawValue != 0 }
-    /// True while librbd fills it from outside the cluster.
+    /// True while librbd imports the image from outside the cluster.
     package var isImporting: Bool { features & ImageFeature.importing != 0 }
 
     /// True if every writer must ask a witness.
@@ -77,7 +78,7 @@ public struct ImageHeader: Hashable, Sendable {
     /// The owner, or the paused owner if there is none.
     var knownOwner: UInt64? { (owner ?? pausedOwner)?.client }
 
-    /// The owner, for a client with this attachment; nil if that client may not write.
+    /// The owner as seen by a client with this attachment; nil if that client is not allowed to write.
     func owner(for attachment: UInt64?) -> ImageOwner? { attachments.allowWrites(of: attachment) ? owner : nil }
 
     /// A guard that fails if a command is moving the image to the trash, or has done so since the header was read.

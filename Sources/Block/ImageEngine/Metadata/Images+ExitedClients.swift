@@ -21,7 +21,8 @@ extension Images {
             // A client without permission to blocklist must wait for the watch to expire.
             let isBlocklisted: Void? = try? await pool.blocklist(client, seconds: ImageLimits.endedExclusionSeconds)
             guard isBlocklisted != nil else { continue }
-            // Otherwise, the next client that takes over the image would blocklist it again, for much longer.
+            // Remove the dead client's open-handle records. Otherwise, the next takeover would blocklist that client
+            // again, for much longer.
             let keys = ended.filter { $0.client == client }.map { ImageNaming.openHandleKey($0.cookie) }
             _ = try await performGuarded([.assertExists, .removeOmap(keys: keys)], on: ImageNaming.header(id), name)
             living.removeAll { $0.client == client }

@@ -185,8 +185,9 @@ extension Images {
             let there: Images
             do { there = try await images(in: former.pool, former.namespace) } catch { continue }
             guard let claim = try await there.storedClaim(former.name), claim.isRenaming else { continue }
-            // The name may be reserved for the clients of another image by now. An OSD does this with its own key, so
-            // the header alone must not decide about a name in another pool or namespace.
+            // Check that the name still refers to this image, because it may be reserved for another image's clients by
+            // now. Also, an OSD runs this code with its own key. So a header entry alone must not be enough to remove a
+            // name in another pool or namespace.
             let own = ImagePlace(pool: pool.id, namespace: pool.namespace, id: id)
             let named = ImagePlace(pool: former.pool, namespace: former.namespace, id: claim.id)
             if named != own, try await there.newLocation(afterMigrationOf: claim.id) != own { continue }
@@ -194,7 +195,8 @@ extension Images {
         }
     }
 
-    /// Throws EBUSY, naming the clients that may still come back with a former name. Otherwise, the name is free.
+    /// Frees a former name. Throws EBUSY if clients might still reconnect under that name, and lists them in the
+    /// message.
     func releaseFormerName(_ name: Name) async throws(RBDError) {
         guard let (there, info, former) = try await findByFormerName(name) else { return }
         let now = UInt64(now().seconds)

@@ -30,7 +30,7 @@ package final class ChangeLease: Sendable {
         renewals = Mutex(Renewals(sent: now.seconds, acknowledged: now.seconds))
     }
 
-    /// The value in the header that names a holder.
+    /// The header value that identifies a lease holder.
     package static func value(_ client: UInt64, _ cookie: UInt64) -> Bytes {
         .encoding {
             $0.writeU64(client)
@@ -54,9 +54,9 @@ package final class ChangeLease: Sendable {
         [.removeOmap(keys: [ImageNaming.changing, ImageNaming.hold]), .unwatch(cookie: cookie)]
     }
 
-    /// Whether the caller must renew the watch before it continues. When a renewal is due, only one caller must do it.
-    /// When the last reply is too old, every caller must, because another command may have the lease by now. This is
-    /// also correct after the clock was set back.
+    /// Whether the caller must renew the watch before it continues. When a routine renewal is due, this returns true
+    /// for only one caller. When the last reply is too old, it returns true for every caller, because another command
+    /// might hold the lease by now. The result is also correct after the clock was set back.
     func needsRenewal(_ now: Timestamp) -> Bool {
         renewals.withLock { renewals in
             let age = renewals.acknowledged.map { now.seconds &- $0 } ?? .max
@@ -76,9 +76,11 @@ package final class ChangeLease: Sendable {
 }
 
 extension Images {
-    /// Takes the lease of an image. Most commands have it only for a moment, and this waits for them. Throws EBUSY,
-    /// naming the holder, if another live command keeps it, or a Ceph client writes to the image. With `pausing`, which
-    /// is for short changes, that client stops writing until the lease is given up.
+    /// Takes the lease of an image. Waits for the current holder, because most commands hold the lease only briefly.
+    ///
+    /// Throws EBUSY with the holder's name if another live command keeps the lease, or if a Ceph client writes to the
+    /// image. Short changes can set `pausing` instead, which makes the Ceph client stop writing until the lease is
+    /// released.
     package func takeLease(on info: ImageInfo, pausing: Bool = false) async throws(RBDError) -> ChangeLease {
         let client: UInt64
         do { client = try await pool.client() } catch { throw RBDError(error, displayName(info.name)) }
@@ -162,7 +164,7 @@ extension Images {
             case .request(let step):
                 do {
                     let outputs = try await pool.perform([step], on: ImageNaming.header(info.id))
-                    try asked.answered(outputs.first ?? .empty)
+                    try asked.handleReply(outputs.first ?? .empty)
                 } catch let error as RADOSError { throw RBDError(error, displayName(info.name)) } catch {
                     throw RBDError(
                         errno: Errno.inputOutput,
@@ -199,7 +201,8 @@ extension Images {
             }
             // The process may have been suspended after the reply arrived, so the time counts from the request.
             let sent = now()
-            // With slow replies, another renewal would be due after each one.
+            // Accept a renewal that is still valid. Otherwise, with slow replies, a new renewal would be due after
+            // every reply.
             if let acknowledged, sent.seconds &- acknowledged.seconds < UInt32(ImageLimits.leaseMilliseconds / 1000) {
                 return
             }

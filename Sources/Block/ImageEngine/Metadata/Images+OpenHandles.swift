@@ -126,9 +126,11 @@ extension Images {
         try await blocklist(openHandles, of: info, for: lease)
     }
 
-    /// Evicts excess open-handle records, which dead clients leave behind. Clients beyond `ImageLimits.silentOpeners` are
-    /// blocklisted and their records removed. The other records stay, so that a rollback still blocklists someone and
-    /// thus gets a map that also blocklists the evicted clients.
+    /// Evicts excess open-handle records, which dead clients leave behind. Clients beyond `ImageLimits.silentOpeners`
+    /// are blocklisted, and their records are removed.
+    ///
+    /// The other records stay, so that a rollback still has a client to blocklist. Blocklisting gives the rollback a
+    /// new map, which also has the blocklist entries of the evicted clients.
     func evictExcessStaleHandles(of info: ImageInfo, by client: UInt64) async throws(RBDError) {
         let silent = try await openHandles(of: info).filter { $0.watcher == nil && $0.client != client }
         let excess = silent.dropFirst(ImageLimits.silentOpeners)
@@ -142,7 +144,7 @@ extension Images {
 
     // MARK: Listing open handles
 
-    /// The sessions that the header names, in the order of their keys.
+    /// The sessions that are recorded in the header, in key order.
     package func openHandles(of info: ImageInfo) async throws(RBDError) -> [OpenHandle] {
         try await openHandles(ofHeader: info.id, info.name)
     }

@@ -19,10 +19,12 @@ extension Images {
 
     /// Registers a watch on the image's header under `cookie`, and returns the state of the image after that.
     ///
-    /// The request that creates the watch also checks that the header has no marks of a removal or a rollback. The
-    /// requests that set these marks check that there are no watches. The request for the watch also names this client
-    /// as a possible writer. A failed opening leaves neither behind: the watch would prevent others from removing the
-    /// image until it expires, and because of the name, a rollback would blocklist this client.
+    /// The watch request also checks that the header has no removal or rollback mark. Conversely, the requests that set
+    /// these marks check that there are no watches.
+    ///
+    /// The watch request also records this client as a possible writer. A failed open removes both the watch and the
+    /// record. A leftover watch would prevent the image's removal until the watch expires. A leftover record would make
+    /// a rollback blocklist this client.
     package func watch(
         _ name: Name, at snapshot: Name? = nil, cookie: UInt64, as handleRecord: Bytes? = nil
     ) async throws(RBDError) -> (ImageInfo, ImageSnapshot?) {

@@ -4,7 +4,7 @@ import RADOS
 import Storage
 import Wire
 
-/// What can be known about an image without opening it.
+/// The information about an image that is available without opening it.
 public struct ImageInfo: Hashable, Sendable {
     /// The image's name.
     public var name: Name

@@ -1,10 +1,11 @@
 import Protocol
 import Wire
 
-/// Lends an actor to a closure of a program that uses the library.
+/// Passes an `ImageActor` to a callback of a program that uses the library.
 ///
-/// The closures of the public `Images.create` and `ImageMover.init` have no parameter for an actor, and may open the
-/// image through any handle. So their task carries the actor. Nacre's own code uses `Images.acting(as:)` instead.
+/// The callbacks of the public `Images.create` and `ImageMover.init` have no actor parameter, and may open the image
+/// through any handle. So the actor is stored in a task-local value. Nacre's own code uses `Images.acting(as:)`
+/// instead.
 package enum LibraryCallback {
     @TaskLocal static var actor = ImageActor.user
 

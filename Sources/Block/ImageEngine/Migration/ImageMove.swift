@@ -106,7 +106,7 @@ extension Images {
         return (there, ImageInfo(name: name, id: place.id, header: header))
     }
 
-    /// The new location of an image that was moved away from here; nil for any other.
+    /// The new location of an image that was migrated away from here; nil if no such migration is recorded.
     package func newLocation(afterMigrationOf id: String) async throws(RBDError) -> ImagePlace? {
         try await directoryValue(ImageNaming.migratedKey(id)) { reader throws(WireError) in
             try ImagePlace(from: &reader)

@@ -3,7 +3,7 @@ import Protocol
 import RADOS
 import Wire
 
-/// How an open image is replaced by the one that it was moved to, while it is in use.
+/// Switches an open image to its migration target while it is in use.
 extension ImageSession {
     /// The image that this name resolves to, and its pool.
     static func leading(to name: Name, in pool: RADOSPool, as actor: ImageActor = .user) async throws(RBDError) -> (

@@ -1,14 +1,14 @@
 import Protocol
 import Wire
 
-/// How changes of a mirrored image wait for a vote, before they are sent and before they are acknowledged. The rule
-/// itself is `WritePermit`.
+/// Makes the changes of a mirrored image wait for a vote, both before they are sent and before they are acknowledged.
+/// `WritePermit` decides when a vote is needed.
 extension Image {
-    /// The image and the term that `ImageObjects.askVoters` is about.
+    /// The image and the term that `ImageObjects.askVoters` must confirm.
     package var termToConfirm: (image: UniqueID, number: UInt64)? { permit.term }
 
     /// Queues a change until a vote allows it, or fails it after a refusal. False if the change may continue now.
-    func waitsForVote(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) -> Bool {
+    func deferUntilVote(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) -> Bool {
         switch permit.verdict(now: objects.now) {
         case .allowed: return false
         case .refused: reply.finish(.failed(errno: Errno.readOnly))
@@ -16,7 +16,7 @@ extension Image {
             // Changes wait for the takeover first, so that they keep their order.
             guard tracker.mayChange else { return false }
             let isFirst = !permit.isAwaited
-            permit.wait(
+            permit.queueChange(
                 HeldChange(
                     kind: kind, offset: offset, length: length, reply: reply, beyondEnd: beyondEnd, since: objects.now))
             if isFirst { askVoters() }
@@ -39,17 +39,17 @@ extension Image {
 
     /// Handles the answer to `ImageObjects.askVoters`.
     package func voted(_ vote: Vote) {
-        guard permit.answer(vote) else { return permitChanged() }
+        guard permit.applyVote(vote) else { return permitChanged() }
         if vote != .unanswered { permitChanged() }
     }
 
-    /// Asks for the next vote. Changes that nobody waits for fail, so that the image can be closed.
+    /// Requests the next vote. Fails the queued changes whose clients have gone, so that the image can be closed.
     func renewPermit() {
         let (changes, replies) = permit.takeWaiting()
         let isOver = tracker.watch.isRemoved || isShutOut
         var abandoned: [Reply] = []
         for change in changes {
-            if change.reply.isAwaited, !isOver { permit.wait(change) } else { abandoned.append(change.reply) }
+            if change.reply.isAwaited, !isOver { permit.queueChange(change) } else { abandoned.append(change.reply) }
         }
         for reply in replies {
             if reply.isAwaited, !isOver { permit.withhold(reply) } else { abandoned.append(reply) }
@@ -58,7 +58,7 @@ extension Image {
         for reply in abandoned { reply.finish(.failed(errno: isShutOut ? Errno.blocklisted : Errno.inputOutput)) }
     }
 
-    /// Decides again about everything that waits.
+    /// Rechecks all queued changes and withheld acknowledgements against the permit.
     func permitChanged() {
         guard !tracker.isReopening else { return }
         let (changes, replies) = permit.takeWaiting()
@@ -75,7 +75,7 @@ extension Image {
     }
 
     private func askVoters() {
-        guard !tracker.watch.isClosing, permit.ask(now: objects.now), !objects.askVoters() else { return }
+        guard !tracker.watch.isClosing, permit.beginVoteRequest(now: objects.now), !objects.askVoters() else { return }
         voted(.refused)
     }
 }

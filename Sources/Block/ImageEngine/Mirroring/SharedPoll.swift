@@ -2,7 +2,7 @@ import RADOS
 import Synchronization
 import Wire
 
-/// Asks for the votes on all images that one connection has open in a pool or namespace, in one request.
+/// Batches vote requests. One request covers all images that a connection has open in a pool or namespace.
 final class SharedPoll: Sendable {
     private struct Place: Hashable {
         var connection: UInt64
@@ -46,9 +46,9 @@ final class SharedPoll: Sendable {
 
     deinit { Task { [network] in await network.close() } }
 
-    /// Requests a vote, and calls `answer` on any thread. A poll that is already running may be stale, so the request
-    /// waits for the next one.
-    func ask(_ term: VotePoll.Term, _ answer: @escaping @Sendable (Vote) -> Void) {
+    /// Requests a vote, and calls `answer` on any thread. If a poll is already running, its result might be stale, so
+    /// the request waits for the next poll.
+    func requestVote(_ term: VotePoll.Term, _ answer: @escaping @Sendable (Vote) -> Void) {
         let idle = state.withLock { state in
             state.queries.append(Query(term: term, answer: answer))
             return state.poll.take()

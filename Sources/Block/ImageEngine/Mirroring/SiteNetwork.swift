@@ -5,7 +5,7 @@ import Sites
 import Synchronization
 import Wire
 
-/// The monitors that decide about the mirror of one pool: those of this site, of the other site, and of the witness.
+/// Access to the monitors that control one pool's mirror: at this site, at the other site, and at the witness.
 package protocol SiteNetwork: Sendable {
     /// The id of this site's cluster.
     func site() async throws(RBDError) -> UniqueID
@@ -26,21 +26,21 @@ extension RADOSPool: SitePool {
 }
 
 extension SiteNetwork {
-    /// The link that a request returns; nil if the pool has none.
+    /// Sends a request, and decodes the mirror link in the reply; nil if the pool has no link.
     package func link(_ request: MirrorRequest = .link, at address: SiteAddress? = nil) async throws(RBDError)
         -> MirrorLink?
     {
         let output = try await send(request, to: address)
-        do { return try MirrorLink(decoding: output) } catch { throw unreadable(error) }
+        do { return try MirrorLink(decoding: output) } catch { throw unreadableReplyError(error) }
     }
 
-    /// The fences that a request returns.
-    package func fences(_ request: MirrorRequest, at address: SiteAddress?) async throws(RBDError) -> [SiteTerm] {
+    /// Sends a request, and decodes the fences in the reply.
+    package func requestFences(_ request: MirrorRequest, at address: SiteAddress?) async throws(RBDError) -> [SiteTerm] {
         let output = try await send(request, to: address)
-        do { return try SiteTerm.list(decoding: output) } catch { throw unreadable(error) }
+        do { return try SiteTerm.list(decoding: output) } catch { throw unreadableReplyError(error) }
     }
 
-    private func unreadable(_ error: WireError) -> RBDError {
+    private func unreadableReplyError(_ error: WireError) -> RBDError {
         RBDError(errno: Errno.inputOutput, "the monitors' answer about the mirror cannot be read: \(error)")
     }
 }

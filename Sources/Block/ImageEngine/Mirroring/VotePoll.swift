@@ -19,7 +19,7 @@ package struct VotePoll: Sendable {
 
     /// One vote for each term.
     package mutating func votes(on terms: [Term]) async -> [Vote] {
-        guard let site = try? await network.site(), let fences = try? await fences(of: terms.map(\.image), at: site)
+        guard let site = try? await network.site(), let fences = try? await fetchFences(of: terms.map(\.image), at: site)
         else { return terms.map { _ in .unanswered } }
         let byImage = Dictionary(fences.map { ($0.image, $0) }) { $1 }
         return terms.map {
@@ -28,13 +28,13 @@ package struct VotePoll: Sendable {
     }
 
     /// The fences that apply to these images; nil if neither the peer nor the witness replies.
-    private mutating func fences(of ids: [UniqueID], at site: UniqueID) async throws(RBDError) -> [SiteTerm]? {
+    private mutating func fetchFences(of ids: [UniqueID], at site: UniqueID) async throws(RBDError) -> [SiteTerm]? {
         guard let link = try await network.link(.voters), let peer = link.peer else { return [] }
         if link.witness.token == nil, (try? await images.isSitePresent()) == true { return [] }
         for isPeer in [asksPeerFirst, !asksPeerFirst] {
             guard let address = isPeer ? peer.address : link.witness.token?.address else { continue }
             let request: MirrorRequest = isPeer ? .ask(ids, by: site) : .askWitness(link.witness.enrolment, ids)
-            guard let fences = try? await network.fences(request, at: address) else { continue }
+            guard let fences = try? await network.requestFences(request, at: address) else { continue }
             asksPeerFirst = isPeer
             return fences
         }

@@ -88,7 +88,7 @@ struct WritePermit<Change, Reply> {
         }
     }
 
-    mutating func wait(_ change: Change) {
+    mutating func queueChange(_ change: Change) {
         isWanted = true
         changes.append(change)
     }
@@ -98,21 +98,21 @@ struct WritePermit<Change, Reply> {
         replies.append(reply)
     }
 
-    /// Removes and returns everything that waits, in order.
+    /// Removes and returns the queued changes and the withheld replies, in order.
     mutating func takeWaiting() -> (changes: [Change], replies: [Reply]) {
         defer { (changes, replies) = ([], []) }
         return (changes, replies)
     }
 
     /// Starts a vote request. False if none is needed, or one is in flight.
-    mutating func ask(now: UInt64) -> Bool {
+    mutating func beginVoteRequest(now: UInt64) -> Bool {
         guard isWanted, query == nil, case .leased = state else { return false }
         query = (access, now)
         return true
     }
 
     /// Handles a vote. False if the role or term has changed since the request, so that a new vote is needed.
-    mutating func answer(_ vote: Vote) -> Bool {
+    mutating func applyVote(_ vote: Vote) -> Bool {
         guard let (asked, askedAt) = query.take(), asked == access, case .primary(_, _, let isWitnessed) = asked
         else { return false }
         precondition(state != .refused, "a vote would undo the fencing of \(access)")

@@ -13,8 +13,8 @@ public enum OwnershipEvent: Hashable, Sendable {
     case refused(by: ImageOwner)
     /// This session is blocklisted, because it was unresponsive for so long that it counted as dead.
     case shutOut
-    /// The image was moved to a pool or namespace that this client may not access. The value is the reason. All
-    /// operations fail from now on.
+    /// The image was moved to a pool or namespace that this client is not allowed to access. The value is the reason.
+    /// All operations fail from now on.
     case barred(String)
 }
 
@@ -46,12 +46,12 @@ extension Image {
         guard snapshot == nil else { return }
         var ownership = Ownership(ownEntry, attachment: attachment)
         ownership.apply(hasLock: tracker.hasExclusiveLock)
-        changeOwnership { $0.own(by: ownership) }
+        changeOwnership { $0.setOwnership(by: ownership) }
     }
 
     /// Assumes that no other client changes the image, without a takeover.
     package func assumeSoleWriter() {
-        changeOwnership { $0.own(by: Ownership($0.ownership.ownEntry, isFree: true, isSoleWriter: true)) }
+        changeOwnership { $0.setOwnership(by: Ownership($0.ownership.ownEntry, isFree: true, isSoleWriter: true)) }
     }
 
     /// Changes who may change the image.
@@ -60,7 +60,7 @@ extension Image {
         defer {
             // The cached object state is not valid after a change of ownership.
             if isOnlyWriter != wasOnlyWriter {
-                layering?.forget()
+                layering?.invalidateOwnBlockCache()
                 absentObjects.forget()
             }
         }
@@ -79,24 +79,25 @@ extension Image {
     func waitForEarlierWrites(_ offset: UInt64, _ length: UInt64, _ reply: Reply) {
         let read = HeldChange(
             kind: .read, offset: offset, length: length, reply: reply, beyondEnd: Errno.invalid, since: objects.now)
-        tracker.held.isEmpty ? permit.wait(read) : tracker.wait(read)
+        tracker.held.isEmpty ? permit.queueChange(read) : tracker.queueUntilTakeover(read)
     }
 
-    /// Queues a change until this client owns the image, or fails it if the client may not take the image over.
+    /// Queues a change until this client owns the image. Fails the change if the client is not allowed to take the
+    /// image over.
     func waitForOwnership(_ kind: Kind, _ offset: UInt64, _ length: UInt64, _ reply: Reply, beyondEnd: Int32) {
         guard snapshot == nil else { return reply.finish(.failed(errno: Errno.invalid)) }
         guard offset <= size, length <= size - offset else { return reply.finish(.failed(errno: beyondEnd)) }
         guard length > 0 else { return reply.finish(.done) }
-        switch tracker.changeWanted() {
+        switch tracker.requestChange() {
         case .waits(let begins):
-            tracker.wait(
+            tracker.queueUntilTakeover(
                 HeldChange(
                     kind: kind, offset: offset, length: length, reply: reply, beyondEnd: beyondEnd, since: objects.now))
             if begins { objects.takeOver() }
         case .fails:
             lastRefusal = objects.now
             reply.finish(.failed(errno: isShutOut ? Errno.blocklisted : Errno.notPermitted))
-            // The owner may have closed the image in the meantime, which is not announced.
+            // Check the header again. The owner may have closed the image, and closing sends no notification.
             if case .refused = tracker.ownership.state, !tracker.watch.isRenewing { keepWatch() }
         }
     }

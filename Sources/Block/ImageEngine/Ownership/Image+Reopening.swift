@@ -68,7 +68,8 @@ extension Images {
                 .compareOmap(key: ImageNaming.owner, expected: owner.encoded),
                 .setOmap(entries: [KeyValue(ImageNaming.owner, entry.encoded)]),
             ]
-            // A session that does not know the owner may not take the image over.
+            // Notify the other sessions, because a session that does not know the current owner is not allowed to take
+            // the image over.
             if try await performGuarded(steps, on: header, info.name) { try await notifyHeaderChanged(of: info) }
         }
         guard let now = try await self.header(of: info.id, info.name) else { throw .notFound(displayName(info.name)) }

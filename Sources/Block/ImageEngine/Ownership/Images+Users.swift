@@ -5,8 +5,8 @@ import Wire
 /// Commands that change the contents of an image do not take it from its users, because a virtual machine that lost its
 /// disk to a command would fail.
 extension Images {
-    /// Throws EBUSY, naming the client, if one has the image open to change it, or was disconnected from it and may
-    /// come back. This does not apply to the watch `own`, and to the client for which `user` opens the image.
+    /// Throws EBUSY with the client's name if a client has the image open for writing, or was disconnected and might
+    /// reconnect. Ignores the watch `own`, and the client for which `user` opens the image.
     func requireNoUsers(of info: ImageInfo, but own: UInt64, for user: ImageUser) async throws(RBDError) {
         try await dropDeadClients(of: info, but: own)
         let watchers = try await openHandles(of: info).compactMap(\.watcher).filter {

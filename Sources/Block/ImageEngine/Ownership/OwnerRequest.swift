@@ -8,7 +8,7 @@ import Wire
 /// A state machine without I/O. The caller reads the header before each call of `next`.
 struct OwnerRequest {
     enum Step {
-        /// Send a request on the header, then call `answered`.
+        /// Send a request on the header, then call `handleReply`.
         case request(ObjectOperation)
         case pause(milliseconds: Int)
         /// The owner keeps the image.
@@ -36,7 +36,7 @@ struct OwnerRequest {
     }
 
     /// Handles the owner's reply. If there is none, the owner may have just released the image, or is gone.
-    mutating func answered(_ output: Bytes) throws(WireError) {
+    mutating func handleReply(_ output: Bytes) throws(WireError) {
         let answers = try NotifyResult(decoding: output).answers.filter { $0.client == owner.client }
         isRefused = answers.contains { CephNotice.errno(ofAnswer: $0.payload) ?? 0 != 0 }
         polls = ImageLimits.ownerPolls

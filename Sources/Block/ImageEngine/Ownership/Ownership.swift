@@ -18,7 +18,7 @@ package struct Ownership {
         /// The takeover has succeeded. The image is ours once header read number `readNumber`, or a later one, confirms that.
         case confirming(readNumber: UInt64)
         case owner
-        /// Another client owns the image. This client may not take it until the header names a different owner.
+        /// Another client owns the image. This client must not take it over until the header records a different owner.
         case refused(by: ImageOwner)
         /// This client has lost the image.
         case lost
@@ -62,7 +62,7 @@ package struct Ownership {
     package var mayChange: Bool { state == .free || state == .owner }
     /// True when no other client changes the image.
     package var isOnlyWriter: Bool { isSoleWriter || (state == .owner && !ownEntry.isShared) }
-    /// True when the header names us, or may do so.
+    /// True if the header might record this session as the owner.
     package var mayBeRecordedOwner: Bool {
         switch state {
         case .owner, .confirming, .taking: true
@@ -103,7 +103,8 @@ package struct Ownership {
         if state == .taking { state = .confirming(readNumber: readNumber) }
     }
 
-    /// The takeover has failed. Either another client owns the image, or it could not be done, and the next change tries again.
+    /// Handles a failed takeover. If `owner` is set, that client owns the image. Otherwise, an error occurred, and the
+    /// next change tries again.
     package mutating func takeoverFailed(_ owner: ImageOwner?) {
         if state == .taking { state = owner.map { .refused(by: $0) } ?? .none }
     }

@@ -135,8 +135,8 @@ struct OwnershipRecords {
         return .displaced(by: writer)
     }
 
-    /// True if the owner is on the claimant's machine, and its gateway has ended. The client may have used that gateway
-    /// for a while, and would then be locked out by itself.
+    /// True if the owner is on the claimant's machine, and the owner's gateway has ended. The claimant's client may
+    /// have used that gateway earlier, and must not be locked out by its own former connection.
     private func mayBeFormerConnection(_ owner: ImageOwner, of claimant: Claimant) -> Bool {
         guard Seat.areOnOneMachine(owner.seat, claimant.entry.seat) else { return false }
         // For a gateway on another host, only its watch shows whether it is alive.

@@ -13,7 +13,7 @@ struct SessionUsers: Sendable {
     init(_ peer: String) { (present, listedInHeader) = ([peer].filter { !$0.isEmpty }, [peer].filter { !$0.isEmpty }) }
 
     /// Records one name for each connection. The last user to leave stays listed until the image is closed.
-    mutating func note(_ clients: [String]) {
+    mutating func recordClients(_ clients: [String]) {
         var seen: Set<String> = []
         let users = clients.map(ImageUser.truncated).filter { !$0.isEmpty && seen.insert($0).inserted }
         if !users.isEmpty { present = Array(users.prefix(OwnershipLimits.maxPeers)) }
@@ -23,7 +23,7 @@ struct SessionUsers: Sendable {
 extension ImageSession {
     /// Sets the current users of the image through this session. Must be called on the loop.
     public func isUsed(by clients: [String]) {
-        users.note(clients)
+        users.recordClients(clients)
         updateUsersInHeader()
     }
 
@@ -35,7 +35,7 @@ extension ImageSession {
         users.isUpdatingHeader = true
         let (images, id, cookie, loop, peers) = (Images(pool: backing.pool), info.id, cookie, loop, users.present)
         Task { [weak self] in
-            await images.enter(peers, of: cookie, inHeader: id)
+            await images.storeUsers(peers, of: cookie, inHeader: id)
             loop.execute { [weak self] in
                 guard let self else { return }
                 users.listedInHeader = peers
@@ -57,7 +57,7 @@ extension ImageSession {
 extension Images {
     /// Writes the users of a session to the header, and keeps the rest of its entry. If that fails, the users are only
     /// missing from reports.
-    func enter(_ peers: [String], of cookie: UInt64, inHeader id: String) async {
+    func storeUsers(_ peers: [String], of cookie: UInt64, inHeader id: String) async {
         let (header, key) = (ImageNaming.header(id), ImageNaming.openHandleKey(cookie))
         for _ in 0..<ImageLimits.attempts {
             guard let outputs = try? await pool.perform([.getOmap(keys: [key])], on: header) else { return }

@@ -15,7 +15,7 @@ import Wire
 /// A state machine without I/O: `Step` says what to do next, and the methods take the result.
 package struct Takeover: Sendable {
     package enum Step: Sendable {
-        /// Send a request on the header, then call `answered`.
+        /// Send a request on the header, then call `handleReply`.
         case request([ObjectOperation])
         /// Blocklist these client instances, then call `nextStep`.
         case blocklist([UInt64], seconds: UInt64)
@@ -63,7 +63,8 @@ package struct Takeover: Sendable {
     private var polls = 0
     /// The Ceph client that owned the image and had no watch. It must always be blocklisted.
     private var previousCephOwner: UInt64?
-    /// True once clients that seem to have ended were notified. Those that have not replied have really ended.
+    /// True once the clients that seem dead have been notified. After that, such a client is known to be dead if it has
+    /// not replied.
     private var hasProbedDeadClients = false
 
     /// `cookie` is our client instance, and our watch cookie.
@@ -83,7 +84,7 @@ package struct Takeover: Sendable {
                 return errno == 0 ? try claim(outputs) : .end(.failed(errno: errno))
             case .asking:
                 guard errno == 0 else { return .end(.failed(errno: errno)) }
-                try request?.answered(outputs.first ?? .empty)
+                try request?.handleReply(outputs.first ?? .empty)
                 phase = .looking
                 return begin()
             case .claiming:
@@ -93,10 +94,10 @@ package struct Takeover: Sendable {
                     phase = .looking
                     return begin()
                 }
-                return errno == 0 ? find() : .end(.failed(errno: errno))
+                return errno == 0 ? findOpenClients() : .end(.failed(errno: errno))
             case .finding: return errno == 0 ? try notifyOthers(outputs) : .end(.failed(errno: errno))
             case .telling: return errno == 0 ? try handleNotifyResult(outputs) : .end(.failed(errno: errno))
-            case .forgetting: return errno == 0 ? find() : .end(.failed(errno: errno))
+            case .forgetting: return errno == 0 ? findOpenClients() : .end(.failed(errno: errno))
             case .shuttingOut, .waiting: preconditionFailure("an answer to no request")
             }
         } catch {
@@ -109,9 +110,9 @@ package struct Takeover: Sendable {
             phase = .looking
             return begin()
         }
-        guard !deadClients.isEmpty else { return find() }
-        // Otherwise, the next takeover would blocklist them again, for much longer, because it cannot know that they
-        // have ended.
+        guard !deadClients.isEmpty else { return findOpenClients() }
+        // Remove the keys of dead clients from the header. The next takeover could not tell that they are dead, and
+        // would blocklist them again for much longer.
         defer { deadClients = [] }
         phase = .forgetting
         return .request([.assertExists, .removeOmap(keys: deadClients)])
@@ -122,18 +123,19 @@ package struct Takeover: Sendable {
     private mutating func claim(_ outputs: [Bytes]) throws(WireError) -> Step {
         let records = try OwnershipRecords(decoding: outputs)
         // This is a retry after a lost reply. A client that shares the image must still record that it may write.
-        if records.owner == claimant.entry, !claimant.entry.isShared { return find() }
+        if records.owner == claimant.entry, !claimant.entry.isShared { return findOpenClients() }
         switch records.verdict(on: claimant) {
         case .admitted: break
         case .refused(let owner): return .end(.refused(by: owner))
-        case .displaced(let owner): return refused(by: owner)
+        case .displaced(let owner): return handleDisplacement(by: owner)
         case .barred: return .end(.barred(records.owner))
         case .superseded: return .end(.superseded)
         }
         if let owner = records.owner, owner.isOfCeph {
             // A Ceph client only releases an image voluntarily. Once it is gone, it is blocklisted like any other.
             if records.isWatching(owner) { return requestRelease(owner) }
-            // It may renew its watch before it learns that it has lost the image.
+            // Remember the owner for blocklisting, because it might renew its watch before it learns that it has lost
+            // the image.
             previousCephOwner = owner.client
         }
         phase = .claiming
@@ -144,7 +146,7 @@ package struct Takeover: Sendable {
 
     /// Our client was displaced. But if that was a Ceph command, such as `rbd snap create` while our gateway restarted,
     /// the image is free again soon.
-    private mutating func refused(by displacer: ImageOwner) -> Step {
+    private mutating func handleDisplacement(by displacer: ImageOwner) -> Step {
         guard displacer.isOfCeph, polls < ImageLimits.commandPolls else { return .end(.refused(by: displacer)) }
         polls += 1
         phase = .waiting
@@ -168,7 +170,7 @@ package struct Takeover: Sendable {
 
     // MARK: Notifying other clients
 
-    private mutating func find() -> Step {
+    private mutating func findOpenClients() -> Step {
         phase = .finding
         return .request([
             .listOmap(after: .empty, prefix: ImageNaming.openHandlePrefix, limit: ImageLimits.listing), .listWatchers,
@@ -240,7 +242,7 @@ package struct Takeover: Sendable {
         }
         awaitedClientKeys.subtract(acknowledgedClients)
         if awaitedClientKeys.isEmpty { return .end(.taken) }
-        guard result.missed.isEmpty else { return find() }
+        guard result.missed.isEmpty else { return findOpenClients() }
         phase = .shuttingOut
         return .pause(milliseconds: ImageLimits.noticePauseMilliseconds)
     }

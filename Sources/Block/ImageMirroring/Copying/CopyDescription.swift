@@ -4,7 +4,7 @@ import RBD
 import Storage
 import Wire
 
-/// What a site needs to create its copy of an image.
+/// The properties that a site needs to create its copy of an image.
 struct CopyDescription: Sendable {
     var globalID: UniqueID
     var term: UInt64
@@ -73,7 +73,7 @@ extension PoolMirror {
                 errno: Errno.exists,
                 "another image is called '\(images.displayName(name))' here: rename or remove one of the two")
         }
-        try await copy.announce()
+        try await copy.requestReconciliation()
         return copy
     }
 }

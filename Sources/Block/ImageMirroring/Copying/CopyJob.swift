@@ -28,7 +28,8 @@ struct CopyJob {
         }
     }
 
-    /// Every change verifies the record that it has stored, so a job that has lost the copy throws before this fails.
+    /// Losing the copy to another job cannot trigger these assertions. Every change verifies the stored record, and
+    /// throws first in that case.
     private func checkInvariants() {
         precondition(
             ImagePolicy.State(copy.mirror, for: actor) == .ownCopy,
@@ -45,8 +46,8 @@ struct CopyJob {
         copy = try await copy.reset(to: own, as: actor)
     }
 
-    /// Applies one diff, which `read` passes to the writer. If its checksum comes at the end, `isResumable` must be
-    /// false, so that an interrupted attempt starts again from the beginning.
+    /// Applies one diff. `read` passes the diff's data to the writer. If the diff's checksum comes at its end,
+    /// `isResumable` must be false, so that an interrupted attempt starts again from the beginning.
     mutating func apply(
         _ difference: Difference, isResumable: Bool = true, read: (DifferenceWriter) async throws(RBDError) -> Void
     ) async throws(RBDError) {
@@ -71,14 +72,14 @@ struct CopyJob {
             try await writer.run(read)
             return writer.bytes
         }
-        try await seal(difference)
+        try await takeEndSnapshot(difference)
     }
 
     /// Steps 1 and 2. Returns the offset at which the diff continues.
     private mutating func prepare(_ difference: Difference, _ isResumable: Bool) async throws(RBDError) -> UInt64 {
         let content = ImageMirror.Content.between(difference.from?.created, difference.to.created)
         if difference.from == nil, !difference.sharesParent, copy.readsFromParent {
-            copy = try await copy.store { $0.content = .unknown }
+            copy = try await copy.updateRecord { $0.content = .unknown }
         }
         if isResumable, copy.mirror.content == content {
             var offset = ByteReader(
@@ -88,14 +89,14 @@ struct CopyJob {
         try await reset(to: difference.from)
         // A reset to an empty image removes the parent overlap, which this diff needs.
         guard !difference.sharesParent || copy.readsFromParent else { throw .contended(copy.label) }
-        copy = try await copy.store(with: [.removeOmap(keys: [ImageNaming.mirrorOffset])]) {
+        copy = try await copy.updateRecord(with: [.removeOmap(keys: [ImageNaming.mirrorOffset])]) {
             $0.content = isResumable ? content : .unknown
         }
         return 0
     }
 
     /// Step 3: takes the diff's end snapshot on the copy.
-    private mutating func seal(_ difference: Difference) async throws(RBDError) {
+    private mutating func takeEndSnapshot(_ difference: Difference) async throws(RBDError) {
         let (copy, to) = (copy, difference.to)
         var next = copy.mirror
         next.content = .equal(to.created)
@@ -113,7 +114,7 @@ struct CopyJob {
     }
 
     /// Releases the copy, so that another job can start without waiting.
-    func end() async throws(RBDError) -> MirroredImage { try await copy.store { $0.worker = 0 } }
+    func releaseCopy() async throws(RBDError) -> MirroredImage { try await copy.updateRecord { $0.worker = 0 } }
 
     /// The rate limit in bytes per second, from the image's settings or else the pool's; 0 for none.
     private func rateLimit() async throws(RBDError) -> UInt64 {

@@ -65,14 +65,14 @@ final class DifferenceWriter {
         case .data(let data):
             try await writer.write(offset: offset, data, withoutZerosOf: ImageLimits.sparseBlock, isNew: isEmpty)
             bytes += UInt64(data.count)
-            await pace(data.count)
+            await waitForRateLimit(data.count)
         }
         position = max(position, offset + UInt64(part.count))
         guard !Task.isCancelled else {
             throw RBDError(errno: Errno.canceled, "the copy of '\(copy.label)' was interrupted")
         }
         if abs(now - lastCheckpoint) >= MirrorLimits.checkpointSeconds {
-            try await checkpoint()
+            try await storeCheckpoint()
         }
     }
 
@@ -81,7 +81,7 @@ final class DifferenceWriter {
         try await writer.zero(offset: range.lowerBound, range.upperBound - range.lowerBound)
     }
 
-    private func pace(_ count: Int) async {
+    private func waitForRateLimit(_ count: Int) async {
         guard bytesPerSecond > 0 else { return }
         let (now, cost) = (now, Double(count) / Double(bytesPerSecond))
         // The upper bound prevents a long pause after the clock was set back.
@@ -89,9 +89,9 @@ final class DifferenceWriter {
         if limitedUntil - now > 0.02 { await copy.images.pause(.seconds(limitedUntil - now)) }
     }
 
-    private func checkpoint() async throws(RBDError) {
+    private func storeCheckpoint() async throws(RBDError) {
         try await writer.finish()
-        try await copy.store(with: [
+        try await copy.updateRecord(with: [
             .setOmap(entries: [KeyValue(ImageNaming.mirrorOffset, ImageNaming.number(position))])
         ]) { _ in }
         await onCheckpoint(position, bytes)

@@ -9,8 +9,9 @@ extension PoolMirror {
     /// Syncs a copy's metadata with its source. Runs all steps, and then throws the first failure.
     func syncMetadata(_ source: MirroredImage, _ seen: MirroredImage) async throws(RBDError) {
         try Self.requireNotOlder(source, than: seen)
-        let copy = try await syncSettings(source, seen).store {
-            // Changing the record would abort a running copy job, so only a new witness justifies that.
+        let copy = try await syncSettings(source, seen).updateRecord {
+            // Changing the record aborts a running copy job. So while a job runs, change the record only if the witness
+            // has changed.
             if $0.worker == 0 || $0.witness != source.mirror.witness {
                 ($0.term, $0.witness) = (source.mirror.term, source.mirror.witness)
             }
@@ -45,7 +46,7 @@ extension PoolMirror {
                     ?? .removeOmap(keys: [ImageNaming.snapshotLimit]))
         }
         var copy = seen
-        for step in steps { copy = try await copy.store(with: [step]) { _ in } }
+        for step in steps { copy = try await copy.updateRecord(with: [step]) { _ in } }
         return copy
     }
 
@@ -74,7 +75,7 @@ extension PoolMirror {
             }
             guard original.name != snapshot.name else { continue }
             try await copy.reloaded().vacateName(original.name, as: images.actor)
-            // Freeing a name may have renamed this snapshot.
+            // Look the snapshot up again, because `vacateName` may have renamed it.
             guard let now = try await copy.reloaded().counterpart(of: original) else { continue }
             try await images.renameSnapshot(now.name, of: copy.info.name, to: original.name)
         }
@@ -120,7 +121,7 @@ extension PoolMirror {
         else { return }
         try await images.acting(as: .mirrorWorker(other.mirror.worker)).rename(
             other.info.name, to: Name("renaming-\(other.info.id)"))
-        try await other.announce()
+        try await other.requestReconciliation()
     }
 
     // MARK: Removal
@@ -135,7 +136,8 @@ extension PoolMirror {
     func purgeDiscardedCopies() async throws(RBDError) -> [RBDError] {
         var selected: [(id: String, entry: TrashEntry)] = []
         for (id, entry) in try await images.trash() where entry.keptUntil <= images.now() {
-            // If a user has restored the image and trashed it again, the expiry times differ, and it stays.
+            // If a user has restored the image and trashed it again, its expiry time differs from the annotation. Such
+            // an image is not purged.
             let annotation = try await images.annotation(Self.expiryAnnotation, ofID: id, entry.name)
             if annotation == Bytes("\(entry.keptUntil.seconds)") { selected.append((id, entry)) }
         }
@@ -166,7 +168,7 @@ extension PoolMirror {
         guard let info else { return true }
         if let mirror = info.header.mirror {
             guard mirror.globalID == globalID else { return true }
-            // A primary in the trash may be restored.
+            // Keep the entry of a trashed primary, because a user may restore the image.
             guard mirror.isCopy || mirror.role == .split else { return false }
             try await MirrorRecordWriter(images).storeMirror(nil, of: info)
         }

@@ -49,7 +49,7 @@ extension PoolMirror {
                 difference, read: DifferenceReader(source: source, site: site, difference: difference).read)
         }
         try await job.reset(to: newest)
-        return (try await advanceBase(of: try await job.end()), job.bytes)
+        return (try await advanceBase(of: try await job.releaseCopy()), job.bytes)
     }
 
     /// Throws EBUSY while a command writes to the copy.
@@ -77,10 +77,11 @@ extension PoolMirror {
         return nil
     }
 
-    /// Makes the newest complete mirror snapshot the base, and removes older ones that no client has open.
+    /// Makes the newest complete mirror snapshot the base. Removes older mirror snapshots unless a client has them
+    /// open.
     func advanceBase(of seen: MirroredImage) async throws(RBDError) -> MirroredImage {
         guard let base = try await newestCompleteRound(of: seen) else { return seen }
-        let copy = try await seen.store { $0.base = base.name }
+        let copy = try await seen.updateRecord { $0.base = base.name }
         let old = copy.rounds(before: base)
         guard !old.isEmpty else { return copy }
         let needs = try await images.needs(of: old, in: copy.info)

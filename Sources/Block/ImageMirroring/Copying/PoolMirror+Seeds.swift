@@ -115,12 +115,12 @@ extension PoolMirror {
     package func importSeed(read: @escaping () throws(RBDError) -> Bytes?) async throws(RBDError) -> Name {
         try await requireMode()
         let seed = SeedReader(read)
-        let head = try seed.head()
+        let head = try seed.readHeader()
         let known = try await ListedImage(head.description.globalID, in: images).image
         if let known, known.mirror.role != .secondary || !known.rounds.isEmpty {
             throw RBDError(errno: Errno.exists, "image '\(known.label)' is complete here already, and needs no seed")
         }
-        var job = try await takeCopy(if: known, head.description)
+        var job = try await startCopyJob(if: known, head.description)
         for difference in head.differences {
             if job.copy.counterpart(of: difference.to) != nil {
                 try await seed.readDiff(into: nil)
@@ -130,12 +130,12 @@ extension PoolMirror {
                 }
             }
         }
-        let copy = try await advanceBase(of: try await job.end())
-        try await copy.announce()
+        let copy = try await advanceBase(of: try await job.releaseCopy())
+        try await copy.requestReconciliation()
         return copy.info.name
     }
 
-    private func takeCopy(if known: MirroredImage?, _ description: CopyDescription) async throws(RBDError) -> CopyJob {
+    private func startCopyJob(if known: MirroredImage?, _ description: CopyDescription) async throws(RBDError) -> CopyJob {
         let copy = if let known { known } else { try await createCopy(description) }
         // Retry, because the mirror service may be starting a job on the same copy.
         for _ in 1..<ImageLimits.attempts {
@@ -156,12 +156,12 @@ private final class SeedReader {
 
     init(_ read: @escaping () throws(RBDError) -> Bytes?) { self.read = read }
 
-    private func damaged(_ reason: String) -> RBDError {
+    private func damagedSeedError(_ reason: String) -> RBDError {
         .invalid("the seed cannot be used: \(reason): export it again")
     }
 
     private func readMore() throws(RBDError) {
-        guard let piece = try read() else { throw damaged("it ends at byte \(input.position + UInt64(input.count))") }
+        guard let piece = try read() else { throw damagedSeedError("it ends at byte \(input.position + UInt64(input.count))") }
         input.append(piece)
     }
 
@@ -171,20 +171,20 @@ private final class SeedReader {
         return input.peek(count) ?? .empty
     }
 
-    private func number() throws(RBDError) -> UInt32 {
+    private func readUInt32() throws(RBDError) -> UInt32 {
         var reader = ByteReader(try take(4))
         return (try? reader.readU32()) ?? 0
     }
 
-    func head() throws(RBDError) -> SeedHeader {
+    func readHeader() throws(RBDError) -> SeedHeader {
         guard (try? take(SeedHeader.banner.count)) == SeedHeader.banner else {
             throw .invalid("this is not a seed: make one with 'rbd mirror image export'")
         }
-        let count = Int(try number())
-        guard count <= SeedHeader.limit else { throw damaged("its head is damaged") }
+        let count = Int(try readUInt32())
+        guard count <= SeedHeader.limit else { throw damagedSeedError("its head is damaged") }
         let bytes = try take(count)
-        guard try number() == Checksum.crc32c(bytes) else { throw damaged("its head is damaged") }
-        do { return try SeedHeader(decoding: bytes) } catch { throw damaged("\(error)") }
+        guard try readUInt32() == Checksum.crc32c(bytes) else { throw damagedSeedError("its head is damaged") }
+        do { return try SeedHeader(decoding: bytes) } catch { throw damagedSeedError("\(error)") }
     }
 
     /// Passes the next diff to a writer, or skips it.
@@ -192,7 +192,7 @@ private final class SeedReader {
         var (decoder, sum, position): (DiffDecoder, UInt32, UInt64) = (DiffDecoder(), 0, 0)
         while !decoder.isEnded {
             let next: DiffRecord?
-            do { next = try decoder.next(from: &input) } catch { throw damaged("\(error)") }
+            do { next = try decoder.next(from: &input) } catch { throw damagedSeedError("\(error)") }
             guard let record = next else {
                 try readMore()
                 continue
@@ -207,6 +207,6 @@ private final class SeedReader {
             case .from, .to, .isProtected, .size, .end: break
             }
         }
-        guard try number() == sum else { throw damaged("the data before byte \(input.position) is damaged") }
+        guard try readUInt32() == sum else { throw damagedSeedError("the data before byte \(input.position) is damaged") }
     }
 }

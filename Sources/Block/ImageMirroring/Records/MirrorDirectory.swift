@@ -87,7 +87,7 @@ package struct MirrorDirectory: Sendable {
         _ = try await images.performGuarded(steps, on: ImageNaming.mirrorDirectory, "")
     }
 
-    func drop(_ entry: Entry, of image: UniqueID) async throws(RBDError) {
+    func removeEntry(_ entry: Entry, of image: UniqueID) async throws(RBDError) {
         let key = Bytes(Self.key(image))
         let steps: [ObjectOperation] = [
             .compareOmap(key: key, expected: Self.value(entry)),
@@ -137,7 +137,7 @@ package struct MirrorDirectory: Sendable {
         }
     }
 
-    /// The schedules that apply to an image: its own, or else those of its namespace, of its pool, or the default.
+    /// The schedules that apply to an image. The order of precedence is: image, namespace, pool, default schedule.
     package func schedules(applyingTo id: String) async throws(RBDError) -> [Schedule] {
         for key in [id, ""] {
             // Read the exact key, because the pool-wide key is a prefix of every image's key.
@@ -160,7 +160,8 @@ package struct MirrorDirectory: Sendable {
         try await values("service_") { r throws(WireError) in try r.readU64() }
     }
 
-    /// Seconds since a time on another host's clock, which may be ahead.
+    /// The absolute difference between `time` and now, in seconds. `time` comes from another host, whose clock may be
+    /// ahead.
     package func age(of time: UInt64) -> UInt64 { max(time, now) - min(time, now) }
 
     /// Records a service's heartbeat, and removes the entries of services that have long been down.
@@ -172,7 +173,7 @@ package struct MirrorDirectory: Sendable {
         ])
     }
 
-    func leave(_ service: String) async throws(RBDError) {
+    func removeHeartbeat(_ service: String) async throws(RBDError) {
         try await change([.removeOmap(keys: [Bytes("service_" + service)])])
     }
 
@@ -189,7 +190,7 @@ package struct MirrorDirectory: Sendable {
         try await change([.setOmap(entries: [KeyValue(Bytes("contact"), value)])])
     }
 
-    /// Records that no takeover had gone unnoticed at `time`; see `Images.isSitePresent`.
+    /// Records that at `time`, this site knew of every takeover by the other site; see `Images.isSitePresent`.
     func recordPresence(at time: Timestamp) async throws(RBDError) {
         try await change([
             .setOmap(entries: [KeyValue(ImageNaming.mirrorPresence, ImageNaming.number(UInt64(time.seconds)))])
@@ -223,7 +224,7 @@ package struct MirrorDirectory: Sendable {
         async throws(RBDError) -> Value?
     {
         guard let bytes = try await images.value(Bytes(key), of: ImageNaming.mirrorDirectory) else { return nil }
-        do { return try Self.decoded(bytes, read) } catch { throw images.unreadable(error) }
+        do { return try Self.decoded(bytes, read) } catch { throw images.unreadableRecordError(error) }
     }
 
     private func set(_ key: String, _ write: (inout ByteWriter) -> Void) async throws(RBDError) {
@@ -259,11 +260,11 @@ extension Images {
         do {
             return try reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }.first?.value
         } catch {
-            throw unreadable(error)
+            throw unreadableRecordError(error)
         }
     }
 
-    func unreadable(_ error: WireError) -> RBDError {
+    func unreadableRecordError(_ error: WireError) -> RBDError {
         RBDError(errno: Errno.inputOutput, "a record of the mirror of '\(pool.name)' cannot be read: \(error)")
     }
 }

@@ -55,7 +55,8 @@ struct MirrorRecordWriter: Sendable {
             let jobs = try await images.openHandles(of: seen)
             try await images.blocklist(jobs, of: seen, for: lease)
             try await replace(before.mirror, with: next, features)
-            // Another job may have opened the image just now. It finds the new record before it writes.
+            // Another job may have opened the image just now. That is safe, because the job reads the new record before
+            // it writes.
             return try await removeRecords(jobs, of: seen)
         }
         try await replace(before.mirror, with: next, features)
@@ -83,7 +84,8 @@ struct MirrorRecordWriter: Sendable {
         _ = try await images.performGuarded(steps, on: info.headerObject, info.name)
     }
 
-    /// Throws EBUSY, naming an excluded client that has the image open. Readers of snapshots do not count.
+    /// Throws EBUSY if a client that matches `exclusion` has the image open. The message identifies the client. Readers
+    /// of snapshots do not count.
     func requireNoOpenHandles(of info: ImageInfo, _ exclusion: MirroredImage.Exclusion) async throws(RBDError) {
         guard exclusion != .nobody else { return }
         let watchers = try await images.openHandles(of: info).filter { exclusion == .everybody || $0.isOfCeph }

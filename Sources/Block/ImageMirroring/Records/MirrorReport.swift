@@ -82,7 +82,7 @@ struct StatusMailbox: Sendable {
     }
 
     /// A report that cannot be read counts as missing.
-    func report(by author: Author) async throws(RBDError) -> MirrorReport? {
+    func readReport(by author: Author) async throws(RBDError) -> MirrorReport? {
         try await images.value(Bytes(author.rawValue), of: object).flatMap { try? MirrorReport(decoding: $0) }
     }
 
@@ -99,25 +99,25 @@ struct StatusMailbox: Sendable {
 
     private static let successorKey = Bytes("successor")
 
-    private static func successor(_ demotion: Name, _ site: UniqueID) -> Bytes { Bytes("\(demotion) \(site)") }
+    private static func encodeClaim(_ demotion: Name, _ site: UniqueID) -> Bytes { Bytes("\(demotion) \(site)") }
 
-    private static func site(_ value: Bytes?, _ demotion: Name) -> UniqueID? {
+    private static func claimingSite(_ value: Bytes?, _ demotion: Name) -> UniqueID? {
         let fields = value.map { String($0).split(separator: " ") } ?? []
         return fields.count == 2 && fields[0] == demotion.text ? UniqueID(String(fields[1])) : nil
     }
 
     /// Claims the right to be promoted after a demotion. False if the other site has claimed it first.
-    func claim(_ demoted: MirroredImage, for site: UniqueID) async throws(RBDError) -> Bool {
+    func claimPromotion(_ demoted: MirroredImage, for site: UniqueID) async throws(RBDError) -> Bool {
         guard let demotion = demoted.mirror.base else { return false }
         for _ in 0..<ImageLimits.attempts {
             let old = try await images.value(Self.successorKey, of: object)
-            if let successor = Self.site(old, demotion) { return successor == site }
+            if let successor = Self.claimingSite(old, demotion) { return successor == site }
             // Check that this demotion is still current, so that the claim for a later one is not overwritten.
             let now = try await demoted.reloaded().mirror
             guard now.role == .demoted, now.base == demotion else { return false }
             let steps: [ObjectOperation] = [
                 .create(exclusive: false), .compareOmap(key: Self.successorKey, expected: old),
-                .setOmap(entries: [KeyValue(Self.successorKey, Self.successor(demotion, site))]),
+                .setOmap(entries: [KeyValue(Self.successorKey, Self.encodeClaim(demotion, site))]),
             ]
             if try await images.performGuarded(steps, on: object, demoted.info.name) { return true }
         }

@@ -35,13 +35,13 @@ extension MirroredImage {
     func reset(to snapshot: ImageSnapshot?, as actor: ImageActor) async throws(RBDError) -> MirroredImage {
         precondition(mirror.isCopy, "a reset would destroy the writes of \(label), which is \(mirror.role)")
         guard mirror.content != .equal(snapshot?.created) || info.header.rollingBack != nil else { return self }
-        let image = try await store { $0.content = .unknown }
+        let image = try await updateRecord { $0.content = .unknown }
         let images = images.acting(as: actor)
         // An interrupted rollback must be finished first, even if the copy is then emptied.
         if let target = snapshot ?? info.header.snapshots.first(where: { $0.id == info.header.rollingBack }) {
             try await images.rollBack(info.name, to: target.name)
         }
         if snapshot == nil { try await images.resize(info.name, to: .zero, allowShrink: true) }
-        return try await image.store { $0.content = .equal(snapshot?.created) }
+        return try await image.updateRecord { $0.content = .equal(snapshot?.created) }
     }
 }

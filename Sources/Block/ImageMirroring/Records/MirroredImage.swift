@@ -4,10 +4,10 @@ import RBD
 import Storage
 import Wire
 
-/// A mirrored image at one site, as its header was when it was read.
+/// A mirrored image at one site, with a cached copy of its header.
 ///
 /// A **round**, or mirror snapshot, is a hidden snapshot that the primary takes for the mirror. It has the same name at
-/// both sites. The **base** of a copy is the newest one that it has received completely.
+/// both sites. The **base** of a copy is the newest mirror snapshot that the copy has received completely.
 package struct MirroredImage: Sendable {
     package let images: Images
     package let info: ImageInfo
@@ -39,7 +39,7 @@ package struct MirroredImage: Sendable {
     }
 
     /// Makes the services of both sites reconcile the image.
-    func announce() async throws(RBDError) { try await MirrorDirectory(images).announce(mirror.globalID, id: info.id) }
+    func requestReconciliation() async throws(RBDError) { try await MirrorDirectory(images).announce(mirror.globalID, id: info.id) }
 
     // MARK: Snapshots
 
@@ -54,7 +54,7 @@ package struct MirroredImage: Sendable {
 
     func round(_ name: Name?) -> ImageSnapshot? { rounds.first { $0.name == name } }
 
-    /// The snapshot of this image that corresponds to one at the other site. They match by creation time.
+    /// This image's snapshot that corresponds to `other` at the other site. Snapshots are matched by creation time.
     func counterpart(of other: ImageSnapshot) -> ImageSnapshot? { snapshots.first { $0.created == other.created } }
 
     /// The annotation that the mirror has stored with a snapshot.
@@ -62,7 +62,7 @@ package struct MirroredImage: Sendable {
         guard let value = try await images.value(ImageNaming.annotationKey(snapshot.id), of: info.headerObject) else {
             return nil
         }
-        do { return try SnapshotAnnotation(decoding: value) } catch { throw images.unreadable(error) }
+        do { return try SnapshotAnnotation(decoding: value) } catch { throw images.unreadableRecordError(error) }
     }
 
     /// Removes snapshots, and skips those that another command is changing.
@@ -95,7 +95,7 @@ package struct MirroredImage: Sendable {
 
     /// Changes the mirror record without notifying clients. Use `transition` to change who may write.
     @discardableResult
-    func store(with more: [ObjectOperation] = [], _ change: (inout ImageMirror) -> Void) async throws(RBDError)
+    func updateRecord(with more: [ObjectOperation] = [], _ change: (inout ImageMirror) -> Void) async throws(RBDError)
         -> MirroredImage
     {
         var next = mirror
@@ -115,7 +115,8 @@ enum ListedImage {
     /// The site has no entry. It may have lost its pool, so this does not prove that the image was removed.
     case unknown
     case present(MirroredImage)
-    /// The image was removed or moved to the trash, or is not mirrored any more. `info` is what is left of it.
+    /// The image was removed or moved to the trash, or is not mirrored any more. The `ImageInfo` is set if its header
+    /// still exists.
     case removed(MirrorDirectory.Entry, ImageInfo?)
 
     init(_ globalID: UniqueID, in images: Images) async throws(RBDError) {

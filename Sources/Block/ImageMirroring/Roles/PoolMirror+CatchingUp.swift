@@ -25,12 +25,12 @@ extension PoolMirror {
     }
 
     /// Marks the images that the other site has taken over.
-    package func findSplits() async throws(RBDError) {
+    package func markSupersededImages() async throws(RBDError) {
         let (peer, own) = (try await pairedLink().peer, try await mirroredImages().filter(\.isSource))
         guard !own.isEmpty else { return }
         let remote: Images
-        do { remote = try await sites.remote(at: peer.address).images } catch { throw error.at(peer.name) }
-        let fences = try await network.fences(
+        do { remote = try await sites.remote(at: peer.address).images } catch { throw error.prefixedWithSite(peer.name) }
+        let fences = try await network.requestFences(
             .ask(own.map(\.mirror.globalID), by: try await network.site()), at: peer.address)
         let byImage = Dictionary(fences.map { ($0.image, $0) }) { $1 }
         for image in own {
@@ -42,8 +42,8 @@ extension PoolMirror {
         }
     }
 
-    /// Waits until each image that the other site has demoted has a local copy. Returns an error for each remote image
-    /// without a copy, or no errors if that site is unreachable.
+    /// Waits until all demoted images of the other site have local copies. Returns an error for each remote image
+    /// without a copy. Returns no errors if the other site is unreachable.
     package func awaitNewCopies() async throws(RBDError) -> [RBDError] {
         guard let peer = try await network.link()?.peer, let remote = try? await sites.remote(at: peer.address).images,
             let remoteEntries = try? await MirrorDirectory(remote).entries()

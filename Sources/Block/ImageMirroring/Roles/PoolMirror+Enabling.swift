@@ -57,7 +57,7 @@ extension PoolMirror {
                 excluding: hasWitness ? .cephClients : .nobody, isWitnessed: hasWitness)
         }
         var image = try await MirroredImage(name, in: images)
-        try await image.announce()
+        try await image.requestReconciliation()
         guard image.mirror.role == .primary else { return }
         image = try await applyWitness(try await network.link(.voters)?.witness, image)
         if image.rounds.isEmpty { try await takeRound(of: [image]) }
@@ -86,7 +86,7 @@ extension PoolMirror {
         }
         guard let entry = try await directory.entry(of: image.mirror.globalID) else { return }
         // A primary keeps its directory entry as a tombstone, which tells the other site to discard its copy.
-        if isPrimary { try await image.announce() } else { try await removeEntry(entry, of: image.mirror.globalID) }
+        if isPrimary { try await image.requestReconciliation() } else { try await removeEntry(entry, of: image.mirror.globalID) }
     }
 
     /// Stops the job that writes to a copy, and rolls the copy back to its base.
@@ -105,7 +105,7 @@ extension PoolMirror {
 
     func removeEntry(_ entry: MirrorDirectory.Entry, of globalID: UniqueID) async throws(RBDError) {
         try await StatusMailbox(of: globalID, in: images).remove()
-        try await directory.drop(entry, of: globalID)
+        try await directory.removeEntry(entry, of: globalID)
     }
 }
 

@@ -38,12 +38,12 @@ extension PoolMirror {
     func promoteAgain(_ demoted: MirroredImage) async throws(RBDError) -> Bool {
         let image = try await completeDemotion(demoted)
         guard image.mirror.role == .demoted else { throw .contended(image.label) }
-        guard try await mailbox(image).claim(image, for: try await network.site()) else { return false }
+        guard try await mailbox(image).claimPromotion(image, for: try await network.site()) else { return false }
         try await becomePrimary(image, term: image.mirror.term)
         return true
     }
 
-    /// Promotes a copy whose source is demoted, as soon as it has the last mirror snapshot.
+    /// Promotes a copy whose source is demoted. First waits until the copy has received the final mirror snapshot.
     func promote(_ copy: MirroredImage, after source: MirroredImage, at site: String) async throws(RBDError) {
         precondition(
             copy.mirror.role == .secondary && source.mirror.role == .demoted,
@@ -52,7 +52,7 @@ extension PoolMirror {
         while image.mirror.base != source.mirror.base
             || image.mirror.content != .equal(image.round(image.mirror.base)?.created)
         {
-            let report = try await mailbox(image).report(by: .own)
+            let report = try await mailbox(image).readReport(by: .own)
             waited = report?.bytes == progress?.bytes ? waited + 1 : 0
             progress = report
             guard waited < 4 * MirrorLimits.demotionSeconds else {
@@ -65,7 +65,7 @@ extension PoolMirror {
             guard image.mirror.role == .secondary else { throw .contended(image.label) }
         }
         image = try await syncFinalMetadata(of: source, image)
-        guard try await mailbox(source).claim(source, for: try await network.site()) else {
+        guard try await mailbox(source).claimPromotion(source, for: try await network.site()) else {
             throw RBDError(
                 errno: Errno.busy, "image '\(image.label)' has been promoted at \(site) again: demote it there first")
         }
@@ -109,6 +109,6 @@ extension PoolMirror {
             $0 = ImageMirror(globalID: $0.globalID, role: .primary, term: term)
             $0.witness = generation
         }
-        try await primary.announce()
+        try await primary.requestReconciliation()
     }
 }

@@ -5,14 +5,13 @@ import Wire
 
 /// Takes and prunes the mirror snapshots of primary images.
 ///
-/// A mirror snapshot stays until the other site reports a newer one as its base. So the sites always have one in
-/// common.
+/// A mirror snapshot stays until the other site reports a newer base. So the sites always have a snapshot in common.
 extension PoolMirror {
     /// Takes a mirror snapshot now, of the whole group if the image is in one. Returns this image's snapshot.
     package func snapshot(_ name: Name) async throws(RBDError) -> ImageSnapshot {
         let image = try await MirroredImage(name, in: images)
         try images.require(.write, on: image.info)
-        let copied = image.round(try await mailbox(image).report(by: .peer)?.newest)
+        let copied = image.round(try await mailbox(image).readReport(by: .peer)?.newest)
         let waiting = image.rounds.count { $0.id > copied?.id ?? .none }
         guard waiting < MirrorLimits.waitingRounds else {
             throw RBDError(
@@ -36,7 +35,7 @@ extension PoolMirror {
             annotation.map { [$0.step(for: snapshot)] } ?? []
         }
         precondition(taken.count == members.count, "\(taken.count) snapshots of \(members.count) images")
-        for member in members { try await member.announce() }
+        for member in members { try await member.requestReconciliation() }
         return taken
     }
 
@@ -55,12 +54,13 @@ extension PoolMirror {
 
     /// Removes the mirror snapshots that the other site does not need any more.
     func pruneRounds(of image: MirroredImage) async throws(RBDError) {
-        guard let base = image.round(try await mailbox(image).report(by: .peer)?.base) else { return }
+        guard let base = image.round(try await mailbox(image).readReport(by: .peer)?.base) else { return }
         try await image.remove(image.rounds(before: base))
     }
 
-    /// Takes a mirror snapshot if one is due and the previous one has been copied. Returns the next due time, in
-    /// seconds since 1970; nil while that depends on the other site or on another image of the group.
+    /// Takes a mirror snapshot if the schedule is due and the previous snapshot has been copied. Returns the next due
+    /// time, in seconds since 1970. Returns nil while the next snapshot depends on the other site or on another image
+    /// of the group.
     func takeRoundIfDue(of image: MirroredImage) async throws(RBDError) -> UInt64? {
         let (group, members) = try await group(of: image)
         guard members.first?.info.id == image.info.id || image.rounds.isEmpty else { return nil }
@@ -71,7 +71,7 @@ extension PoolMirror {
                 due = 0
                 break
             }
-            guard try await mailbox(member).report(by: .peer)?.newest == newest.name else { return nil }
+            guard try await mailbox(member).readReport(by: .peer)?.newest == newest.name else { return nil }
             // A creation time in the future comes from a wrong clock, and must not delay the schedule.
             let time = UInt64(newest.created.seconds)
             for schedule in try await directory.schedules(applyingTo: member.info.id) {

@@ -32,12 +32,12 @@ extension PoolMirror {
             guard isOvertaken || isFenced && own.role == .primary else { return image }
             next = try await image.transition { ($0.role, $0.base) = (.split, nil) }
         }
-        try await next.announce()
+        try await next.requestReconciliation()
         return next
     }
 
-    /// What `resync` has done.
-    package enum Resync: Equatable, Sendable {
+    /// The result of `resync`.
+    package enum ResyncResult: Equatable, Sendable {
         /// The image is a copy again. The value names the snapshot that preserves its divergent writes, if any.
         case follows(keeping: Name?)
         /// The image was moved to the trash, because the new primary has been removed.
@@ -45,18 +45,18 @@ extension PoolMirror {
     }
 
     /// Makes an image a copy of the other site's primary again. Only the differences are transferred.
-    package func resync(_ name: Name) async throws(RBDError) -> Resync {
+    package func resync(_ name: Name) async throws(RBDError) -> ResyncResult {
         let peer = try await pairedLink().peer
         var image = try await MirroredImage(name, in: images)
         let found: ListedImage
         do {
             found = try await ListedImage(image.mirror.globalID, in: try await sites.remote(at: peer.address).images)
         } catch {
-            throw error.at(peer.name)
+            throw error.prefixedWithSite(peer.name)
         }
         if case .removed = found, image.mirror.role == .split {
             try await moveToTrash(image, as: .mirror)
-            try await image.announce()
+            try await image.requestReconciliation()
             return .trashed
         }
         guard let source = found.image, source.isSource, !source.rounds.isEmpty else {
@@ -73,7 +73,7 @@ extension PoolMirror {
         case .split: kept = try await resync(split: image, from: source)
         case .secondary: kept = try await resync(copy: image, from: source)
         }
-        try await image.announce()
+        try await image.requestReconciliation()
         return .follows(keeping: kept)
     }
 
@@ -81,7 +81,7 @@ extension PoolMirror {
         try await images.refreshClients(of: seen.info)
         try await MirrorRecordWriter(images).requireNoOpenHandles(of: seen.info, .everybody)
         let image = try await removeLocalOnlyRounds(seen, source)
-        let (name, next) = (divergentSnapshotName(in: image), Self.copyRecord(image, of: source))
+        let (name, next) = (divergentSnapshotName(in: image), Self.recordAsCopy(image, of: source))
         let annotations = stepsToPreserveSnapshots(image, source)
         _ = try await images.acting(as: .mirror).takeSealedSnapshots(of: [image.info], as: name) { _, snapshot in
             image.steps(storing: next) + annotations + [SnapshotAnnotation.kept.step(for: snapshot)]
@@ -94,20 +94,21 @@ extension PoolMirror {
     private func resync(copy: MirroredImage, from source: MirroredImage) async throws(RBDError) -> Name? {
         let image = try await removeLocalOnlyRounds(try await copy.transition { $0.worker = 0 }, source)
         guard var base = image.round(image.mirror.base), source.counterpart(of: base) == nil else {
-            try await image.store { ($0.term, $0.content) = (source.mirror.term, .unknown) }
+            try await image.updateRecord { ($0.term, $0.content) = (source.mirror.term, .unknown) }
             return nil
         }
         let key = ImageNaming.snapshotKey(base.id),
             isSame = ObjectOperation.compareOmap(key: key, expected: base.encoded)
         base.name = divergentSnapshotName(in: image)
         let steps = [isSame, .setOmap(entries: [KeyValue(key, base.encoded)]), SnapshotAnnotation.kept.step(for: base)]
-        try await image.store(with: steps + stepsToPreserveSnapshots(image, source)) {
-            $0 = Self.copyRecord(image, of: source)
+        try await image.updateRecord(with: steps + stepsToPreserveSnapshots(image, source)) {
+            $0 = Self.recordAsCopy(image, of: source)
         }
         return base.name
     }
 
-    /// Removes the mirror snapshots that only this site has, except the base, so that no promotion rolls back to them.
+    /// Removes the mirror snapshots that exist only at this site, so that no promotion rolls back to them. The base is
+    /// kept.
     private func removeLocalOnlyRounds(_ image: MirroredImage, _ source: MirroredImage) async throws(RBDError)
         -> MirroredImage
     {
@@ -120,7 +121,7 @@ extension PoolMirror {
         return now
     }
 
-    private static func copyRecord(_ image: MirroredImage, of source: MirroredImage) -> ImageMirror {
+    private static func recordAsCopy(_ image: MirroredImage, of source: MirroredImage) -> ImageMirror {
         var next = ImageMirror(globalID: image.mirror.globalID, role: .secondary, term: source.mirror.term)
         next.base = image.rounds.last { source.counterpart(of: $0) != nil }?.name
         return next

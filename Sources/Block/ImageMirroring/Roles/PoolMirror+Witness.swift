@@ -24,16 +24,16 @@ extension PoolMirror {
             throw RBDError(
                 errno: Errno.exists, "'\(images.pool.name)' has the peer \(known.name) already: remove that peer first")
         }
-        do { _ = try await network.link(.voters, at: peer.address) } catch { throw error.at(peer.name) }
+        do { _ = try await network.link(.voters, at: peer.address) } catch { throw error.prefixedWithSite(peer.name) }
     }
 
     /// Makes two sites peers. `own` is the token that the other site gets.
     package func pair(with peer: SiteToken, as own: SiteToken) async throws(RBDError) {
-        do { _ = try await network.send(.setPeer(own), to: peer.address) } catch { throw error.at(peer.name) }
+        do { _ = try await network.send(.setPeer(own), to: peer.address) } catch { throw error.prefixedWithSite(peer.name) }
         _ = try await network.send(.setPeer(peer), to: nil)
     }
 
-    /// Makes both sites use a witness, or none. Both must answer.
+    /// Sets the witness at both sites, or removes it if `token` is nil. Both sites must be reachable.
     package func setWitness(_ token: SiteToken?) async throws(RBDError) {
         let (link, peer) = try await pairedLink()
         if let token {
@@ -42,21 +42,21 @@ extension PoolMirror {
             else { throw .invalid("the witness must be a third cluster: see 'nacre rbd mirror witness token'") }
             // Check that the witness is reachable. ENOTCONN is expected, because this pool is not enrolled yet.
             do { _ = try await network.send(.askWitness(newID(), []), to: token.address) } catch {
-                guard error.errno == Errno.notConnected else { throw error.at("the witness") }
+                guard error.errno == Errno.notConnected else { throw error.prefixedWithSite("the witness") }
             }
         }
         let there: MirrorLink?
-        do { there = try await network.link(.voters, at: peer.address) } catch { throw error.at(peer.name) }
+        do { there = try await network.link(.voters, at: peer.address) } catch { throw error.prefixedWithSite(peer.name) }
         var configuration = WitnessSetting(
             generation: max(link.witness.generation, there?.witness.generation ?? 0) + 1, enrolment: newID(),
             token: token ?? link.witness.token)
         let fences = try await storeAtBothSites(on: configuration, with: peer)
         if let token {
             let request = MirrorRequest.enrol(configuration.enrolment, fences, replacing: link.witness.enrolment)
-            do { _ = try await network.send(request, to: token.address) } catch { throw error.at("the witness") }
+            do { _ = try await network.send(request, to: token.address) } catch { throw error.prefixedWithSite("the witness") }
         } else {
-            // Both sites now use an enrolment unknown to the witness, so neither can fence there. Writers may stop
-            // asking for votes.
+            // The witness does not know the enrolment that both sites now use, so neither site can store a fence there.
+            // It is therefore safe for writers to stop asking for votes.
             (configuration.generation, configuration.token) = (configuration.generation + 1, nil)
             _ = try await storeAtBothSites(on: configuration, with: peer)
         }
@@ -67,10 +67,10 @@ extension PoolMirror {
         -> [SiteTerm]
     {
         let peerFences: [SiteTerm]
-        do { peerFences = try await network.fences(.setWitness(configuration), at: peer.address) } catch {
-            throw error.at(peer.name)
+        do { peerFences = try await network.requestFences(.setWitness(configuration), at: peer.address) } catch {
+            throw error.prefixedWithSite(peer.name)
         }
-        return peerFences + (try await network.fences(.setWitness(configuration), at: nil))
+        return peerFences + (try await network.requestFences(.setWitness(configuration), at: nil))
     }
 
     /// Throws EBUSY if a Ceph client has a primary image open.
@@ -112,8 +112,8 @@ extension PoolMirror {
         ) {
             $0.witness = 0
         }
-        image = try await image.store { $0.witness = generation }
-        try await image.announce()
+        image = try await image.updateRecord { $0.witness = generation }
+        try await image.requestReconciliation()
         return image
     }
 
@@ -167,5 +167,5 @@ extension PoolMirror {
 
 extension RBDError {
     /// This error, prefixed with the name of the site or witness that caused it.
-    func at(_ site: String) -> RBDError { RBDError(errno: errno, "\(site): \(description)") }
+    func prefixedWithSite(_ site: String) -> RBDError { RBDError(errno: errno, "\(site): \(description)") }
 }

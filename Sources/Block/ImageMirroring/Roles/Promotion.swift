@@ -37,11 +37,11 @@ package struct Promotion {
         var (failures, forced): ([RBDError], [MirroredImage]) = ([], [])
         for image in images where !forced.contains(where: { $0.info.id == image.info.id }) {
             do throws(RBDError) {
-                guard try await needsForce(image) else { continue }
-                forced += try await withGroup(image).filter { new in !forced.contains { $0.info.id == new.info.id } }
+                guard try await promoteOrRequireForce(image) else { continue }
+                forced += try await imagesToPromoteWith(image).filter { new in !forced.contains { $0.info.id == new.info.id } }
             } catch { failures.append(error) }
         }
-        return forced.isEmpty ? failures : failures + (try await force(forced))
+        return forced.isEmpty ? failures : failures + (try await promoteByForce(forced))
     }
 
     private mutating func connect() async {
@@ -62,8 +62,9 @@ package struct Promotion {
 
     // MARK: Without force
 
-    /// Tries a planned promotion. True if force is needed and was requested. Throws if it is needed but not allowed.
-    private mutating func needsForce(_ image: MirroredImage) async throws(RBDError) -> Bool {
+    /// Tries a planned promotion. Returns true if a forced promotion must follow. Throws if force is needed but not
+    /// allowed.
+    private mutating func promoteOrRequireForce(_ image: MirroredImage) async throws(RBDError) -> Bool {
         switch image.mirror.role {
         case .primary: throw .invalid("image '\(image.label)' is the primary already")
         case .demoted: if try await mirror.promoteAgain(image) { return false }
@@ -99,7 +100,7 @@ package struct Promotion {
 
     /// The image and the copies in its group, which must be promoted together. Throws if any has not finished its
     /// initial sync.
-    private func withGroup(_ image: MirroredImage) async throws(RBDError) -> [MirroredImage] {
+    private func imagesToPromoteWith(_ image: MirroredImage) async throws(RBDError) -> [MirroredImage] {
         guard image.mirror.isCopy else { return [image] }
         var all = [image]
         if let base = try await mirror.newestCompleteRound(of: image),
@@ -122,17 +123,17 @@ package struct Promotion {
 
     // MARK: With force
 
-    private mutating func force(_ selected: [MirroredImage]) async throws(RBDError) -> [RBDError] {
+    private mutating func promoteByForce(_ selected: [MirroredImage]) async throws(RBDError) -> [RBDError] {
         precondition(isForced, "a promotion is forced without --force")
         let site = try await mirror.network.site(), ids = selected.map(\.mirror.globalID)
-        var fences = try await mirror.network.fences(.ask(ids, by: nil), at: nil)
+        var fences = try await mirror.network.requestFences(.ask(ids, by: nil), at: nil)
         let witness = try await askWitness(about: selected, adding: &fences)
         precondition(
             witness != nil || siteIsOff != nil || link?.peer == nil, "nothing stops the writes at \(peerName)")
-        try await describeLoss(selected)
+        try await logDataLoss(selected)
         if siteIsOff != nil, remote == nil, link?.peer != nil { try await confirmPeerIsDown(selected) }
 
-        // All jobs stop before any base is chosen, so that the images of a group get the same one.
+        // Stop all copy jobs before choosing any base, so that all images of a group get the same base.
         var (images, terms): ([MirroredImage], [SiteTerm]) = ([], [])
         for image in selected {
             images.append(try await stopCopying(image))
@@ -152,11 +153,11 @@ package struct Promotion {
             }
         }
         if siteIsOff != nil, link?.peer != nil { _ = try await mirror.network.send(.resume(true), to: nil) }
-        return await finish(images, terms)
+        return await finishPromotion(images, terms)
     }
 
-    /// Adds the witness's fences to `fences`, and returns the witness if it can fence the other site. If it cannot,
-    /// throws unless `--site-is-off` was given.
+    /// Adds the witness's fences to `fences`. Returns the witness if it can fence the other site. Otherwise, throws
+    /// unless `--site-is-off` was given.
     private func askWitness(about images: [MirroredImage], adding fences: inout [SiteTerm]) async throws(RBDError)
         -> WitnessSetting?
     {
@@ -176,7 +177,7 @@ package struct Promotion {
             try requireConfirmation("the writers of '\(image.label)' are not known to ask the witness")
         }
         do {
-            fences += try await mirror.network.fences(
+            fences += try await mirror.network.requestFences(
                 .askWitness(link.witness.enrolment, images.map(\.mirror.globalID)), at: address)
         } catch {
             try requireConfirmation("the witness gives no vote (\(error))")
@@ -188,7 +189,7 @@ package struct Promotion {
         return nil
     }
 
-    private func describeLoss(_ images: [MirroredImage]) async throws(RBDError) {
+    private func logDataLoss(_ images: [MirroredImage]) async throws(RBDError) {
         for image in images where image.mirror.isCopy {
             guard let base = try await mirror.newestCompleteRound(of: image) else { continue }
             log(
@@ -239,7 +240,7 @@ package struct Promotion {
         return SiteTerm(image: image.mirror.globalID, number: number, site: site)
     }
 
-    private func finish(_ images: [MirroredImage], _ terms: [SiteTerm]) async -> [RBDError] {
+    private func finishPromotion(_ images: [MirroredImage], _ terms: [SiteTerm]) async -> [RBDError] {
         precondition(images.map(\.mirror.globalID) == terms.map(\.image), "the fences \(terms) are for other images")
         var failures: [RBDError] = []
         for (var image, term) in zip(images, terms) {

@@ -12,7 +12,8 @@ struct ImageReconciler: Sendable {
         /// Nil if this site has no status to report for the image.
         var report: MirrorReport?
         var name: Name?
-        /// The time of the newest mirror snapshot that was copied completely. Before that, the time of the first one.
+        /// The time of the newest completely copied mirror snapshot. Until the initial sync ends, the time of the first
+        /// mirror snapshot.
         var copiedTime: UInt64?
         /// The seconds between mirror snapshots.
         var interval: UInt64 = 0
@@ -44,7 +45,7 @@ struct ImageReconciler: Sendable {
 
     func run() async -> Outcome {
         var outcome = Outcome(isPeerUnreachable: remote == nil)
-        let stored = try? await mailbox.report(by: .own)
+        let stored = try? await mailbox.readReport(by: .own)
         var report = stored ?? MirrorReport()
         (report.problem, report.percent) = ("", nil)
         outcome.report = report
@@ -68,7 +69,7 @@ struct ImageReconciler: Sendable {
             let isPublished = await publish(final)
             // The primary takes its next mirror snapshot when it sees the report.
             if isPublished, final.newest != stored?.newest || final.base != stored?.base {
-                try? await ListedImage(globalID, in: mirror.images).image?.announce()
+                try? await ListedImage(globalID, in: mirror.images).image?.requestReconciliation()
             }
         }
         return outcome
@@ -85,12 +86,12 @@ struct ImageReconciler: Sendable {
     private func reconcile(_ outcome: inout Outcome) async throws(RBDError) {
         let own = try await ListedImage(globalID, in: mirror.images)
         var remoteImage = ListedImage.unknown
-        // Read the remote header after the local one. Then a snapshot that only the copy has was really removed from
-        // the source.
+        // Read the remote header after the local header. With this order, a snapshot that exists only on the copy must
+        // have been removed from the source.
         if let remote {
             do { remoteImage = try await ListedImage(globalID, in: remote.images) } catch {
-                // A primary does not depend on the other site.
-                guard own.image?.isSource == true else { throw error.at(link.peer?.name ?? "") }
+                // A source image can be reconciled without the other site, so it ignores this error.
+                guard own.image?.isSource == true else { throw error.prefixedWithSite(link.peer?.name ?? "") }
             }
         }
         switch own {
@@ -120,7 +121,7 @@ struct ImageReconciler: Sendable {
                 if case .removed = remoteImage {
                     try await mirror.discard(image)
                     outcome.report = nil
-                    try await image.announce()
+                    try await image.requestReconciliation()
                 } else if let source = remoteImage.image, source.isSource {
                     try await reconcileCopy(image, of: source, &outcome)
                 }
@@ -130,7 +131,7 @@ struct ImageReconciler: Sendable {
 
     /// True if this site has fenced the source's term by a forced promotion.
     private func hasFenced(_ source: MirroredImage) async throws(RBDError) -> Bool {
-        let fence = try await mirror.network.fences(.ask([globalID], by: nil), at: nil).first
+        let fence = try await mirror.network.requestFences(.ask([globalID], by: nil), at: nil).first
         return fence.map { source.mirror.term < $0.number } ?? false
     }
 
@@ -142,7 +143,7 @@ struct ImageReconciler: Sendable {
             return
         }
         if link.peer != nil {
-            let base = image.round(try await mailbox.report(by: .peer)?.base) ?? image.rounds.first
+            let base = image.round(try await mailbox.readReport(by: .peer)?.base) ?? image.rounds.first
             outcome.copiedTime = base.map { UInt64($0.created.seconds) }
             outcome.interval =
                 try await mirror.directory.schedules(applyingTo: image.info.id).map(\.interval).min() ?? 0
@@ -204,9 +205,9 @@ struct ImageReconciler: Sendable {
         outcome.report?.bytes = bytes
         outcome.report?.milliseconds = elapsed()
         outcome.bytes = bytes
-        // The other images of a group may have waited for this one.
+        // The other images of the group may have been waiting for this image to receive the snapshot.
         if let newest = received.rounds.last, case .group(_, let members)? = try await received.annotation(of: newest) {
-            for id in members { try await ListedImage(id, in: mirror.images).image?.announce() }
+            for id in members { try await ListedImage(id, in: mirror.images).image?.requestReconciliation() }
         }
         return received
     }

@@ -4,20 +4,21 @@ import RBD
 import Reports
 import Wire
 
-/// The service that runs the mirrors of a cluster: it takes the mirror snapshots of primary images, and pulls those of
-/// the other site. It is idle while no pool is mirrored.
+/// The service that runs the mirrors of a cluster. It takes mirror snapshots of local primary images, and pulls the
+/// other site's mirror snapshots. It is idle while no pool is mirrored.
 package struct MirrorService: Sendable {
     private struct PoolKey: Hashable {
         var pool: PoolID
         var namespace: Name
     }
 
-    private struct Running {
+    private struct RunningWorker {
         var worker: PoolWorker
         var task: Task<Void, Never>
         var connections: SiteConnections
 
-        /// Requests to a site that does not answer may end much later, so this does not wait for the task.
+        /// Cancels the task without waiting for it, because requests to an unreachable site can take a long time to
+        /// end.
         func stop() async {
             task.cancel()
             await worker.leave()
@@ -39,15 +40,15 @@ package struct MirrorService: Sendable {
 
     /// Works until the task is cancelled.
     package func run() async {
-        var running: [PoolKey: Running] = [:]
+        var running: [PoolKey: RunningWorker] = [:]
         var lastReport: ContinuousClock.Instant?
         await cluster.jobs.run("mirrored pools", every: .seconds(2)) {
             if lastReport.map({ .now - $0 >= ServiceReport.period }) ?? true {
                 lastReport = .now
-                await report(running.values.map(\.worker))
+                await sendHealthReport(running.values.map(\.worker))
             }
             let pools = try await mirroredPools()
-            for (key, pool) in pools where running[key] == nil { running[key] = start(pool) }
+            for (key, pool) in pools where running[key] == nil { running[key] = startWorker(pool) }
             for key in running.keys where pools[key] == nil { await running.removeValue(forKey: key)?.stop() }
         }
         for one in running.values { await one.stop() }
@@ -56,10 +57,10 @@ package struct MirrorService: Sendable {
         _ = try? await cluster.command(ServiceReport.words, input: last.encoded, timeout: .seconds(2))
     }
 
-    private func start(_ pool: RADOSPool) -> Running {
+    private func startWorker(_ pool: RADOSPool) -> RunningWorker {
         let connections = SiteConnections(pool)
         let worker = PoolWorker(ClusterSites(pool, connections), name: name, log: log)
-        return Running(worker: worker, task: Task { await worker.run(among: cluster.jobs) }, connections: connections)
+        return RunningWorker(worker: worker, task: Task { await worker.run(among: cluster.jobs) }, connections: connections)
     }
 
     private func mirroredPools() async throws -> [PoolKey: RADOSPool] {
@@ -78,7 +79,7 @@ package struct MirrorService: Sendable {
         return pools
     }
 
-    private func report(_ workers: [PoolWorker]) async {
+    private func sendHealthReport(_ workers: [PoolWorker]) async {
         var (report, bytes) = (ServiceReport(.mirror, name: name), UInt64(0))
         for worker in workers {
             let found = await worker.healthReport(isSpaceShort: isSpaceShort)

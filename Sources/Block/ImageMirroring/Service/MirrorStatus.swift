@@ -82,11 +82,11 @@ extension PoolMirror {
             $0.hasService && directory.age(of: $0.time) < MirrorLimits.silenceSeconds
         }
         return try await all.concurrentMap { image async throws(RBDError) in
-            var own = try await mailbox(image).report(by: .own) ?? MirrorReport()
+            var own = try await mailbox(image).readReport(by: .own) ?? MirrorReport()
             // The service may not have seen a change of the role yet.
             if own.role != image.mirror.role { (own.problem, own.percent) = ("", nil) }
             own.update(from: image)
-            let peerReport = try await mailbox(image).report(by: .peer)
+            let peerReport = try await mailbox(image).readReport(by: .peer)
             let copy = image.mirror.isCopy ? own : peerReport?.role == .secondary ? peerReport : nil
             return MirrorStatus(
                 image: image, own: SiteState(own, isUp: isUp, peerRole: peerReport?.role),

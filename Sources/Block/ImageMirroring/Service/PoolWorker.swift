@@ -8,8 +8,8 @@ import Wire
 
 /// Runs the mirror of one pool or namespace within one service.
 ///
-/// The services of a site divide the images among them by rendezvous hashing. Two of them may briefly work on the same
-/// image. That is safe, because the header names the only job that may write to a copy.
+/// A site's services divide the images by rendezvous hashing. Two services might briefly work on the same image. That
+/// is safe, because only the job recorded in a copy's header can write to the copy.
 package final class PoolWorker: Sendable {
     private struct State {
         var link: MirrorLink?
@@ -20,7 +20,7 @@ package final class PoolWorker: Sendable {
         var lastData: UInt64 = 0
         var peerProblem = ""
         var witnessProblem = ""
-        /// True while this site must hear from the other one before it writes.
+        /// True while this site must contact the other site before it allows writes.
         var isAbsent = false
         /// The fences that the witness (key true) and the other site (key false) have reported.
         var fences: [Bool: [SiteTerm]] = [:]
@@ -48,7 +48,8 @@ package final class PoolWorker: Sendable {
     private var now: UInt64 { UInt64(images.now().seconds) }
     private var directory: MirrorDirectory { MirrorDirectory(images) }
 
-    /// Runs until the task is cancelled. Each periodic job has its own task, so an unreachable daemon delays only one.
+    /// Runs until the task is cancelled. Each periodic job has its own task, so a job that waits for an unreachable
+    /// daemon does not delay the other jobs.
     package func run(among jobs: PeriodicJobs = PeriodicJobs()) async {
         await withDiscardingTaskGroup { tasks in
             func start(_ name: String, every seconds: Int, _ body: @escaping @Sendable () async throws -> Void) {
@@ -59,8 +60,8 @@ package final class PoolWorker: Sendable {
             await sendHeartbeat()
             start("heartbeat", every: MirrorLimits.heartbeatSeconds, sendHeartbeat)
             start("peer's images", every: MirrorLimits.pollSeconds, pollPeer)
-            start("peer's fences", every: MirrorLimits.heartbeatSeconds, askPeer)
-            start("witness", every: MirrorLimits.heartbeatSeconds, askWitness)
+            start("peer's fences", every: MirrorLimits.heartbeatSeconds, fetchPeerFences)
+            start("witness", every: MirrorLimits.heartbeatSeconds, syncWitnessFences)
             start("new images", every: MirrorLimits.heartbeatSeconds, enableNewImages)
             start("rounds", every: MirrorLimits.pollSeconds, scheduleReconciliation)
             start("trash", every: MirrorLimits.purgeSeconds, purgeTrash)
@@ -79,7 +80,7 @@ package final class PoolWorker: Sendable {
     }
 
     /// Lets the other services take over at once.
-    package func leave() async { try? await directory.leave(name) }
+    package func leave() async { try? await directory.removeHeartbeat(name) }
 
     // MARK: This site
 
@@ -120,7 +121,8 @@ package final class PoolWorker: Sendable {
         }
     }
 
-    /// True if the other site has neither answered nor sent data for a while. On a busy link, answers are late.
+    /// True if the other site has neither answered nor sent data for a while. Data counts too, because a busy link
+    /// delays answers.
     private var isPeerSilent: Bool {
         directory.age(of: state.withLock { max($0.remote?.time ?? started, $0.lastData) })
             >= MirrorLimits.silenceSeconds
@@ -132,20 +134,20 @@ package final class PoolWorker: Sendable {
             let site = try await sites.remote(at: peer.address)
             let entries = try await MirrorDirectory(site.images).entries(), before = remote
             state.withLock { ($0.remote, $0.peerProblem) = ((site, entries, now), "") }
-            if before == nil { await askPeer() }
+            if before == nil { await fetchPeerFences() }
             if entries != before?.entries { wake() }
         } catch { state.withLock { $0.peerProblem = error.description } }
     }
 
-    /// Fetches the other site's fences. After an outage, marks the images that were taken over, and then lets the
-    /// others be written again.
-    private func askPeer() async {
+    /// Fetches the other site's fences. After an outage, marks the images that were taken over, and then allows writes
+    /// to the remaining images again.
+    private func fetchPeerFences() async {
         guard let link = state.withLock({ $0.link }), let peer = link.peer, let remote else { return }
         let (mirror, time) = (PoolMirror(sites), images.now())
         do throws(RBDError) {
             try await directory.recordContact(hasService: !MirrorDirectory(remote.site.images).services().isEmpty)
             let ids = Array(try await directory.entries().keys)
-            let fences = try await sites.network.fences(.ask(ids, by: try await sites.network.site()), at: peer.address)
+            let fences = try await sites.network.requestFences(.ask(ids, by: try await sites.network.site()), at: peer.address)
             state.withLock { $0.fences[false] = fences }
             guard try await !images.isSitePresent() || link.isResumed else { return }
             for fence in fences {
@@ -157,17 +159,17 @@ package final class PoolWorker: Sendable {
         } catch { state.withLock { $0.peerProblem = error.description } }
     }
 
-    private func askWitness() async {
+    private func syncWitnessFences() async {
         guard let witness = state.withLock({ $0.link?.witness }), let address = witness.token?.address else {
             return state.withLock { ($0.fences[true], $0.witnessProblem) = (nil, "") }
         }
         do throws(RBDError) {
             let ids = Array(try await directory.entries().keys)
-            let fences = try await sites.network.fences(.askWitness(witness.enrolment, ids), at: address)
+            let fences = try await sites.network.requestFences(.askWitness(witness.enrolment, ids), at: address)
             state.withLock { ($0.fences[true], $0.witnessProblem) = (fences, "") }
             // A witness that was restored from a backup may have lost fences, so send it the missing ones.
             let known = Dictionary(fences.map { ($0.image, $0.number) }) { $1 }
-            let lost = try await sites.network.fences(.ask(ids, by: nil), at: nil).filter {
+            let lost = try await sites.network.requestFences(.ask(ids, by: nil), at: nil).filter {
                 $0.number > known[$0.image] ?? 0
             }
             if !lost.isEmpty { _ = try await sites.network.send(.fenceAtWitness(witness.enrolment, lost), to: address) }
@@ -194,7 +196,7 @@ package final class PoolWorker: Sendable {
                 inputs[id] = ReconcileQueue.Inputs(
                     own: entries[id], remote: remote?.entries[id], fence: fences[id], settings: settings)
             }
-            return state.withLock { [now] in $0.queue.start(inputs, now: now) }.map {
+            return state.withLock { [now] in $0.queue.startDueReconciliations(inputs, now: now) }.map {
                 ImageReconciler(
                     mirror: PoolMirror(sites), globalID: $0.image, link: link, remote: remote?.site,
                     fence: fences[$0.image],
@@ -230,7 +232,7 @@ package final class PoolWorker: Sendable {
             return outcome
         }
         let before = state.withLock { [now] state in
-            defer { state.queue.end(reconciler.globalID, outcome, now: now) }
+            defer { state.queue.recordOutcome(reconciler.globalID, outcome, now: now) }
             return state.queue.problem(of: reconciler.globalID)
         }
         // This image has data to copy, or a copy slot has become free.

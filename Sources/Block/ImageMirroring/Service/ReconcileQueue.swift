@@ -13,7 +13,7 @@ struct ReconcileQueue {
     }
 
     /// A reconciliation that is due. `ImageReconciler` explains the fields.
-    struct Start {
+    struct DueReconciliation {
         var image: UniqueID
         var copies: Bool
         var isConflictOld: Bool
@@ -38,7 +38,7 @@ struct ReconcileQueue {
 
     /// The reconciliations to start now. `inputs` has the images that this service is responsible for. Among the images
     /// with data to copy, those with the largest lag go first.
-    mutating func start(_ inputs: [UniqueID: Inputs], now: UInt64) -> [Start] {
+    mutating func startDueReconciliations(_ inputs: [UniqueID: Inputs], now: UInt64) -> [DueReconciliation] {
         images = images.filter { inputs[$0.key] != nil || $0.value.copies != nil }
         var idle: [(id: UniqueID, key: (UInt64, UInt64, UInt64))] = []
         for id in inputs.keys where images[id]?.copies == nil {
@@ -53,7 +53,7 @@ struct ReconcileQueue {
         }
         var free = [true: MirrorLimits.copies, false: MirrorLimits.reconciliations]
         for case let copies? in images.values.map(\.copies) { free[copies, default: 0] -= 1 }
-        var started: [Start] = []
+        var started: [DueReconciliation] = []
         for (id, _) in idle.sorted(by: { $0.key < $1.key }) {
             let copies = images[id]?.outcome.isBehind ?? false
             guard free[copies, default: 0] > 0 else { continue }
@@ -61,13 +61,13 @@ struct ReconcileQueue {
             images[id, default: Image()].copies = copies
             images[id]?.inputs = inputs[id]
             let isConflictOld = images[id]?.conflictSince.map { now >= $0 + MirrorLimits.conflictSeconds } ?? false
-            started.append(Start(image: id, copies: copies, isConflictOld: isConflictOld))
+            started.append(DueReconciliation(image: id, copies: copies, isConflictOld: isConflictOld))
         }
         precondition(free.values.allSatisfy { $0 >= 0 }, "more reconciliations run than the limits allow: \(free)")
         return started
     }
 
-    mutating func end(_ id: UniqueID, _ outcome: ImageReconciler.Outcome, now: UInt64) {
+    mutating func recordOutcome(_ id: UniqueID, _ outcome: ImageReconciler.Outcome, now: UInt64) {
         guard var image = images[id], image.copies != nil else {
             preconditionFailure("a reconciliation of \(id) ends that has not started")
         }

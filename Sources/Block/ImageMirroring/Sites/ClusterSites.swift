@@ -42,9 +42,9 @@ private struct ClusterSite: MirrorSite {
         _ name: Name, at snapshot: Name?, as actor: ImageActor,
         _ body: (any ImageAccess, ImageInfo) async throws(RBDError) -> Result
     ) async throws(RBDError) -> Result {
-        // Any monitor command fetches the current map first. With its blocklist, no late write can change the snapshot
-        // after we have read it.
-        if snapshot != nil { _ = try await SiteConnections(pool).fences(.ask([], by: nil), at: nil) }
+        // Send a monitor command, because any such command first fetches the current map. That map's blocklist prevents
+        // late writes from changing the snapshot after it has been read.
+        if snapshot != nil { _ = try await SiteConnections(pool).requestFences(.ask([], by: nil), at: nil) }
         let opened = try await AsyncImage.open(name, at: snapshot, in: pool, as: actor)
         let image = AbortableImage(opened)
         do {

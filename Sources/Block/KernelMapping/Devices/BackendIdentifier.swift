@@ -23,7 +23,7 @@ package struct BackendIdentifier: Hashable, Sendable {
     /// The prefix of identifiers in this form. `udev/nacre-device-name` also reads them.
     private static let versionPrefix = "nacre1"
 
-    /// The form that the kernel stores. Earlier releases ignore the claim, as they do the name of a snapshot.
+    /// The text that the kernel stores. Earlier releases ignore the claim, just as they ignore a snapshot name.
     package var text: String { "\(Self.versionPrefix) \(identity) \(gateways) \(export)\(claim?.stored ?? "")" }
 
     /// Reads what the kernel shows. Nil for a device of another program.

@@ -40,7 +40,7 @@ package struct DeviceMapper {
         let claim = DeviceClaim(
             device: .random(in: 1...(.max)), attachment: options.attachment, waitsForSpace: options.waitsForSpace)
         // The connection must stay open until the kernel has it.
-        let (connection, facts) = try gateways.first { gateway throws(MappingError) in
+        let (connection, facts) = try gateways.tryInOrder { gateway throws(MappingError) in
             (gateway, try gateway.request(.open, [export + claim.forNewConnection()], or: [export]))
         }
         defer { withExtendedLifetime(connection) {} }
@@ -108,23 +108,23 @@ package struct DeviceMapper {
 
     /// The identity of the image with this name at some gateways; nil when it cannot be determined.
     package static func identity(of export: String, at gateways: GatewayList) -> String? {
-        try? gateways.first(milliseconds: MappingLimits.nameLookupMilliseconds) { gateway throws(MappingError) in
+        try? gateways.tryInOrder(milliseconds: MappingLimits.nameLookupMilliseconds) { gateway throws(MappingError) in
             try gateway.request(.describe, export).identity
         }
     }
 
     /// The present name of a device's image.
     package static func name(of device: MappedDevice) throws(MappingError) -> String {
-        try device.backend.gateways.first { gateway throws(MappingError) in
+        try device.backend.gateways.tryInOrder { gateway throws(MappingError) in
             try gateway.request(.describe, for: device).name ?? device.backend.export
         }
     }
 
     /// Gives a device a new connection to its image, in case it has lost its connection.
     package func attach(_ device: MappedDevice, at gateways: GatewayList? = nil) throws(MappingError) -> UInt64 {
-        // Another image may have the name now. Data written to the device would be lost, and would destroy the other
-        // image.
-        let (connection, facts) = try (gateways ?? device.backend.gateways).first { gateway throws(MappingError) in
+        // The name may now belong to another image. If the device connected to that image, its writes would be lost and
+        // would corrupt that image.
+        let (connection, facts) = try (gateways ?? device.backend.gateways).tryInOrder { gateway throws(MappingError) in
             (gateway, try gateway.request(.open, for: device))
         }
         defer { withExtendedLifetime(connection) {} }
@@ -148,7 +148,7 @@ package struct DeviceMapper {
         let size = try DeviceMapper().attach(device)
         let request = DeviceRequest.resize(device: device.number, identifier: device.backend.text, size: size)
         do throws(MappingError) {
-            try KernelDriver.sendFromChildProcess(request, draining: DeviceTable().limit(device.number))
+            try KernelDriver.sendFromChildProcess(request, draining: DeviceTable().queueLimitPath(device.number))
         } catch {
             throw error.errno == ETIMEDOUT
                 ? MappingError(
@@ -167,7 +167,7 @@ package struct DeviceMapper {
         do throws(MappingError) { try KernelDriver.sendFromChildProcess(.disconnect(device: device.number)) } catch {
             throw withAdvice(error, device.number)
         }
-        // A process that is just probing the device keeps it, and its names, for a moment longer.
+        // If a process is probing the device, the device and its names remain for a moment longer.
         let table = DeviceTable()
         let poller = Poller(every: .milliseconds(20), timeout: .seconds(1))
 while table.isInUse(device.number), poller.nextBlocking() {}

@@ -11,21 +11,21 @@ package enum DeviceUsers {
         var numbers: Set<String> = []
         for (name, path) in [("nbd\(number)", disk)] + parts.map({ ($0, "\(disk)/\($0)") }) {
             if let holder = SystemFile.names(in: "\(path)/holders").min() { return "a part of \(holder)" }
-            if let device = SystemFile.line("\(path)/dev") { numbers.insert(device) }
+            if let device = SystemFile.readFirstLine("\(path)/dev") { numbers.insert(device) }
             if (SystemFile.read("\(processes)/swaps") ?? "").contains("/dev/\(name) ") { return "swap space" }
         }
         let files = Set((["nbd\(number)"] + parts).map { "/dev/\($0)" })
         var seen: Set<String> = []
         for process in SystemFile.names(in: processes) where UInt32(process) != nil {
             let path = "\(processes)/\(process)"
-            if let space = SystemFile.link("\(path)/ns/mnt"), seen.insert(space).inserted,
+            if let space = SystemFile.readLink("\(path)/ns/mnt"), seen.insert(space).inserted,
                 let point = mountPoint(of: numbers, in: SystemFile.read("\(path)/mountinfo") ?? "")
             {
                 return "mounted at \(point)"
             }
             for file in SystemFile.names(in: "\(path)/fd") {
-                guard let target = SystemFile.link("\(path)/fd/\(file)"), files.contains(target) else { continue }
-                return "open in process \(process) (\(SystemFile.line("\(path)/comm") ?? "?"))"
+                guard let target = SystemFile.readLink("\(path)/fd/\(file)"), files.contains(target) else { continue }
+                return "open in process \(process) (\(SystemFile.readFirstLine("\(path)/comm") ?? "?"))"
             }
         }
         return nil

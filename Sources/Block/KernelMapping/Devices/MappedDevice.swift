@@ -24,11 +24,12 @@ package struct MappedDevice: Hashable, Sendable {
     /// The path of the device node.
     package var path: String { "/dev/nbd\(number)" }
 
-    /// The export name for a device or a gateway of an earlier release. With several gateways it includes a client id, so that after a failover the
-    /// new gateway can take the image over from this device's old connection, and the device can fail back.
+    /// The export name to request if the device or the gateway is from an earlier release. With several gateways, the
+    /// name includes a client id. The id lets the new gateway take the image over from this device's old connection
+    /// after a failover, and lets the device fail back.
     var exactExport: String {
         guard backend.gateways.addresses.count > 1 else { return backend.exactExport() }
-        let boot = SystemFile.line("/proc/sys/kernel/random/boot_id") ?? ""
+        let boot = SystemFile.readFirstLine("/proc/sys/kernel/random/boot_id") ?? ""
         return backend.exactExport(for: "\(boot).nbd\(number).\(process)")
     }
 
@@ -57,17 +58,17 @@ package struct DeviceTable: Sendable {
     package func device(_ number: UInt32) -> MappedDevice? {
         let path = sysfsPath(number)
         // The kernel keeps the identifier of a device until the device is reused; only a connected device has a `pid`.
-        guard let process = SystemFile.line("\(path)/pid").flatMap({ Int($0) }),
-            let backend = SystemFile.line("\(path)/backend").flatMap({ BackendIdentifier($0) })
+        guard let process = SystemFile.readFirstLine("\(path)/pid").flatMap({ Int($0) }),
+            let backend = SystemFile.readFirstLine("\(path)/backend").flatMap({ BackendIdentifier($0) })
         else { return nil }
         return MappedDevice(
             number: number, backend: backend, process: process,
-            size: (SystemFile.line("\(path)/size").flatMap { UInt64($0) } ?? 0) * 512,
-            isReadOnly: SystemFile.line("\(path)/ro") == "1")
+            size: (SystemFile.readFirstLine("\(path)/size").flatMap { UInt64($0) } ?? 0) * 512,
+            isReadOnly: SystemFile.readFirstLine("\(path)/ro") == "1")
     }
 
     /// Whether any program has connected the device.
-    package func isInUse(_ number: UInt32) -> Bool { SystemFile.line("\(sysfsPath(number))/pid") != nil }
+    package func isInUse(_ number: UInt32) -> Bool { SystemFile.readFirstLine("\(sysfsPath(number))/pid") != nil }
 
     /// Triggers a `change` uevent. udev derives device names from sysfs, but only after such an event.
     package func announce(_ number: UInt32) { SystemFile.write("change", to: "\(sysfsPath(number))/uevent") }
@@ -83,7 +84,7 @@ package struct DeviceTable: Sendable {
 
     /// The sysfs file of a queue limit. As with a resize, the kernel applies a change only when all requests in flight
     /// have completed.
-    func limit(_ number: UInt32) -> String { "\(sysfsPath(number))/queue/max_sectors_kb" }
+    func queueLimitPath(_ number: UInt32) -> String { "\(sysfsPath(number))/queue/max_sectors_kb" }
 
     private func sysfsPath(_ number: UInt32) -> String { "\(directory)/nbd\(number)" }
 

@@ -17,7 +17,7 @@ enum SystemFile {
     }
 
     /// The first line of a file.
-    static func line(_ path: String) -> String? {
+    static func readFirstLine(_ path: String) -> String? {
         read(path).map { String($0.prefix { $0 != "\n" }) }
     }
 
@@ -44,7 +44,7 @@ enum SystemFile {
     }
 
     /// The target of a link; nil when the path is not a link.
-    static func link(_ path: String) -> String? {
+    static func readLink(_ path: String) -> String? {
         var buffer = [UInt8](repeating: 0, count: 4096)
         let count = buffer.withUnsafeMutableBytes { bytes in
             bytes.withMemoryRebound(to: CChar.self) { $0.baseAddress.map { readlink(path, $0, bytes.count) } ?? -1 }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// What a device tells its gateway after the name of the export.
+/// The options that a device appends to the export name when it connects to a gateway.
 package struct DeviceClaim: Hashable, Sendable {
     /// Identifies this mapping. The gateway does not give the image back to a device that was displaced.
     package var device: UInt64
@@ -16,7 +16,8 @@ package struct DeviceClaim: Hashable, Sendable {
     /// The form in the kernel's identifier.
     var stored: String { text(connection: nil) }
 
-    /// The form for a new connection. Its number is the time since the boot, so no process has to count.
+    /// Encodes the claim for a new connection. The connection number is the time since boot, so no process has to keep
+    /// a counter.
     func forNewConnection() -> String {
         var time = timespec()
         clock_gettime(CLOCK_BOOTTIME, &time)
@@ -28,7 +29,7 @@ package struct DeviceClaim: Hashable, Sendable {
             + (attachment.map { ",attachment=\($0)" } ?? "") + (waitsForSpace ? ",wait-for-space" : "")
     }
 
-    /// Separates the stored form from the name before it.
+    /// Splits stored text into the export name and the claim that follows it.
     static func split(_ text: String) -> (name: String, claim: DeviceClaim?) {
         guard let range = text.ranges(of: separator + "device=").last else { return (text, nil) }
         let fields = text[range.upperBound...].split(separator: ",")

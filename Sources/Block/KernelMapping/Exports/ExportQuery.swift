@@ -45,8 +45,8 @@ package enum ExportRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// The client's side of the NBD handshake: requests one export. It does no I/O, and never reads ahead, because the
-/// kernel continues with the connection. The owner of the connection reads `needed` bytes, passes them to `take`, and
+/// The client's side of the NBD handshake, which requests one export. It does no I/O, and never reads ahead, because
+/// the kernel takes the connection over afterwards. The caller reads `needed` bytes, passes them to `receive`, and
 /// sends the result.
 package struct ExportQuery {
     /// The kind of request.
@@ -116,8 +116,8 @@ package struct ExportQuery {
                 state = .payload(type: type)
                 needed = length
                 // A reply without a payload is complete with its header.
-                if length == 0 { try finish(type, &reader) }
-            case .payload(let type): try finish(type, &reader)
+                if length == 0 { try handleReply(type, &reader) }
+            case .payload(let type): try handleReply(type, &reader)
             case .done: throw WireError("data after the last reply")
             }
         } catch {
@@ -153,7 +153,7 @@ package struct ExportQuery {
     }
 
     /// Handles a complete reply.
-    private mutating func finish(_ type: UInt32, _ reader: inout ByteReader) throws(WireError) {
+    private mutating func handleReply(_ type: UInt32, _ reader: inout ByteReader) throws(WireError) {
         state = .header
         needed = 20
         switch type {

@@ -29,12 +29,12 @@ package final class GatewayConnection {
                 throw MappingError(EINVAL, "'\(host)' is not an address: give a numeric one, as in 127.0.0.1:\(port)")
             }
             connected = Self.connect(AF_INET, &name, milliseconds, &failure)
-            Self.set(connected, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
+            Self.setSocketOption(connected, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
             // Keepalives let the kernel detect a dead host instead of waiting forever for replies.
-            Self.set(connected, SOL_SOCKET, SO_KEEPALIVE, 1)
-            Self.set(connected, Int32(IPPROTO_TCP), TCP_KEEPIDLE, MappingLimits.keepAliveIdleSeconds)
-            Self.set(connected, Int32(IPPROTO_TCP), TCP_KEEPINTVL, MappingLimits.keepAliveIdleSeconds)
-            Self.set(connected, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, Int32(MappingLimits.sendTimeoutMilliseconds))
+            Self.setSocketOption(connected, SOL_SOCKET, SO_KEEPALIVE, 1)
+            Self.setSocketOption(connected, Int32(IPPROTO_TCP), TCP_KEEPIDLE, MappingLimits.keepAliveIdleSeconds)
+            Self.setSocketOption(connected, Int32(IPPROTO_TCP), TCP_KEEPINTVL, MappingLimits.keepAliveIdleSeconds)
+            Self.setSocketOption(connected, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, Int32(MappingLimits.sendTimeoutMilliseconds))
         }
         guard failure != EACCES else { throw MappingError(EACCES, "\(address) needs root: use sudo") }
         guard connected >= 0 else {
@@ -43,14 +43,14 @@ package final class GatewayConnection {
                 "no gateway answers at \(address) (\(String(cString: strerror(failure)))): start `nacre nbd`, or name another "
                     + "with --gateway")
         }
-        Self.limit(connected, SO_SNDTIMEO, MappingLimits.sendTimeoutMilliseconds)
+        Self.setTimeout(connected, SO_SNDTIMEO, MappingLimits.sendTimeoutMilliseconds)
         socket = connected
     }
 
     deinit { close(socket) }
 
-    /// Requests exactly the image of a device, whatever its present name. After `open`, the connection serves it.
-    /// Throws ESTALE when the image no longer exists, and another has its name.
+    /// Requests a device's image by identity, regardless of its current name. After `open`, the connection serves that
+    /// image. Throws ESTALE if the image no longer exists and another image has its name.
     package func request(_ purpose: ExportQuery.Purpose, for device: MappedDevice) throws(MappingError)
         -> ExportProperties
     {
@@ -63,24 +63,24 @@ package final class GatewayConnection {
         return facts
     }
 
-    /// Requests the first of the names that the server knows. The `plain` ones are opened only at a server that takes no
-    /// options: elsewhere the device would escape the rules for it.
+    /// Tries the `claimed` names in order, and then the `plain` names. It falls back to a plain name only if the server
+    /// does not support options. On other servers, a plain name would bypass the rules that apply to the device.
     package func request(
         _ purpose: ExportQuery.Purpose, _ claimed: [String], or plain: [String]
     ) throws(MappingError) -> ExportProperties {
         var refusals: [ExportRefusal] = []
         for name in claimed {
-            switch try reply(purpose, name) {
+            switch try runQuery(purpose, name) {
             case .success(let facts): return facts
             case .failure(let refusal): refusals.append(refusal)
             }
         }
         for name in plain {
-            if let refusal = refusals.last, case .success(let facts) = try reply(.describe, name), facts.takesOptions {
+            if let refusal = refusals.last, case .success(let facts) = try runQuery(.describe, name), facts.takesOptions {
                 throw Self.failure(refusal)
             }
             if name == plain.last { return try request(purpose, name) }
-            if case .success(let facts) = try reply(purpose, name) { return facts }
+            if case .success(let facts) = try runQuery(purpose, name) { return facts }
         }
         throw MappingError(EINVAL, "no export was named")
     }
@@ -91,14 +91,14 @@ package final class GatewayConnection {
 
     /// Requests an export by its name. After `open`, the connection serves it.
     package func request(_ purpose: ExportQuery.Purpose, _ name: String) throws(MappingError) -> ExportProperties {
-        switch try reply(purpose, name) {
+        switch try runQuery(purpose, name) {
         case .success(let facts): return facts
         case .failure(let refusal): throw Self.failure(refusal)
         }
     }
 
     /// After a refusal, further requests are possible.
-    private func reply(
+    private func runQuery(
         _ purpose: ExportQuery.Purpose, _ name: String
     ) throws(MappingError) -> Result<ExportProperties, ExportRefusal> {
         var query = ExportQuery(purpose, name)
@@ -121,7 +121,7 @@ package final class GatewayConnection {
             throw MappingError(EPROTO, "\(address) sent no information about '\(name)'")
         }
         // The kernel must wait for replies without a timeout.
-        if purpose == .open { Self.limit(socket, SO_RCVTIMEO, 0) }
+        if purpose == .open { Self.setTimeout(socket, SO_RCVTIMEO, 0) }
         return .success(reply)
     }
 
@@ -133,8 +133,8 @@ package final class GatewayConnection {
             failure = errno
             return -1
         }
-        limit(descriptor, SO_RCVTIMEO, milliseconds)
-        limit(descriptor, SO_SNDTIMEO, milliseconds)
+        setTimeout(descriptor, SO_RCVTIMEO, milliseconds)
+        setTimeout(descriptor, SO_SNDTIMEO, milliseconds)
         let result = withUnsafePointer(to: &name) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 Glibc.connect(descriptor, $0, socklen_t(MemoryLayout<Name>.size))
@@ -148,12 +148,12 @@ package final class GatewayConnection {
         return descriptor
     }
 
-    private static func set(_ descriptor: Int32, _ level: Int32, _ option: Int32, _ value: Int32) {
+    private static func setSocketOption(_ descriptor: Int32, _ level: Int32, _ option: Int32, _ value: Int32) {
         var value = value
         setsockopt(descriptor, level, option, &value, socklen_t(MemoryLayout<Int32>.size))
     }
 
-    private static func limit(_ descriptor: Int32, _ option: Int32, _ milliseconds: Int) {
+    private static func setTimeout(_ descriptor: Int32, _ option: Int32, _ milliseconds: Int) {
         var time = timeval(tv_sec: milliseconds / 1000, tv_usec: milliseconds % 1000 * 1000)
         setsockopt(descriptor, SOL_SOCKET, option, &time, socklen_t(MemoryLayout<timeval>.size))
     }

@@ -22,7 +22,7 @@ package struct GatewayList: Hashable, Sendable, CustomStringConvertible {
 
     /// The result of the first gateway for which `body` succeeds. If all fail, throws the error of the first. The
     /// timeout applies to each reply; the default is shorter when there are several gateways.
-    func first<Result>(
+    func tryInOrder<Result>(
         milliseconds: Int? = nil, _ body: (GatewayConnection) throws(MappingError) -> Result
     ) throws(MappingError) -> Result {
         let usual =

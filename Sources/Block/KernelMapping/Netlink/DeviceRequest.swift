@@ -4,9 +4,9 @@ import Wire
 package enum DeviceRequest: Hashable, Sendable {
     /// Serve a device through this connection: the one with this number, or any that is free.
     case connect(device: UInt32?, Connection)
-    /// Replace a connection that has ended. Ignored when none has.
+    /// Replace a lost connection. The kernel ignores this if the device is still connected.
     case replaceConnection(device: UInt32, identifier: String, socket: Int32)
-    /// Set the size of the device. This waits for requests in progress, so the connection comes first.
+    /// Set the size of the device. This waits for requests in flight, so a lost connection must be replaced first.
     case resize(device: UInt32, identifier: String, size: UInt64)
     /// Disconnect the device: requests in progress fail.
     case disconnect(device: UInt32)

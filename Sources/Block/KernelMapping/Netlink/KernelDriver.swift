@@ -14,7 +14,7 @@ package final class KernelDriver {
         do throws(MappingError) {
             // The kernel's family lookup blocks while any netlink driver hangs.
             let helper = NetlinkHelper(socket, Self.familyRequest)
-            let reply = try messages(try helper.run(capacity: Self.replyBufferBytes))
+            let reply = try decodeReplies(try helper.run(capacity: Self.replyBufferBytes))
             guard case .message(let message)? = reply.first else {
                 if case .result(let code)? = reply.first { throw .system(code, "the kernel refuses") }
                 throw MappingError(EPROTO, "the kernel did not identify its nbd driver")
@@ -58,7 +58,7 @@ package final class KernelDriver {
             throw .system(ETIMEDOUT, "the kernel")
         }
         do throws(MappingError) {
-            for case .result(let code) in try messages(try helper.run(capacity: replyBufferBytes)) where code != 0 {
+            for case .result(let code) in try decodeReplies(try helper.run(capacity: replyBufferBytes)) where code != 0 {
                 throw .system(code, "the kernel refuses")
             }
         } catch {
@@ -75,9 +75,9 @@ package final class KernelDriver {
 
     /// The devices that have lost a connection since the last call; waits for one, with a time limit. Nil when events
     /// may have been lost.
-    package func devicesWithoutConnection() -> [UInt32]? {
+    package func waitForDisconnectedDevices() -> [UInt32]? {
         do throws(MappingError) {
-            let replies = try messages(try Self.receive(socket))
+            let replies = try decodeReplies(try Self.receive(socket))
             return replies.compactMap {
                 guard case .message(let message) = $0 else { return nil }
                 return DeviceRequest.deviceWithoutConnection(message)
@@ -101,7 +101,7 @@ package final class KernelDriver {
         guard count == message.count else { throw .system(errno, "cannot send a message to the kernel") }
         var reply: NetlinkMessage?
         while true {
-            for response in try messages(try receive(socket)) {
+            for response in try decodeReplies(try receive(socket)) {
                 switch response {
                 case .message(let message): reply = message
                 case .result(0): return reply
@@ -127,7 +127,7 @@ package final class KernelDriver {
     }
 }
 
-private func messages(_ bytes: Bytes) throws(MappingError) -> [NetlinkMessage.Reply] {
+private func decodeReplies(_ bytes: Bytes) throws(MappingError) -> [NetlinkMessage.Reply] {
     do throws(WireError) { return try NetlinkMessage.answers(in: bytes) } catch {
         throw MappingError(EPROTO, "the kernel's answer: \(error)")
     }

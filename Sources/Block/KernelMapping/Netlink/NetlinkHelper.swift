@@ -2,7 +2,7 @@ import CSupport
 import Glibc
 import Wire
 
-/// A message to the kernel that another process delivers, because the kernel may block while it accepts the message.
+/// Sends a message to the kernel from a helper process, because the send may block in the kernel.
 package struct NetlinkHelper {
     private let file: Int32
     private var message: [UInt8]

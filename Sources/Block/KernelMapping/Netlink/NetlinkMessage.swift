@@ -55,7 +55,7 @@ package struct NetlinkAttribute: Hashable, Sendable {
     package var attributes: [NetlinkAttribute] {
         get throws(WireError) {
             var reader = ByteReader(value)
-            return try Self.all(in: &reader)
+            return try Self.decodeAll(in: &reader)
         }
     }
 
@@ -66,7 +66,7 @@ package struct NetlinkAttribute: Hashable, Sendable {
         for _ in 0..<Self.padding(value.count) { writer.writeU8(0) }
     }
 
-    static func all(in reader: inout ByteReader) throws(WireError) -> [NetlinkAttribute] {
+    static func decodeAll(in reader: inout ByteReader) throws(WireError) -> [NetlinkAttribute] {
         var found: [NetlinkAttribute] = []
         while reader.remaining >= 4 {
             let length = Int(try reader.readU16())
@@ -149,7 +149,7 @@ package struct NetlinkMessage: Hashable, Sendable {
                 let command = try body.readU8()
                 _ = try body.readRaw(3)
                 replies.append(
-                    .message(NetlinkMessage(family: type, command: command, try NetlinkAttribute.all(in: &body))))
+                    .message(NetlinkMessage(family: type, command: command, try NetlinkAttribute.decodeAll(in: &body))))
             }
         }
         return replies

@@ -25,12 +25,12 @@ package final class SupervisorLoop: Sendable {
 
     /// Runs until the process ends. Throws when the kernel has no driver.
     package func run() throws(MappingError) -> Never {
-        let events = try Self.driver()
+        let events = try Self.waitForDriver()
         try events.listen()
         while true {
-            for device in table.devices() { keep(device) }
+            for device in table.devices() { startSupervising(device) }
             // This also returns periodically without a device, so that newly mapped devices are found.
-            let ended = events.devicesWithoutConnection()
+            let ended = events.waitForDisconnectedDevices()
             wakeups.withLock { bells in
                 for (number, bell) in bells where ended?.contains(number) ?? true { bell.signal() }
             }
@@ -38,7 +38,7 @@ package final class SupervisorLoop: Sendable {
     }
 
     /// While a device hangs, the kernel does not even reply to a lookup of the driver.
-    private static func driver() throws(MappingError) -> KernelDriver {
+    private static func waitForDriver() throws(MappingError) -> KernelDriver {
         while true {
             do throws(MappingError) {
                 return try KernelDriver(milliseconds: Int32(MappingLimits.sizePollMilliseconds))
@@ -49,7 +49,7 @@ package final class SupervisorLoop: Sendable {
     }
 
     /// Each device has its own thread, so that one that waits for its cluster does not delay the others.
-    private func keep(_ device: MappedDevice) {
+    private func startSupervising(_ device: MappedDevice) {
         let bell: Wakeup? = wakeups.withLock { bells in
             guard bells[device.number] == nil else { return nil }
             let bell = Wakeup()
@@ -58,13 +58,13 @@ package final class SupervisorLoop: Sendable {
         }
         guard let bell else { return }
         DispatchQueue(label: device.path).async { [self] in
-            serve(device, bell)
+            supervise(device, bell)
             wakeups.withLock { $0[device.number] = nil }
         }
     }
 
     /// Executes the steps of `DeviceSupervisor` while the device belongs to this image.
-    private func serve(_ device: MappedDevice, _ bell: Wakeup) {
+    private func supervise(_ device: MappedDevice, _ bell: Wakeup) {
         var supervisor = DeviceSupervisor(size: device.size)
         var line: GatewayConnection?
         var lastFailure = ""
@@ -83,7 +83,7 @@ package final class SupervisorLoop: Sendable {
                     if let line {
                         facts = try line.request(.describe, for: device)
                     } else {
-                        (line, facts) = try device.backend.gateways.first { gateway throws(MappingError) in
+                        (line, facts) = try device.backend.gateways.tryInOrder { gateway throws(MappingError) in
                             (gateway, try gateway.request(.describe, for: device))
                         }
                     }

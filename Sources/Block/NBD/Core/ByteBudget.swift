@@ -3,12 +3,12 @@ import Synchronization
 /// The memory limit that all connections and event loops of a server share. It covers requests, and the data of replies
 /// while sockets are full.
 ///
-/// A connection that holds less than `Limits.ownBytes` may always begin another request. So no connection starves, and
-/// one of its own replies unblocks it: no connection has to be woken when another releases memory. The total is
-/// therefore limited to the shared limit plus `Limits.ownBytes` and one request for each connection.
+/// A connection that holds less than `Limits.ownBytes` may always begin another request, so no connection starves. A
+/// blocked connection is unblocked by its own replies, so it need not be woken when another connection releases memory.
+/// The total is at most the shared limit, plus `Limits.ownBytes` and one request per connection.
 ///
-/// This also protects clients from others that do not read. Each of those may hold `Limits.bytesInFlight`, a quarter of
-/// the limit, indefinitely, and several together may hold all of it. The other clients then continue within
+/// This also protects against clients that do not read their replies. Each such client can hold `Limits.bytesInFlight`,
+/// a quarter of the limit, indefinitely. Several together can exhaust the limit. The other clients then continue within
 /// `Limits.ownBytes`.
 public final class ByteBudget: Sendable {
     private let count = Atomic(0)

@@ -42,17 +42,18 @@ public protocol Export: AnyObject, Sendable {
     /// first extent is used.
     func status(of context: ExportContext, offset: UInt64, length: UInt64, isOne: Bool, reply: StatusReply)
 
-    /// A client begins to use the export. Followed by one `left`.
+    /// Called when a client begins to use the export. Exactly one call of `left` follows.
     func joined(by client: ExportClient)
     /// The client no longer uses the export.
     func left(by client: ExportClient)
-    /// A connection sends its first change. Followed by one `writerLeft`, when it has ended.
+    /// Called when a connection sends its first modifying request. `writerLeft` is called once when that connection has
+    /// ended.
     func writerJoined()
     func writerLeft()
 
-    /// The connection ended without a disconnect request. Its pending operations continue and must still be answered;
-    /// the answers are dropped. No more requests will come from it. `hasAsked` is false if it never sent any. Not
-    /// called after an orderly disconnect.
+    /// Called when a connection ends without a disconnect request, and never after an orderly disconnect. No more
+    /// requests will come from it. Its pending operations continue and must still be answered, but the replies are
+    /// dropped. `hasAsked` is false if the connection never sent a request.
     func connectionLost(_ connection: ConnectionID, hasAsked: Bool)
 }
 
@@ -154,7 +155,7 @@ public struct ConnectionID: Hashable, Sendable, CustomStringConvertible {
 
 /// Why an operation failed, as reported to clients ("Error values").
 public enum IOFailure: UInt32, Error, Sendable {
-    /// EPERM: the export may not be changed, or no longer by this server.
+    /// EPERM: the export is read-only, or this server has lost the right to write to it.
     case notPermitted = 1
     /// EIO: the data could not be read or stored.
     case inputOutput = 5
@@ -164,7 +165,7 @@ public enum IOFailure: UInt32, Error, Sendable {
     case invalid = 22
     /// ENOSPC: no space, also a write past the end.
     case noSpace = 28
-    /// EOVERFLOW: longer than a payload may be.
+    /// EOVERFLOW: the request exceeds the maximum payload size.
     case overflow = 75
     /// ENOTSUP: only as the reply to `ZeroOptions.fast`.
     case notSupported = 95

@@ -1,7 +1,7 @@
 import Wire
 
-/// Which clients may open which exports, by their TLS-authenticated names and the names of exports. A client that may
-/// not open an export does not learn whether it exists.
+/// Access rules that match clients' TLS-authenticated names to export names. A client that is denied access does not
+/// learn whether the export exists.
 public struct ExportAccess: Hashable, Sendable {
     /// One user and one export that this user may open.
     public struct Rule: Hashable, Sendable {
@@ -22,8 +22,8 @@ public struct ExportAccess: Hashable, Sendable {
     /// Allows only what these rules grant.
     public init(_ rules: [Rule]) { self.rules = Set(rules) }
 
-    /// Why `user` may not open an export; nil if it may. A client without an authenticated name may open none. With
-    /// TLS, that is a client whose certificate has no name.
+    /// Why `user` is denied access to an export; nil if access is allowed. A client without an authenticated name is
+    /// always denied. Over TLS, this happens if the client's certificate has no name.
     func refusal(of export: String, to user: Name?, isEncrypted: Bool) -> OpenFailure? {
         guard let user else {
             return isEncrypted

@@ -13,7 +13,8 @@ public protocol ExportDirectory: AnyObject, Sendable {
     /// this.
     func open(_ name: String, for peer: String) async throws(OpenFailure) -> Disk
 
-    /// Returns what `open` would offer, without opening the export: clients that list exports ask about each.
+    /// Returns an export's description without opening it, because clients that list exports request the description of
+    /// every export.
     func describe(_ name: String) async throws(OpenFailure) -> ExportDescription
 
     /// The names that `open` accepts, for clients that ask. Names longer than `Limits.listedNameBytes` are left out of
@@ -35,7 +36,7 @@ public struct OpenFailure: Error, Hashable, Sendable, CustomStringConvertible {
     public enum Kind: Hashable, Sendable {
         /// There is no export of that name (NBD_REP_ERR_UNKNOWN).
         case notFound
-        /// The export exists, but this client may not use it, or not now (NBD_REP_ERR_POLICY).
+        /// The export exists, but this client is denied access, perhaps temporarily (NBD_REP_ERR_POLICY).
         case refused
         /// The export is available over TLS only (NBD_REP_ERR_TLS_REQD).
         case needsEncryption

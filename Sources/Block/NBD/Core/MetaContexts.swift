@@ -9,14 +9,14 @@ struct MetaContextRequest {
     /// Throws the text of an NBD_REP_ERR_INVALID when the payload does not have exactly this form.
     init(_ payload: ByteBuffer) throws(OpenFailure) {
         var payload = payload
-        name = try exportName(Self.string(from: &payload, "name"))
+        name = try exportName(Self.readString(from: &payload, "name"))
         guard let count = payload.readInteger(as: UInt32.self) else {
             throw OpenFailure(.invalid, "option payload is too short")
         }
         var queries: [String] = []
         // Each query has at least four bytes, so the payload's length bounds the loop even if the count is wrong.
         for _ in 0..<count {
-            let query = try Self.string(from: &payload, "query")
+            let query = try Self.readString(from: &payload, "query")
             // A query that is not valid UTF-8 matches no name.
             queries.append(String(validating: query.readableBytesView, as: UTF8.self) ?? "")
         }
@@ -26,7 +26,7 @@ struct MetaContextRequest {
         self.queries = queries
     }
 
-    private static func string(from payload: inout ByteBuffer, _ what: String) throws(OpenFailure) -> ByteBuffer {
+    private static func readString(from payload: inout ByteBuffer, _ what: String) throws(OpenFailure) -> ByteBuffer {
         guard let length = payload.readInteger(as: UInt32.self) else {
             throw OpenFailure(.invalid, "option payload is too short")
         }

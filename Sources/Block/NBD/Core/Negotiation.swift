@@ -1,20 +1,21 @@
 import NIOCore
 
-/// The handshake of one connection: fixed newstyle ("Newstyle negotiation"). No I/O: bytes in, bytes out, and an action
-/// for the shell.
+/// The fixed newstyle handshake of one connection ("Newstyle negotiation"). It does no I/O: it consumes bytes, and
+/// produces bytes and an action for the shell.
 ///
-/// Call `receive` until it returns `.wait`. After `.open`, `.describe` and `.list`, do not call it until `opened`,
-/// `described`, `listed` or `refused` has delivered the result; the caller keeps what the client sends meanwhile.
+/// Call `receive` until it returns `.wait`. After `.open`, `.describe` or `.list`, first deliver the result with
+/// `opened`, `replyWithInfo`, `replyWithList` or `refused`. Until then, buffer the client's input, and do not call
+/// `receive`.
 package struct Negotiation {
     /// What the shell must do next. It sends the output first.
     package enum Action: Hashable {
         /// More bytes from the client are needed.
         case wait
-        /// Open the export and answer with `opened` or `refused`.
+        /// Open the export, and call `opened` or `refused`.
         case open(name: String)
-        /// Look up the export without opening it, and answer with `described` or `refused`.
+        /// Look up the export without opening it, and call `replyWithInfo` or `refused`.
         case describe(name: String)
-        /// Look up the names, and answer with `listed` or `refused`.
+        /// Look up the export names, and call `replyWithList` or `refused`.
         case list
         /// The client uses TLS from now on: all remaining input, and all later output, belongs to TLS.
         case beginEncryption
@@ -128,7 +129,7 @@ package struct Negotiation {
         }
     }
 
-    /// The requested export is open, and serves the rest of the connection.
+    /// Tells the client that the requested export is open. The export then serves the connection.
     package mutating func opened(_ export: ExportDescription, _ output: inout ByteBuffer) -> Action {
         guard case .awaitingDirectory(let query) = state else { preconditionFailure("opened while \(state)") }
         var negotiated = NegotiatedOptions(format: format)
@@ -184,7 +185,7 @@ package struct Negotiation {
         return .wait
     }
 
-    /// The requested export or names are not available.
+    /// Refuses the pending option, because the export or the list of names is not available.
     package mutating func refused(_ failure: OpenFailure, _ output: inout ByteBuffer) -> Action {
         switch state {
         case .awaitingDirectory(let query):
@@ -198,7 +199,7 @@ package struct Negotiation {
 
     /// Handles the option timeout. Returns `.wait`, and the timeout restarts, if an option has arrived meanwhile or the
     /// client is waiting for this server.
-    package mutating func timeExpired() -> Action {
+    package mutating func handleTimeout() -> Action {
         guard isWaitingForExport || (hasProgress && refusal == nil) else { return end(.tooSlow) }
         hasProgress = false
         return .wait

@@ -3,7 +3,7 @@ import Wire
 /// Submits requests to an export, and receives the replies on the export's event loop. It is an NBD connection, or
 /// another front end to the same disks.
 package protocol Requester: AnyObject {
-    /// The connection that `Export.connectionLost` names.
+    /// The connection's id, as passed to `Export.connectionLost`.
     var connection: ConnectionID { get }
     /// The client has gone without a disconnect request.
     var isAbandoned: Bool { get }
@@ -33,11 +33,11 @@ public struct PendingReply {
         (self.requester, self.slot, self.generation) = (requester, slot, generation)
     }
 
-    /// The connection that sent the request, as later named by `Export.connectionLost`.
+    /// The connection that sent the request. `Export.connectionLost` receives the same id.
     public var connection: ConnectionID { requester.connection }
 
-    /// False when the client has gone without a disconnect request. It may have repeated the request elsewhere, and
-    /// sent newer ones after it: a change that has not begun by then must not begin.
+    /// False if the client has gone without a disconnect request. The client may have resent this request elsewhere,
+    /// followed by newer ones. So a write that has not started yet must not be started.
     public var isAwaited: Bool { !requester.isAbandoned }
 
     /// The operation succeeded. Not for a read, which must be answered with data.

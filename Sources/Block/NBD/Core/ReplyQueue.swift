@@ -7,8 +7,8 @@ struct ReplyAddress {
     var offset: UInt64
 }
 
-/// Replies on their way to the socket, collected so that a turn of the event loop costs one system call. Long data is
-/// not copied, and ends the collected payload.
+/// Batches replies for the socket, so that a turn of the event loop costs one system call. Large data is not copied,
+/// and ends the current batch.
 package struct ReplyQueue: ~Copyable {
     private var finishedBuffers: [Payload] = []
     private var current = ByteWriter(ofPayload: 0)
@@ -44,7 +44,7 @@ package struct ReplyQueue: ~Copyable {
             beginData(at: address.offset, count: data.count, to: address, isLast: true)
         }
         current.writeRaw(data)
-        if data.count >= Payload.shortestRun { close() }
+        if data.count >= Payload.shortestRun { finishCurrentBuffer() }
     }
 
     /// Queues a read reply, and returns the number of data bytes sent. Zeros are sent as holes if the client supports
@@ -59,7 +59,7 @@ package struct ReplyQueue: ~Copyable {
         }
         var isLong = false
         for part in parts { isLong = write(part) || isLong }
-        if isLong { close() }
+        if isLong { finishCurrentBuffer() }
         return count
     }
 
@@ -84,7 +84,7 @@ package struct ReplyQueue: ~Copyable {
             offset += UInt64(count)
             index = end
         }
-        if isLong { close() }
+        if isLong { finishCurrentBuffer() }
         return sent
     }
 
@@ -125,7 +125,7 @@ package struct ReplyQueue: ~Copyable {
 
     /// Returns the next collected payload; nil when nothing waits.
     package mutating func next() -> Payload? {
-        if finishedBuffers.isEmpty, current.count > 0 { close() }
+        if finishedBuffers.isEmpty, current.count > 0 { finishCurrentBuffer() }
         guard !finishedBuffers.isEmpty else { return nil }
         let payload = finishedBuffers.removeFirst()
         byteCount -= payload.count
@@ -185,7 +185,7 @@ package struct ReplyQueue: ~Copyable {
         if current.count == 0, expectedBytes > 0 { current = ByteWriter(ofPayload: expectedBytes) }
     }
 
-    private mutating func close() {
+    private mutating func finishCurrentBuffer() {
         expectedBytes = min(max(current.count, expectedBytes - expectedBytes / 8), Limits.gatheredReplyBytes)
         var closed = ByteWriter(ofPayload: 0)
         swap(&closed, &current)

@@ -54,8 +54,8 @@ package struct RequestHeader: Hashable, Sendable {
         if type == Command.write { flags.remove(.payloadLength) }
     }
 
-    /// Why the request must not reach an export of `size` bytes with this offer; nil when it may. Errors follow "Error
-    /// values": a request past the end gets ENOSPC if it needs space, and EINVAL otherwise.
+    /// Validates the request against the export's size and constraints. Returns the error, or nil for a valid request.
+    /// Errors follow "Error values": a request past the end gets ENOSPC if it needs space, and EINVAL otherwise.
     @inline(__always)
     func refusal(size: UInt64, under offer: ExportConstraints) -> IOFailure? {
         var known: CommandFlags = .fua  // accepted on every command

@@ -3,14 +3,14 @@ import Wire
 /// Passes the export's replies to the client.
 extension Transmission: Requester {
     package func complete(_ reply: PendingReply, failure: IOFailure?) {
-        let slot = release(reply)
+        let slot = releaseSlot(reply)
         precondition(failure != nil || !slot.isRead, "\(connection): a read was answered without data")
         if !isDisconnected { replies.append(failure, to: slot.address, isRead: slot.isRead) }
         signalPendingReply()
     }
 
     package func complete(_ reply: PendingReply, data: Bytes) {
-        let slot = release(reply)
+        let slot = releaseSlot(reply)
         precondition(
             slot.isRead && data.count == slot.heldBytes,
             "\(connection): \(data.count) bytes answer a request for \(slot.heldBytes)")
@@ -23,7 +23,7 @@ extension Transmission: Requester {
     }
 
     package func complete(_ reply: PendingReply, parts: [ReadPart]) {
-        let slot = release(reply)
+        let slot = releaseSlot(reply)
         let count = parts.reduce(0) { $0 + $1.count }
         precondition(
             slot.isRead && count == slot.heldBytes && parts.allSatisfy { $0.count > 0 },
@@ -32,7 +32,7 @@ extension Transmission: Requester {
     }
 
     package func completeWithZeroes(_ reply: PendingReply) {
-        let slot = release(reply)
+        let slot = releaseSlot(reply)
         precondition(slot.isRead, "\(connection): only a read is answered with zeroes")
         finish([.zeroes(Int(slot.heldBytes))], of: slot)
     }
@@ -45,7 +45,7 @@ extension Transmission: Requester {
         signalPendingReply()
     }
 
-    func release(_ reply: PendingReply) -> Slot {
+    func releaseSlot(_ reply: PendingReply) -> Slot {
         let index = Int(reply.slot)
         let slot = slots[index]
         precondition(slot.isBusy && slot.generation == reply.generation, "\(connection): a request was answered twice")

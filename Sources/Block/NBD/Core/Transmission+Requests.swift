@@ -10,7 +10,7 @@ extension Transmission {
                 guard hasCapacity, let header = RequestHeader(takenFrom: &input, isExtended: isExtended) else { return }
                 handle(header, &input, for: export)
             case .payload(let header):
-                guard let data = collect(&input, of: header) else { return }
+                guard let data = collectPayload(&input, of: header) else { return }
                 incoming = .header
                 write(data, header, for: export)
             case .skipping(let count, let header, let failure):
@@ -58,8 +58,8 @@ extension Transmission {
         submit(header, .empty, to: export)
     }
 
-    /// Why the request must not reach the export; nil when it may. If the request extends into the rest of the last
-    /// sector, this sets its `bytesPastEnd`.
+    /// Validates a request. Returns the error, or nil for a valid request. Sets `bytesPastEnd` if the request extends
+    /// into the padding of a partial last sector.
     @inline(__always)
     private func refusal(of header: inout RequestHeader, size: UInt64) -> IOFailure? {
         guard let refusal = header.refusal(size: size, under: offer) else { return nil }
@@ -70,7 +70,7 @@ extension Transmission {
     }
 
     /// Adds the bytes in `input` to the payload; returns the payload once it is complete.
-    private func collect(_ input: inout ByteBuffer, of header: RequestHeader) -> Bytes? {
+    private func collectPayload(_ input: inout ByteBuffer, of header: RequestHeader) -> Bytes? {
         let have = payload?.count ?? 0
         let part = min(Int(header.payloadBytes) - have, input.readableBytes)
         input.readWithUnsafeReadableBytes { bytes in
@@ -121,7 +121,8 @@ extension Transmission {
         }
     }
 
-    /// Gives the export the part of a request that is within the disk. See `NegotiatedOptions.Form.size`.
+    /// Submits only the part of a request that lies within the disk. See `NegotiatedOptions` for the padding of the
+    /// last sector.
     private func submitLastSector(_ header: RequestHeader, _ data: Bytes, to export: some Export) {
         var inside = header
         inside.length -= header.bytesPastEnd
@@ -180,9 +181,9 @@ extension Transmission {
         }
     }
 
-    /// Keeps input that could not be handled yet. If it is less than a header, it is copied, so that a large buffer is
-    /// not kept for it.
-    func hold(_ input: ByteBuffer) {
+    /// Buffers input that cannot be handled yet. Input shorter than a header is copied, so that it does not retain a
+    /// large receive buffer.
+    func bufferInput(_ input: ByteBuffer) {
         guard end == nil, input.readableBytes > 0 else { return }
         let isShort = input.readableBytes < RequestHeader.byteCount(isExtended: isExtended)
         held = isShort ? ByteBuffer(bytes: input.readableBytesView) : input

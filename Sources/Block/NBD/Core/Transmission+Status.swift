@@ -1,4 +1,4 @@
-/// A block status request, which every context that the client has selected answers separately.
+/// A block status request. Each metadata context that the client has selected replies separately.
 struct StatusRequest {
     let length: UInt64
     /// Only one extent is wanted.
@@ -38,12 +38,12 @@ extension Transmission {
             request.hasFailed = true
             replies.appendFailure(failure, to: address, isLast: isLast)
         }
-        if isLast { _ = release(reply.reply) } else { statuses[reply.reply.slot] = request }
+        if isLast { _ = releaseSlot(reply.reply) } else { statuses[reply.reply.slot] = request }
         signalPendingReply()
     }
 
-    /// The extents in the form that clients may get: adjacent ones differ, none extends beyond the requested range, and
-    /// there are not too many.
+    /// Prepares extents for the client: merges adjacent extents with equal flags, clips them to the requested range,
+    /// and limits their number.
     private static func normalized(_ extents: [StatusExtent], _ request: StatusRequest) -> [StatusExtent] {
         var result: [StatusExtent] = []
         var left = request.length

@@ -72,8 +72,8 @@ package final class Transmission {
     /// The client has gone without a disconnect request: it may repeat its requests elsewhere.
     package var isAbandoned: Bool { isDisconnected && end != .disconnected }
     private var isSocketFull = false
-    /// Set when a turn ends without capacity, and cleared when the client shows that it is alive by receiving more
-    /// reply bytes than this number.
+    /// Set when a turn ends without capacity, which stalls the client. Cleared once the client has received more reply
+    /// bytes than this, which proves that it is alive.
     private(set) var replyBytesAtStall: Int?
     var incoming = Incoming.header
     var payload: ByteWriter?
@@ -87,8 +87,8 @@ package final class Transmission {
     /// Block status requests that are not fully answered, by slot.
     var statuses: [UInt32: StatusRequest] = [:]
 
-    /// `requestTurn` is called when a reply is added outside `receive` and `resume`, at most once until the next
-    /// `resume`, to which it must lead. `budget` is the server's.
+    /// `requestTurn` must schedule a call of `resume`. It is called when a reply is added outside `receive` and
+    /// `resume`, at most once until the next `resume`. `budget` is shared by the whole server.
     package init(
         connection: ConnectionID, export: some Export, negotiated: NegotiatedOptions = NegotiatedOptions(),
         budget: ByteBudget,
@@ -129,7 +129,7 @@ package final class Transmission {
         var input = bytes
         guard held.readableBytes > 0 else {
             process(&input, for: export)
-            hold(input)
+            bufferInput(input)
             return
         }
         var head = held
@@ -146,7 +146,7 @@ package final class Transmission {
             return
         }
         process(&input, for: export)
-        hold(input)
+        bufferInput(input)
     }
 
     /// Call this after `receive`: `source` writes the available bytes of a long payload directly to their final place,
@@ -168,14 +168,14 @@ package final class Transmission {
     package func resume(for export: some Export, isSocketFull: Bool) {
         isTurnRequested = false
         self.isSocketFull = isSocketFull
-        if !isSocketFull { forgetReplies() }
+        if !isSocketFull { releaseReplyBudget() }
         guard wantsBytes, held.readableBytes > 0 else { return }
         isProcessing = true
         defer { isProcessing = false }
         var input = held
         held = ByteBuffer()
         process(&input, for: export)
-        hold(input)
+        bufferInput(input)
     }
 
     /// Ends the turn. If there is no capacity now, the client is stalled.
@@ -186,16 +186,17 @@ package final class Transmission {
         replyBytesAtStall = isSocketFull ? replies.dequeuedBytes - 1 : replies.dequeuedBytes
     }
 
-    /// The client's system has received all replies except the last `count` bytes, and the client has not closed the
-    /// connection. If it has received a byte that was sent after it began to wait, it is alive: the connection is in
-    /// use, so the client has not repeated its requests elsewhere. `resume` then continues with the held input.
+    /// Records that the client is still connected, and that its host has received all but the last `count` reply bytes.
+    /// If it has received a byte sent after the stall began, the client is alive. It still uses this connection, so it
+    /// has not resent its requests elsewhere. `resume` then processes the buffered input.
     package func clientReceived(allBut count: Int) {
         guard needsLivenessCheck, let mark = replyBytesAtStall else { return }
         if replies.dequeuedBytes - count > mark { replyBytesAtStall = nil }
     }
 
-    /// Releases the budget of sent replies. Their remainder fits into the channel, or was lost with it.
-    package func forgetReplies() {
+    /// Releases the memory budget of sent replies. Their remaining bytes either fit into the channel, or were lost when
+    /// it closed.
+    package func releaseReplyBudget() {
         budget.release(unsentBytes)
         unsentBytes = 0
     }
@@ -212,7 +213,7 @@ package final class Transmission {
         let isClean = end == .disconnected || (end == .stopped && outstanding == 0)
         if end == nil { finish(.lost) }
         replies = ReplyQueue(negotiated.format)
-        forgetReplies()
+        releaseReplyBudget()
         if !isClean { export.connectionLost(connection, hasAsked: !slots.isEmpty) }
         endWriting(to: export)
     }

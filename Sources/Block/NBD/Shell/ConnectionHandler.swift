@@ -48,7 +48,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     private var isInTurn = false
     /// Set while the export knows of this connection.
     private var client: ExportClient?
-    /// True if the client is not served, and only told why.
+    /// True if the client is refused, and only receives an error with the reason.
     let isRefused: Bool
 
     init(connection: ConnectionID, server: ServerState<Directory>, refusal: OpenFailure?) {
@@ -95,8 +95,9 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         }
     }
 
-    /// Reads the requests that have arrived, bypassing the channel. False leaves the event to the channel: the end of
-    /// the stream, an error, negotiation, encryption, or a connection that has to wait for memory.
+    /// Reads pending requests directly from the socket, bypassing the channel. Returns false if the channel must handle
+    /// the event: at the end of the stream, after an error, during negotiation, with TLS, or while the connection waits
+    /// for memory.
     private func readDirectly() -> Bool {
         guard encryption == nil, case .transmitting(let transmission, let disk) = phase, transmission.wantsBytes,
             let socket
@@ -116,16 +117,16 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
                 break
             }
         }
-        turn()
+        runTurn()
         return true
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        turn()
+        runTurn()
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
-        turn()
+        runTurn()
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -139,14 +140,14 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         timer?.cancel()
         livenessCheck?.cancel()
         if case .leaving(let negotiated, let socket?) = phase { return handOverSocket(negotiated, socket) }
-        server.lostClient(of: self)
+        server.markAbandoned(of: self)
         switch phase {
         case .leaving, .arriving: finish()
         case .transmitting(let transmission, let disk):
             transmission.connectionClosed(for: disk)
             if transmission.isFinished { finish() }
         case .negotiating, .closing:
-            // If an export is still being opened, `answer` gets it later and releases it.
+            // If an export is still being opened, the callback of `queryDirectory` releases it later.
             if !negotiation.isWaitingForExport { finish() } else { phase = .closed }
         case .closed:
             break
@@ -163,22 +164,22 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
             if !negotiation.isWaitingForExport { close() }
         case .transmitting(let transmission, _):
             transmission.stop()
-            turn()
-        case .leaving: abandon()
+            runTurn()
+        case .leaving: closeImmediately()
         case .arriving, .closing, .closed:
             break
         }
     }
 
     /// Closes without waiting.
-    func abandon() {
+    func closeImmediately() {
         context?.close(promise: nil)
     }
 
     // MARK: Turns
 
     /// Continues the state machine of the present phase after one or several events: sends, continues, reads or closes.
-    private func turn() {
+    private func runTurn() {
         guard !isInTurn else { return }
         isInTurn = true
         defer { isInTurn = false }
@@ -213,8 +214,8 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     private func perform(_ action: Negotiation.Action) {
         send()
         guard let context else {
-            // The connection ended while replies were being sent, and left the cleanup to the directory's callback.
-            // That callback will not come.
+            // The connection closed while replies were being sent, and deferred its cleanup to the directory's
+            // callback. That callback will never run, so clean up here.
             if negotiation.isWaitingForExport { finish() }
             return
         }
@@ -249,8 +250,8 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         disk.joined(by: client)
         // Created once: the closure and its captures serve every turn of the connection.
         let handler = NIOLoopBound(self, eventLoop: loop)
-        let turn: @Sendable () -> Void = { handler.value.requestedTurn() }
-        let task = DirectTask { handler.value.requestedTurn() }
+        let turn: @Sendable () -> Void = { handler.value.runRequestedTurn() }
+        let task = DirectTask { handler.value.runRequestedTurn() }
         let transmission = Transmission(
             connection: connection, export: disk, negotiated: negotiated, budget: server.parts.budget
         ) { if !task.schedule() { loop.execute(turn) } }
@@ -261,7 +262,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         transmit(transmission, disk)
     }
 
-    /// The connection goes to the event loop of its export, which no request has reached yet.
+    /// Moves the connection to its export's event loop, before any request is submitted to the export.
     private func moveToExportLoop(_ negotiated: NegotiatedOptions, _ context: ChannelHandlerContext) {
         phase = .leaving(negotiated, socket: nil)
         let sent = context.eventLoop.makePromise(of: Void.self)
@@ -296,9 +297,9 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     }
 
     /// Handles a reply from the export that arrived outside a channel event.
-    private func requestedTurn() {
+    private func runRequestedTurn() {
         guard case .transmitting(let transmission, let disk) = phase else { return }
-        if context != nil { return turn() }
+        if context != nil { return runTurn() }
         server.dataPath.resume(transmission, disk, true)
         if transmission.isFinished { finish() }
     }
@@ -334,7 +335,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         guard livenessCheck == nil else { return }
         livenessCheck = context.eventLoop.assumeIsolated().scheduleTask(in: checkDelay) { [self] in
             livenessCheck = nil
-            turn()
+            runTurn()
         }
         checkDelay = min(checkDelay + checkDelay, PeerLiveness.maxCheckDelay)
     }
@@ -406,7 +407,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
                 action = .close(.refused("the server is stopping"))
                 output.clear()
             }
-            if action == .wait { return turn() }
+            if action == .wait { return runTurn() }
             isInTurn = true
             perform(action)
             isInTurn = false
@@ -424,8 +425,8 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
 
     private func startTimer(seconds: Int) {
         timer = context?.eventLoop.assumeIsolated().scheduleTask(in: .seconds(Int64(seconds))) { [self] in
-            guard case .negotiating = phase else { return abandon() }
-            let action = negotiation.timeExpired()
+            guard case .negotiating = phase else { return closeImmediately() }
+            let action = negotiation.handleTimeout()
             if action == .wait { return startTimer(seconds: seconds) }
             perform(action)
         }
@@ -439,7 +440,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         phase = .closing
         timer?.cancel()
         timer = context.eventLoop.assumeIsolated().scheduleTask(in: .seconds(Int64(Limits.lingerSeconds))) { [self] in
-            abandon()
+            closeImmediately()
         }
         encryption?.end()
         sendEncrypted(context)
@@ -447,8 +448,8 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: sent)
         sent.futureResult.assumeIsolated().whenComplete { [self] _ in
             // Until now, the replies to a client that disconnected without reading them were in memory.
-            if case .transmitting(let transmission, _) = last { transmission.forgetReplies() }
-            abandon()
+            if case .transmitting(let transmission, _) = last { transmission.releaseReplyBudget() }
+            closeImmediately()
         }
     }
 
@@ -456,7 +457,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     private func finish() {
         phase = .closed
         releaseExport()
-        server.ended(connection)
+        server.connectionDidEnd(connection)
     }
 
     private func send() {
@@ -485,7 +486,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     private func open(_ bytes: ByteBuffer, _ context: ChannelHandlerContext) -> ByteBuffer? {
         guard let encryption else { return bytes }
         do throws(TLSError) {
-            let plaintext = try encryption.open(bytes)
+            let plaintext = try encryption.decrypt(bytes)
             sendEncrypted(context)
             if encryption.isEnded, plaintext.readableBytes == 0 {
                 encryption.end()
@@ -510,13 +511,13 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
 
     private func send(_ payload: Payload, by socket: DirectSocket, on context: ChannelHandlerContext) {
         guard let encryption else { return socket.send(payload, on: context) }
-        encryption.seal(payload)
+        encryption.encrypt(payload)
         sendEncrypted(context)
     }
 
     private func sendEncrypted(_ context: ChannelHandlerContext) {
         guard let socket, let encryption else { return }
-        // Sending can call back, and nothing may be encrypted before this output is sent.
+        // Sending can reenter this handler. Nothing else must be encrypted until this output has been sent.
         let wasInTurn = isInTurn
         isInTurn = true
         encryption.takeOutput { socket.send($0, on: context) }

@@ -32,8 +32,8 @@ public enum KeyFile {
             let line = line.dropLast(blanks.count)
             // Other programs skip lines that are not keys; here, a damaged key is an error.
             guard let colon = line.lastIndex(of: UInt8(ascii: ":")) else { continue }
-            if line.first == UInt8(ascii: "#"), user(line[..<colon]) == nil { continue }
-            guard let user = user(line[..<colon]), let secret = digits(line[(colon + 1)...]).flatMap({ Secret($0) })
+            if line.first == UInt8(ascii: "#"), parseUser(line[..<colon]) == nil { continue }
+            guard let user = parseUser(line[..<colon]), let secret = decodeHex(line[(colon + 1)...]).flatMap({ Secret($0) })
             else {
                 throw Failure(
                     description:
@@ -51,14 +51,14 @@ public enum KeyFile {
         return keys
     }
 
-    private static func user(_ name: ArraySlice<UInt8>) -> String? {
+    private static func parseUser(_ name: ArraySlice<UInt8>) -> String? {
         guard name.first == UInt8(ascii: "#") else {
             return name.isEmpty ? nil : String(validating: name, as: UTF8.self)
         }
-        return digits(name.dropFirst()).flatMap { $0.count > 0 ? String(validating: $0.array, as: UTF8.self) : nil }
+        return decodeHex(name.dropFirst()).flatMap { $0.count > 0 ? String(validating: $0.array, as: UTF8.self) : nil }
     }
 
-    private static func digits(_ digits: ArraySlice<UInt8>) -> Bytes? {
+    private static func decodeHex(_ digits: ArraySlice<UInt8>) -> Bytes? {
         let values = digits.compactMap { Character(UnicodeScalar($0)).hexDigitValue }
         guard values.count == digits.count, values.count % 2 == 0 else { return nil }
         return Bytes(stride(from: 0, to: values.count, by: 2).map { UInt8(values[$0] << 4 | values[$0 + 1]) })

@@ -51,7 +51,7 @@ public final class MemoryDisk: Export, @unchecked Sendable {
 
     public func write(offset: UInt64, data: Bytes, fua: Bool, reply: PendingReply) {
         data.withUnsafeBytes { contents[offset].copyMemory(from: $0.baseAddress!, byteCount: $0.count) }
-        mark(offset, offset + UInt64(data.count))
+        markWritten(offset, offset + UInt64(data.count))
         reply.complete()
     }
 
@@ -64,7 +64,7 @@ public final class MemoryDisk: Export, @unchecked Sendable {
 
     public func writeZeroes(offset: UInt64, length: UInt64, options: ZeroOptions, reply: PendingReply) {
         clear(offset, offset + length)
-        if options.contains(.noHole) { mark(offset, offset + length) }
+        if options.contains(.noHole) { markWritten(offset, offset + length) }
         reply.complete()
     }
 
@@ -87,15 +87,15 @@ public final class MemoryDisk: Export, @unchecked Sendable {
 
     /// The end of the run that begins at `start`, at most `end`, and whether the run was written.
     private func extent(from start: UInt64, to end: UInt64) -> (end: UInt64, isWritten: Bool) {
-        let isWritten = isMarked(start / Self.blockBytes)
+        let isWritten = isBlockWritten(start / Self.blockBytes)
         var next = start / Self.blockBytes + 1
-        while next * Self.blockBytes < end, isMarked(next) == isWritten { next += 1 }
+        while next * Self.blockBytes < end, isBlockWritten(next) == isWritten { next += 1 }
         return (min(next * Self.blockBytes, end), isWritten)
     }
 
-    private func isMarked(_ block: UInt64) -> Bool { writtenBlocks[block].load(as: UInt8.self) != 0 }
+    private func isBlockWritten(_ block: UInt64) -> Bool { writtenBlocks[block].load(as: UInt8.self) != 0 }
 
-    private func mark(_ start: UInt64, _ end: UInt64) {
+    private func markWritten(_ start: UInt64, _ end: UInt64) {
         memset(
             writtenBlocks[start / Self.blockBytes], 1, Int((end - 1) / Self.blockBytes - start / Self.blockBytes + 1))
     }
@@ -112,13 +112,13 @@ public final class MemoryDisk: Export, @unchecked Sendable {
         var position = start
         while position < end {
             let (next, isWritten) = extent(from: position, to: end)
-            if isWritten { forget(position, next) }
+            if isWritten { discardBlocks(position, next) }
             position = next
         }
     }
 
     /// Releases whole blocks, and overwrites the cleared parts of other blocks.
-    private func forget(_ start: UInt64, _ end: UInt64) {
+    private func discardBlocks(_ start: UInt64, _ end: UInt64) {
         let first = (start + Self.blockBytes - 1) / Self.blockBytes
         let last = end == size ? (end + Self.blockBytes - 1) / Self.blockBytes : end / Self.blockBytes
         guard first < last else { return contents.zero(start, end) }

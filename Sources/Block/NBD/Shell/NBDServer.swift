@@ -82,7 +82,7 @@ public final class NBDServer<Directory: ExportDirectory>: Sendable {
             part.loop.flatSubmit { part.state.value.stop(within: TimeAmount(bound)) }
         }
         for part in stopped { try? await part.get() }
-        parts.forget()
+        parts.removeAllParts()
     }
 
     /// From now on, new connections see these certificates, and clients authenticate with the new certificates or keys.
@@ -91,9 +91,9 @@ public final class NBDServer<Directory: ExportDirectory>: Sendable {
         try? await loop.submit { state.value.encryption = encryption }.get()
     }
 
-    /// False when there is no client and none can connect: the files of all its sockets have been removed or replaced
-    /// by others.
-    public func isUseful() async -> Bool {
+    /// False if no client is connected and none can connect, because all of the server's socket files have been removed
+    /// or replaced.
+    public func hasOrAcceptsClients() async -> Bool {
         let state = state
         return (try? await loop.submit { state.value.isUseful }.get()) ?? false
     }

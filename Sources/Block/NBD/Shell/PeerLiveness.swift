@@ -38,7 +38,8 @@ enum PeerLiveness {
             var info = tcp_info()
             var length = socklen_t(MemoryLayout<tcp_info>.size)
             guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &length) == 0 else { return false }
-            // A client that does not read is probed only every two minutes, so the time alone says nothing.
+            // A client that does not read is probed only every two minutes, so a long silence alone does not show that
+            // it is dead.
             let isUnanswered = info.tcpi_probes > 1 || info.tcpi_retransmits > 1
             return isUnanswered
                 && min(info.tcpi_last_ack_recv, info.tcpi_last_data_recv) >= Limits.silenceSeconds * 1000

@@ -79,7 +79,7 @@ final class ClientEncryption {
     var isEnded: Bool { session.isEnded }
 
     /// Decrypts `bytes`, which came from the client's socket.
-    func open(_ bytes: ByteBuffer) throws(TLSError) -> ByteBuffer {
+    func decrypt(_ bytes: ByteBuffer) throws(TLSError) -> ByteBuffer {
         var plaintext = ByteBuffer()
         let session = session
         let result = bytes.withUnsafeReadableBytes { bytes in
@@ -90,7 +90,7 @@ final class ClientEncryption {
     }
 
     /// Encrypts output for the client.
-    func seal(_ payload: Payload) {
+    func encrypt(_ payload: Payload) {
         payload.withPieces { session.send($0) }
     }
 

@@ -1,7 +1,8 @@
 import NIOCore
 import Synchronization
 
-/// What the event loops of one server share. Each loop has a part of the server: the connections that are served there.
+/// The state that a server's event loops share. Each loop has a `Part`, which holds the connections served on that
+/// loop.
 final class ServerParts<Directory: ExportDirectory>: Sendable {
     struct Part: Sendable {
         let loop: any EventLoop
@@ -27,7 +28,8 @@ final class ServerParts<Directory: ExportDirectory>: Sendable {
         (self.directory, self.dataPath, self.options) = (directory, dataPath, options)
     }
 
-    /// The part of an event loop. Call this on that loop. Nil when the server is stopping and has none there.
+    /// Returns the server's part on an event loop, and must be called on that loop. Nil if the server is stopping and
+    /// the loop has no part.
     func part(on loop: any EventLoop) -> Part? {
         parts.withLock { parts in
             if let known = parts.all[ObjectIdentifier(loop)] { return known }
@@ -47,7 +49,7 @@ final class ServerParts<Directory: ExportDirectory>: Sendable {
     }
 
     /// Drops the parts once all have stopped.
-    func forget() { parts.withLock { $0.all = [:] } }
+    func removeAllParts() { parts.withLock { $0.all = [:] } }
 
     /// An abandoned connection stays until its export has completed its requests. Such connections must not block
     /// clients of other exports.

@@ -29,8 +29,8 @@ final class ServerState<Directory: ExportDirectory> {
         encryption = parts.options.encryption
     }
 
-    /// Adds an accepted connection. If there are too many, the client is told so; throws, which closes the connection,
-    /// when there are too many even for that.
+    /// Adds an accepted connection. Above the connection limit, the client gets an error reply. If too many clients are
+    /// already being refused, this throws, which closes the connection.
     func accept(_ channel: any Channel) throws {
         var refusal: OpenFailure?
         if isStopping || !parts.hasCapacity {
@@ -51,7 +51,7 @@ final class ServerState<Directory: ExportDirectory> {
         do {
             try Self.prepare(channel, for: handler)
         } catch {
-            forget(connection)
+            removeConnection(connection)
             throw error
         }
     }
@@ -90,15 +90,15 @@ final class ServerState<Directory: ExportDirectory> {
             || listeners.contains { $0.file?.exists ?? true }
     }
 
-    private func forget(_ connection: ConnectionID) {
+    private func removeConnection(_ connection: ConnectionID) {
         guard let handler = connections.removeValue(forKey: connection) else { return }
         guard !handler.isRefused else { return refusedConnections -= 1 }
         if moved.remove(connection) == nil { parts.served.wrappingSubtract(1, ordering: .relaxed) }
         if abandoned.remove(connection) != nil { parts.abandoned.wrappingSubtract(1, ordering: .relaxed) }
     }
 
-    /// The client of a connection has gone. Its pending requests may still keep the connection.
-    func lostClient(of handler: ConnectionHandler<Directory>) {
+    /// Marks a connection as abandoned by its client. The connection remains until its pending requests complete.
+    func markAbandoned(of handler: ConnectionHandler<Directory>) {
         guard !handler.isRefused, abandoned.insert(handler.connection).inserted else { return }
         parts.abandoned.wrappingAdd(1, ordering: .relaxed)
     }
@@ -108,9 +108,9 @@ final class ServerState<Directory: ExportDirectory> {
     }
 
     /// A connection is closed, and none of its operations is pending.
-    func ended(_ connection: ConnectionID) {
-        forget(connection)
-        checkEmpty()
+    func connectionDidEnd(_ connection: ConnectionID) {
+        removeConnection(connection)
+        finishStoppingIfIdle()
     }
 
     /// Hands a connection over to the event loop of its export. The result is false when the server is stopping: then the
@@ -131,7 +131,7 @@ final class ServerState<Directory: ExportDirectory> {
         let directory = parts.directory
         loop.makeFutureWithTask { await directory.close(disk) }.assumeIsolated().whenComplete { [self] _ in
             closingExports -= 1
-            checkEmpty()
+            finishStoppingIfIdle()
         }
     }
 
@@ -157,15 +157,15 @@ final class ServerState<Directory: ExportDirectory> {
         listeners = []
         for handler in connections.values { handler.stop() }
         let cutOff = loop.assumeIsolated().scheduleTask(in: bound) { [self] in
-            for handler in connections.values { handler.abandon() }
+            for handler in connections.values { handler.closeImmediately() }
             finishStopping()
         }
         promise.futureResult.assumeIsolated().whenComplete { _ in cutOff.cancel() }
-        checkEmpty()
+        finishStoppingIfIdle()
         return promise.futureResult
     }
 
-    private func checkEmpty() {
+    private func finishStoppingIfIdle() {
         if isStopping, connections.isEmpty, closingExports == 0 { finishStopping() }
     }
 

@@ -1,6 +1,7 @@
 import Glibc
 
-/// The socket file of a unix listener: removes a file that an ended server left, and nothing else.
+/// The socket file of a unix listener. An existing file is removed only if it is the stale socket of a server that has
+/// exited.
 package struct UnixSocketFile {
     let path: String
 

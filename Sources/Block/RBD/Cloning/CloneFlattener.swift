@@ -5,8 +5,8 @@ import Synchronization
 import Tasks
 import Wire
 
-/// Copies a parent's data into a clone, for a flatten or a shrink. The clone may be in use, and reads the same after
-/// every step.
+/// Copies a parent's data into a clone, for a flatten or a shrink. The clone may be in use, because no step changes its
+/// visible contents.
 struct CloneFlattener: Sendable {
     private let images: Images
 
@@ -91,8 +91,8 @@ struct CloneFlattener: Sendable {
         throw .contended(images.displayName(info.name))
     }
 
-    /// Before a clone shrinks, copies up the parent data that only its snapshots will still show. A later flatten would
-    /// not reach that data, and Ceph clients rely on the copy.
+    /// Before a clone shrinks, copies up the parent data that only the clone's snapshots will still inherit. A later
+    /// flatten would not reach that data, and Ceph clients rely on the copy.
     func copyUpBeforeShrinking(to size: ByteCount, of info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
         guard info.header.hasWholeObjects, let overlap = info.header.parent?.overlap.rawValue, size.rawValue < overlap,
             !info.header.overlaps.isEmpty, let copy = try await copyUp(of: info)
@@ -115,8 +115,8 @@ struct CloneFlattener: Sendable {
     {
         let header = info.header
         guard header.snapshots.isEmpty, header.parent == nil else { return [] }
-        // Clients that have the image open keep marking their own blocks. A later flatten of the closed image finishes
-        // this.
+        // Skip this step while clients have the image open, because they keep marking blocks as owned. A later flatten
+        // of the closed image removes the attributes.
         guard try await !images.openHandles(of: info).contains(where: { $0.watcher != nil }) else { return [] }
         if !header.hasWholeObjects {
             let dataImages = try await images.usingDataPool(header, info.name)
@@ -155,7 +155,7 @@ struct CloneFlattener: Sendable {
     /// The data to copy from the layers below.
     private struct CopyUp: Sendable {
         var reader: LayerReader
-        /// The numbers of the image's objects where these layers show through.
+        /// The numbers of the image's objects that inherit data from these layers.
         var numbers: [UInt64]
     }
 
@@ -172,8 +172,8 @@ struct CloneFlattener: Sendable {
         } catch { preconditionFailure("\(error)") }
     }
 
-    /// Copies the parent's data that shows through. The cost depends on the amount of data in the layers below, not on
-    /// the size of the image. `info` becomes the state of the image at the end.
+    /// Copies the data that the image inherits from its parent. The cost depends on the amount of data in the layers
+    /// below, not on the size of the image. On return, `info` holds the image's final state.
     private func copyUp(
         _ copy: CopyUp, _ info: inout ImageInfo, _ lease: ChangeLease, _ progress: Progress?
     ) async throws(RBDError) {
@@ -200,7 +200,7 @@ struct CloneFlattener: Sendable {
         }
     }
 
-    /// The numbers of the image's objects where objects of the layers below show through.
+    /// The numbers of the image's objects that inherit data from objects in the layers below.
     private func objects(
         showing layers: [ImageLayer], _ overlap: UInt64, _ info: ImageInfo
     ) async throws(RBDError) -> [UInt64] {
@@ -299,9 +299,9 @@ struct CloneFlattener: Sendable {
         }
     }
 
-    /// The operations that zero an object beyond `inside` bytes, where the image ends. A block that is cut is marked as
-    /// owned, or the parent would show through its tail when the image grows. In a striped image, only one object is
-    /// cut within a block.
+    /// The operations that zero an object from offset `inside` on, where the image ends. A partly truncated block is
+    /// marked as owned. Otherwise, its tail would read from the parent after the image grows. In a striped image, only
+    /// one object is truncated within a block.
     func truncationSteps(_ info: ImageInfo, at inside: UInt64) async throws(RBDError) -> [ObjectOperation] {
         let header = info.header
         // Ceph's `deep cp` fails on an object that is longer than its part of the image.

@@ -5,8 +5,8 @@ import Wire
 
 /// Creates clones, and maintains the links between parents and children.
 ///
-/// A clone's header names its parent for as long as the parent's header lists the clone. So a listed child that does
-/// not name the parent was left by an interrupted command, and is removed from the list when it is found.
+/// While a parent's header lists a clone, the clone's header refers to that parent. A child entry without this back
+/// reference is left over from an interrupted command, and is removed when it is found.
 struct ImageClones: Sendable {
     private let images: Images
 
@@ -148,7 +148,7 @@ struct ImageClones: Sendable {
         return (zip(listed, exists).filter(\.1).map(\.0), mark)
     }
 
-    /// False for a child that an interrupted command has left.
+    /// False if the child entry is left over from an interrupted command.
     private func childExists(_ child: ImageChild, of id: String) async throws(RBDError) -> Bool {
         let there: Images
         do { there = try await images.images(in: child.pool, child.namespace) } catch {
@@ -186,7 +186,7 @@ struct ImageClones: Sendable {
 
     // MARK: Leaving parents
 
-    /// Removes an image from the child lists of those parents in `before` that it no longer depends on.
+    /// Removes an image from the child list of each parent in `before`, unless the image still depends on that parent.
     func detachFromParent(_ before: [ImageParent], _ id: String, _ name: Name) async throws(RBDError) {
         guard !before.isEmpty else { return }
         let now = try await images.header(of: id, name)?.parents ?? []
@@ -195,8 +195,8 @@ struct ImageClones: Sendable {
         }
     }
 
-    /// True if an image has detached from the parent with this header, but one of its snapshots that has clones still
-    /// depends on that parent.
+    /// True if an image has detached from the parent with this header, but a cloned snapshot of the image still depends
+    /// on that parent.
     func clonesNeedParent(
         of id: String, header object: Bytes, in pool: PoolID, at snap: SnapID
     ) async throws(RBDError) -> Bool {

@@ -12,7 +12,7 @@ public struct ImageLocation: Hashable, Sendable {
     public var name: Name?
     /// For a parent in the trash, the name that it had.
     public var nameInTrash: Name?
-    /// For a parent, the snapshot that shows through.
+    /// For a parent, the snapshot that was cloned.
     public var snapshot: Name?
     /// True if this snapshot was removed, but is kept for its clones.
     public var isHidden = false

@@ -51,7 +51,8 @@ package struct ImageObject: Sendable {
         }
     }
 
-    /// True if the snapshot lacks the object, and only the snapshot or only the image shows data of the parent there.
+    /// True if the snapshot lacks the object, and either the snapshot or the image, but not both, inherits parent data
+    /// there.
     private func differs(at snapshot: ImageSnapshot) async throws(RBDError) -> Bool {
         let (then, now) = (overlap(of: snapshot.parent), overlap(of: header.parent))
         guard then != now else { return false }
@@ -63,9 +64,9 @@ package struct ImageObject: Sendable {
 
     // MARK: Versions
 
-    /// True if the image or an ancestor is a block-level clone, whose object versions do not record where the parent
-    /// shows through. librbd ignores an error from an ancestor, so the image itself must refuse.
-    package func imageShowsBlocks() async throws(RBDError) -> Bool {
+    /// True if the image or an ancestor is a block-level clone. The object versions of such a clone do not record which
+    /// ranges are inherited. librbd ignores an error from an ancestor, so the request on the image itself must fail.
+    package func hasBlockLevelLayer() async throws(RBDError) -> Bool {
         guard header.hasWholeObjects else { return true }
         for parent in Set(
             ([header.parent] + header.snapshots.map(\.parent)).compactMap { $0?.truncated(to: ByteCount(0)) })
@@ -87,7 +88,8 @@ package struct ImageObject: Sendable {
         !header.flattensDeeply && (header.parent != nil || header.snapshots.contains { $0.parent != nil })
     }
 
-    /// True if the object has versions, but the image or a snapshot has none and shows data of the parent instead.
+    /// True if the object exists in some version, but is absent in the image or a snapshot, which reads parent data
+    /// instead.
     package func hasGap() async throws(RBDError) -> Bool {
         guard let versions = try await versions() else { return false }
         let kept = Set(versions.clones.lazy.flatMap(\.snaps))

@@ -34,15 +34,16 @@ extension Images {
         try await ImageClones(self).spec(ofChild: child)
     }
 
-    /// True if an image has detached from the parent with this header, but one of its snapshots that has clones still
-    /// depends on that parent.
+    /// True if an image has detached from the parent with this header, but a cloned snapshot of the image still depends
+    /// on that parent.
     package func clonesNeedParent(
         of id: String, header object: Bytes, in pool: PoolID, at snap: SnapID
     ) async throws(RBDError) -> Bool {
         try await ImageClones(self).clonesNeedParent(of: id, header: object, in: pool, at: snap)
     }
 
-    /// Copies all data that a clone shows of its parent, while the clone is in use. Throws EINVAL when it has no parent.
+    /// Copies all inherited data from the parent into a clone. The clone may be in use. Throws EINVAL if the image has
+    /// no parent.
     public func flatten(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
         try await CloneFlattener(self).flatten(name, progress: progress)
     }

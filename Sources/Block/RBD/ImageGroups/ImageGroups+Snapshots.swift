@@ -52,7 +52,7 @@ extension ImageGroups {
     /// The key that prevents two snapshots with the same name.
     private func nameKey(_ name: Name) -> Bytes { Bytes("nacre_name_" + name.text) }
     /// The name of the snapshot of each image.
-    func imageSnapshot(_ snapshot: GroupSnapshot, ofID group: String) -> Name {
+    func imageSnapshotName(_ snapshot: GroupSnapshot, ofID group: String) -> Name {
         Name("\(ImageSnapshot.groupPrefix)\(pool)_\(group)_\(snapshot.id)")
     }
 
@@ -76,7 +76,7 @@ extension ImageGroups {
         for group in try await list() {
             let id = try await id(of: group)
             for own in try await self.snapshots(ofID: id) {
-                let name = imageSnapshot(own, ofID: id)
+                let name = imageSnapshotName(own, ofID: id)
                 for snapshot in snapshots where snapshot.name == name { origins[snapshot.id] = (group, own.name) }
             }
         }
@@ -92,7 +92,7 @@ extension ImageGroups {
         return found
     }
 
-    private func alreadyExists(_ snapshot: Name, _ name: Name) -> RBDError {
+    private func snapshotExistsError(_ snapshot: Name, _ name: Name) -> RBDError {
         RBDError(
             errno: Errno.exists,
             "group snapshot '\(displayName(name))@\(ImageSpec.displayName(snapshot))' already exists: choose another name")
@@ -117,7 +117,7 @@ extension ImageGroups {
         let id = try await id(of: name)
         if let old = try await snapshots(ofID: id).first(where: { $0.name == snapshotName }) {
             // First, the remains of an interrupted command are removed.
-            guard !old.isComplete else { throw alreadyExists(snapshotName, name) }
+            guard !old.isComplete else { throw snapshotExistsError(snapshotName, name) }
             try await remove(old, ofID: id)
         }
         var members: [String] = []
@@ -126,7 +126,7 @@ extension ImageGroups {
                 members.append(member.id)
             } else {
                 // An interrupted command had removed the image from the group only in part, and the image was deleted since.
-                try await release(member, from: id)
+                try await detachMember(member, from: id)
             }
         }
         var snapshot = GroupSnapshot(
@@ -140,10 +140,10 @@ extension ImageGroups {
                         ?? [])),
         ]
         guard try await images.performGuarded(steps, on: Self.header(id), name) else {
-            throw alreadyExists(snapshotName, name)
+            throw snapshotExistsError(snapshotName, name)
         }
         do throws(RBDError) {
-            let own = imageSnapshot(snapshot, ofID: id)
+            let own = imageSnapshotName(snapshot, ofID: id)
             try await AtomicSnapshots(images).snapshotAtomically(try await infos(members), named: { _ in own })
             snapshot.isComplete = true
             let end: [ObjectOperation] = [
@@ -203,7 +203,7 @@ extension ImageGroups {
 
     /// Removes the snapshots of the images, and then the group's entry.
     private func deleteSnapshot(_ snapshot: GroupSnapshot, ofID id: String) async throws(RBDError) {
-        let own = imageSnapshot(snapshot, ofID: id)
+        let own = imageSnapshotName(snapshot, ofID: id)
         for image in snapshot.images {
             do throws(RBDError) {
                 // An image that has left the group may be in the trash by now.
@@ -238,13 +238,14 @@ extension ImageGroups {
             .setOmap(entries: [KeyValue(key(old), renamed.encoded), KeyValue(nameKey(other), Bytes(old.id))]),
         ]
         guard try await images.performGuarded(steps, on: Self.header(id), name) else {
-            throw alreadyExists(other, name)
+            throw snapshotExistsError(other, name)
         }
     }
 
-    /// Restores every image of a group to its state at a snapshot. This first checks the images, and then throws EBUSY
-    /// when one of them is open, and EINVAL when the group has other images now, because an image that was removed from
-    /// the group may have another purpose. Repeated after a crash, it completes.
+    /// Restores every image of a group to its state at a snapshot. A retry completes the rollback after a crash.
+    ///
+    /// All images are checked first. Throws EBUSY if an image is open. Throws EINVAL if the group's members have
+    /// changed, because an image that has left the group may have another purpose now.
     public func rollBack(_ name: Name, to snapshotName: Name, progress: Progress? = nil) async throws(RBDError) {
         let id = try await id(of: name)
         let snapshot = try await find(snapshotName, id, name)
@@ -261,7 +262,7 @@ extension ImageGroups {
                     + "add or remove the images that differ, or roll images back one by one")
         }
         let infos = try await infos(snapshot.images)
-        let own = imageSnapshot(snapshot, ofID: id)
+        let own = imageSnapshotName(snapshot, ofID: id)
         for info in infos {
             // The snapshot may have been removed from this image only.
             _ = try images.find(own, info)

@@ -48,7 +48,7 @@ public struct ImageGroups: Sendable {
         let id = ImageNaming.hexadecimal(images.randomID())
         let steps: [ObjectOperation] =
             [.create(exclusive: false), .compareOmap(key: ImageNaming.nameKey(name), expected: nil)] + enter(name, id)
-        guard try await images.performGuarded(steps, on: Self.directory, name) else { throw alreadyExists(name) }
+        guard try await images.performGuarded(steps, on: Self.directory, name) else { throw groupExistsError(name) }
     }
 
     /// Gives a group another name. Throws EEXIST when that is taken.
@@ -61,14 +61,14 @@ public struct ImageGroups: Sendable {
                 .compareOmap(key: ImageNaming.nameKey(other), expected: nil),
                 .removeOmap(keys: [ImageNaming.nameKey(name)]),
             ] + enter(other, id)
-        guard try await images.performGuarded(steps, on: Self.directory, name) else { throw alreadyExists(other) }
+        guard try await images.performGuarded(steps, on: Self.directory, name) else { throw groupExistsError(other) }
     }
 
     /// Removes a group with its snapshots; its images stay. A retry completes it after a crash.
     public func remove(_ name: Name) async throws(RBDError) {
         let id = try await id(of: name)
         for snapshot in try await snapshots(ofID: id) { try await remove(snapshot, ofID: id) }
-        for member in try await members(ofID: id) { try await release(member, from: id) }
+        for member in try await members(ofID: id) { try await detachMember(member, from: id) }
         try await images.removeObject(Self.header(id), name)
         _ = try await images.performGuarded(
             [
@@ -86,7 +86,7 @@ public struct ImageGroups: Sendable {
         ]
     }
 
-    private func alreadyExists(_ name: Name) -> RBDError {
+    private func groupExistsError(_ name: Name) -> RBDError {
         RBDError(errno: Errno.exists, "group '\(displayName(name))' already exists: choose another name")
     }
 
@@ -141,8 +141,9 @@ public struct ImageGroups: Sendable {
         return names.sorted()
     }
 
-    /// Adds an image to a group. Throws EEXIST when it is in a group already. First the group lists it as incomplete,
-    /// then the image names the group, and then the group lists it as complete.
+    /// Adds an image to a group. Throws EEXIST if the image is already in a group. First, the group lists the image as
+    /// an incomplete member. Then the image's header records the group. Finally, the group marks the member as
+    /// complete.
     public func add(_ image: Name, to name: Name) async throws(RBDError) {
         let (group, info) = (try await id(of: name), try await images.info(image))
         try images.require(.addToGroup, on: info)
@@ -182,7 +183,7 @@ public struct ImageGroups: Sendable {
         guard let member = try await members(ofID: group).first(where: { $0.id == info.id }) else {
             throw RBDError(errno: Errno.noEntry, "image '\(displayName(image))' is not in group '\(displayName(name))'")
         }
-        try await release(member, from: group)
+        try await detachMember(member, from: group)
     }
 
     /// True if the image's group was removed while the image was being added to it. In that case, this removes the
@@ -233,7 +234,7 @@ public struct ImageGroups: Sendable {
             [.assertExists, .removeOmap(keys: [ImageNaming.groupedKey(id)])], on: ImageNaming.trash, Name(id))
     }
 
-    func release(_ member: Member, from group: String) async throws(RBDError) {
+    func detachMember(_ member: Member, from group: String) async throws(RBDError) {
         let steps: [ObjectOperation] = [
             .compareOmap(key: ImageNaming.group, expected: membership(group)), .removeOmap(keys: [ImageNaming.group]),
         ]

@@ -29,8 +29,8 @@ struct ImageCreator: Sendable {
         }
     }
 
-    /// Creates an image that appears only after `write` has written its contents. Until then, only the actor of the
-    /// `Images` that `write` receives can see it. If `write` fails, the incomplete image is removed.
+    /// Creates an image that appears only after `write` has written its contents. Until then, the image is visible only
+    /// through the `Images` value passed to `write`. If `write` fails, the incomplete image is removed.
     @discardableResult
     func importImage(
         _ name: Name, size: ByteCount, options: ImageOptions, write: (Images) async throws(RBDError) -> Void
@@ -156,8 +156,8 @@ struct ImageCreator: Sendable {
         try await ImageNames(images).changeDirectory(steps, name)
     }
 
-    /// Another creator has taken over the name, so everything that we have created is removed. The name in the
-    /// directory may be from either creator. It is left to the other one, which has written it or will do so.
+    /// Removes everything that this call has created, after another creator has taken over the name. The name's
+    /// directory entry stays. Either creator may have written it, but the other creator sets it in any case.
     private func discard(_ id: String, _ name: Name) async throws(RBDError) {
         try await ImageRemover(images).removeIncompleteContent(of: id, name)
         guard let claim = try await images.claim(name) else { return }

@@ -36,8 +36,9 @@ struct ImageNames: Sendable {
             let now = try await images.info(name)
             guard now.id == info.id else { throw .contended(images.displayName(name)) }
             try await requireNoTrashMark(info, lease)
-            // Ceph's clients do not find an image by a marked name, so the mark waits until the new name is free.
-            try await takeName(other, for: info.id)
+            // Reserve the new name before marking the old name, because Ceph clients cannot find an image by a marked
+            // name.
+            try await reserveName(other, for: info.id)
             try await markName(name, of: info.id)
             let reserved = try await images.reservation(of: name, for: now, in: images, but: lease.cookie)
             if let reserved {
@@ -92,7 +93,7 @@ struct ImageNames: Sendable {
     }
 
     /// Reserves a name that the image is about to get. Throws EEXIST when it belongs to another image.
-    func takeName(_ name: Name, for id: String) async throws(RBDError) {
+    func reserveName(_ name: Name, for id: String) async throws(RBDError) {
         let steps: [ObjectOperation] = [
             .create(exclusive: true), .writeFull(data: ImageNaming.string(id)),
             .setOmap(entries: [
@@ -144,8 +145,8 @@ struct ImageNames: Sendable {
             on: ImageNaming.idObject(name), name)
     }
 
-    /// Throws when the image was renamed after it was looked up by this name, and then removes `mark` from its header.
-    /// With the mark, it cannot be renamed.
+    /// If the image was renamed since the lookup by `name`, removes `mark` from its header and throws. While the header
+    /// has the mark, the image cannot be renamed.
     func requireSameName(_ id: String, _ name: Name, _ mark: Bytes) async throws(RBDError) {
         guard let found = try await images.name(of: id), found != name else { return }
         _ = try await images.performGuarded(
@@ -153,7 +154,8 @@ struct ImageNames: Sendable {
         throw .contended(images.displayName(name))
     }
 
-    /// Removes the name's entry only while it belongs to this id, because a new image may have the name already. True when it did.
+    /// Removes the name's entry only if it still belongs to this id, because a new image may have the name already.
+    /// Returns true if the entry was removed.
     func removeFromDirectory(_ name: Name, _ id: String) async throws(RBDError) -> Bool {
         let both: [ObjectOperation] = [
             .compareOmap(key: ImageNaming.nameKey(name), expected: ImageNaming.string(id)),

@@ -35,7 +35,7 @@ struct ImageRemover: Sendable {
         progress?(1, 1)
     }
 
-    /// Steps 1 to 3. If `confirm` throws after the first, the image is left as it was.
+    /// Steps 1 to 3. `confirm` runs after step 1. If it throws, the image is left as it was.
     func removeContent(
         of claim: Images.Claim, _ name: Name, _ progress: Progress?, confirm: () async throws(RBDError) -> Void = {}
     ) async throws(RBDError) {
@@ -43,7 +43,7 @@ struct ImageRemover: Sendable {
             let info = ImageInfo(name: name, id: claim.id, header: header)
             let operation: ImagePolicy.Operation =
                 claim.isCreating ? .removeIncomplete : header.isBeingRemoved ? .resumeRemoval : .remove
-            try await images.require(operation, on: images.leavingRemovedGroup(info))
+            try await images.require(operation, on: images.leaveGroupIfRemoved(info))
             // The snapshots of an incomplete image were never visible.
             if !claim.isCreating { try await requireNoSnapshots(of: info, exceptScheduled: true) }
             if !claim.isCreating { try await images.refreshClients(of: info) }

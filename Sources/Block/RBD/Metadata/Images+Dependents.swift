@@ -45,9 +45,9 @@ extension Images {
 }
 
 extension Cluster {
-    /// Lines that say what would fail without a pool. They name the images in other pools that use it as their data
-    /// pool. If there are none and `lookingInside` is set, they name its disks in use, and clones and migrations in
-    /// other pools.
+    /// Describes the dependents of a pool, as lines of text. Lists the images in other pools that use it as their data
+    /// pool. If there are none and `lookingInside` is set, lists the pool's open images, and their clones and
+    /// migrations in other pools.
     public func uses(ofPool name: Name, lookingInside: Bool = true) async throws -> [String] {
         guard let pool = try await pools().first(where: { $0.name == name }) else { return [] }
         var lines: [String] = []
@@ -56,7 +56,7 @@ extension Cluster {
                 lines += try await place.images(withDataIn: pool.id)
             }
         }
-        // The pool itself may be unavailable, so it is read only if the others give no reason to keep it.
+        // The pool itself may be unavailable, so read it only if no dependents were found in other pools.
         guard lookingInside, lines.isEmpty else { return lines }
         for place in try await poolAndNamespaces(in: name) { lines += try await place.usesElsewhere() }
         return lines

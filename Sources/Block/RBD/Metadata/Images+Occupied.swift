@@ -12,8 +12,9 @@ extension Images {
     /// The cost of discarding an absent object, which all replicas log, in single-object queries.
     static let discardCost: UInt64 = 8
 
-    /// The ranges of an image where there are objects, now or at one of `snaps`, in order. This is the whole image if
-    /// asking for each possible object is less work than listing the pool, and if the image may have data of a parent.
+    /// The ranges of an image that have objects, now or at one of `snaps`, in order. Returns the whole image in two
+    /// cases: querying each possible object is cheaper than listing the pool, or the image might inherit data from a
+    /// parent.
     public func occupied(
         _ info: ImageInfo, at snaps: [SnapID] = [.head]
     ) async throws(RBDError) -> [Range<UInt64>] {
@@ -42,7 +43,7 @@ extension Images {
         of info: ImageInfo, at snaps: [SnapID] = [.head], ownOnly: Bool
     ) async throws(RBDError) -> [Range<UInt64>] {
         let header = info.header
-        let count = possibleObjects(of: info)
+        let count = maxObjectCount(of: info)
         let whole = count > 0 ? [0..<count] : []
         guard count > Self.listingThreshold else { return whole }
         // This also applies if only a snapshot still shows a parent.
@@ -53,7 +54,7 @@ extension Images {
             return whole
         }
         var numbers: [UInt64] = []
-        for snap in snaps { numbers += try await images.numbers(of: info, at: snap) }
+        for snap in snaps { numbers += try await images.listObjectNumbers(of: info, at: snap) }
         return Self.ranges(of: numbers, below: count)
     }
 
@@ -63,11 +64,11 @@ extension Images {
         let images = try await usingDataPool(header, info.name)
         let queries = header.objectCount * Self.discardCost
         guard try await images.isListingWorthwhile(queries, header.objectPrefix + ".", info.name) else { return nil }
-        return try await images.numbers(of: info, at: .head)
+        return try await images.listObjectNumbers(of: info, at: .head)
     }
 
     /// The maximum number of objects of an image, now or at any snapshot.
-    func possibleObjects(of info: ImageInfo) -> UInt64 { info.header.layout.objectCount(largestSize(of: info)) }
+    func maxObjectCount(of info: ImageInfo) -> UInt64 { info.header.layout.objectCount(largestSize(of: info)) }
 
     static func ranges(of numbers: [UInt64], below count: UInt64) -> [Range<UInt64>] {
         var ranges: [Range<UInt64>] = []
@@ -93,7 +94,7 @@ extension Images {
     }
 
     /// The numbers of the objects that an image has at a snapshot, or now.
-    func numbers(of info: ImageInfo, at snap: SnapID) async throws(RBDError) -> [UInt64] {
+    func listObjectNumbers(of info: ImageInfo, at snap: SnapID) async throws(RBDError) -> [UInt64] {
         let parts: [ClosedRange<UInt32>]
         do { parts = try await pool.parts() } catch { throw RBDError(error, displayName(info.name)) }
         let (prefix, name) = (info.header.objectPrefix, info.name)

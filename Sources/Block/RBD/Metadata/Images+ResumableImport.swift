@@ -2,16 +2,16 @@ import Protocol
 import RADOS
 import Wire
 
-/// Images that are filled from a source which never changes. Like an import, such an image cannot be opened before it is
-/// complete. But an interrupted command leaves it, and the repeated command continues.
+/// Resumable imports from an immutable source. As with any import, the image cannot be opened before it is complete.
+/// But the incomplete image survives an interruption, and the repeated command resumes writing it.
 extension Images {
     private static let sourceAnnotation = "fill_source"
     fileprivate static let offsetAnnotation = "fill_offset"
     /// Set when all contents are written, before the image exists.
     static let completedAnnotation = "fill_done"
 
-    /// Creates an image with what `fill` writes, or continues one that an earlier call with this `source` has left.
-    /// Throws EEXIST if the image exists.
+    /// Creates an image, and calls `fill` to write its contents. Resumes the import if an earlier call with this
+    /// `source` was interrupted. Throws EEXIST if the image exists.
     package func createResumably(
         _ name: Name, size: ByteCount, options: ImageOptions, from source: String,
         fill: (ImportProgress) async throws(RBDError) -> Void

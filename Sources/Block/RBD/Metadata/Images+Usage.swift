@@ -10,7 +10,7 @@ public struct ImageUsage: Hashable, Sendable {
     public var snapshot: ImageSnapshot?
     /// The size of the image at that moment, in bytes.
     public var provisioned: UInt64
-    /// Bytes that the image itself has, and that it did not have at the previous moment, in blocks of 4 KiB.
+    /// The bytes of the image's own data that are new since the previous point in time, counted in blocks of 4 KiB.
     public var used: UInt64
 }
 
@@ -59,7 +59,7 @@ extension Images {
         if snaps.count == 1, since == nil {
             return [try await extents(object, info, at: snaps[0]).reduce(0) { $0 + $1.upperBound - $1.lowerBound }]
         }
-        // The versions show what the moments have in common, so only different versions are read.
+        // The version list shows which points in time share a version, so each version is read only once.
         guard let versions = try await versions(object, info) else { return snaps.map { _ in 0 } }
         var used: [UInt64] = []
         var last = since

@@ -3,8 +3,8 @@ import RADOS
 import Synchronization
 import Wire
 
-/// Which data objects many images have, found by one listing of their pools. Otherwise, an empty image would need
-/// thousands of queries, one for each object that it can have.
+/// The existing data objects of many images, found by listing their pools once. Without it, even an empty image would
+/// need thousands of queries, one for each possible object.
 public struct ObjectCensus: Sendable {
     /// The numbers of objects, by the prefix of their names.
     private var numbers: [String: [UInt64]] = [:]
@@ -35,14 +35,14 @@ public struct ObjectCensus: Sendable {
 }
 
 extension Images {
-    /// Lists the objects of these images, if that is less work than asking for each one that they can have.
+    /// Lists the objects of these images, if that is cheaper than querying each possible object.
     public func census(of infos: [ImageInfo]) async throws(RBDError) -> ObjectCensus {
         var census = ObjectCensus()
         census.hasAllVersions = await pool.level.supports(.snapshotListings)
         for (dataPool, infos) in Dictionary(grouping: infos, by: \.header.dataPool) {
             let images = try await usingDataPool(infos[0].header, infos[0].name)
             let queries = infos.reduce(UInt64(0)) { sum, info in
-                let (sum, isTooLarge) = sum.addingReportingOverflow(possibleObjects(of: info))
+                let (sum, isTooLarge) = sum.addingReportingOverflow(maxObjectCount(of: info))
                 return isTooLarge ? .max : sum
             }
             guard try await images.isListingWorthwhile(queries, ImageNaming.dataMark, infos[0].name) else { continue }
@@ -71,11 +71,11 @@ extension Images {
         let older = snaps.filter { $0 != .head }
         // Objects that existed at a snapshot and do not exist any more.
         if !older.isEmpty, !census.hasAllVersions {
-            let possible = possibleObjects(of: info)
+            let possible = maxObjectCount(of: info)
             guard UInt64(older.count) * cost < possible else { return possible > 0 ? [0..<possible] : [] }
             let images = try await usingDataPool(info.header, info.name)
-            for snap in older { numbers += try await images.numbers(of: info, at: snap) }
+            for snap in older { numbers += try await images.listObjectNumbers(of: info, at: snap) }
         }
-        return Self.ranges(of: numbers, below: possibleObjects(of: info))
+        return Self.ranges(of: numbers, below: maxObjectCount(of: info))
     }
 }

@@ -18,7 +18,8 @@ import Wire
 /// request fails, and the old image remains the valid one. So there is always one image that has every answered write,
 /// wherever a command dies, and the repeated command completes.
 public struct ImageMover: Sendable {
-    /// The two images. Either may not exist any more, or not yet.
+    /// The source and the target of a migration. Either image can be missing, because it was removed or is not created
+    /// yet.
     struct Pair: Sendable {
         var old: (images: Images, info: ImageInfo)?
         var new: (images: Images, info: ImageInfo)?
@@ -50,7 +51,7 @@ public struct ImageMover: Sendable {
     }
 
     /// The two images, by the name of either. Throws EINVAL when the image is not being migrated.
-    private func pair(_ name: Name) async throws(RBDError) -> Pair {
+    private func findPair(_ name: Name) async throws(RBDError) -> Pair {
         let info: ImageInfo
         do { info = try await images.info(name) } catch {
             guard error.errno == Errno.noEntry, let migrated = try await successor(to: name) else { throw error }
@@ -79,8 +80,8 @@ public struct ImageMover: Sendable {
 
     // MARK: Preparing
 
-    /// Creates the image that will replace `name`, and that takes over the name unless `other` is given. Throws EBUSY,
-    /// naming what prevents the migration: clones, or a group.
+    /// Creates the target image that will replace `name`. The target takes over the name unless `other` is given.
+    /// Throws EBUSY if the image has clones or is in a group.
     public func prepare(
         _ name: Name, to other: Name? = nil, in target: Images, options: ImageOptions
     ) async throws(RBDError) {
@@ -119,7 +120,7 @@ public struct ImageMover: Sendable {
         // From here on, no other client changes the image's size or snapshots.
         let info = try await images.info(seen.name)
         guard info.id == seen.id else { throw .contended(images.displayName(seen.name)) }
-        try await images.require(.migrate, on: images.leavingRemovedGroup(info))
+        try await images.require(.migrate, on: images.leaveGroupIfRemoved(info))
         guard !info.header.snapshots.contains(where: \.isOfGroup) else {
             throw RBDError(
                 errno: Errno.busy,
@@ -220,7 +221,7 @@ public struct ImageMover: Sendable {
     /// The current state of both images, if the header of the old one has one of these states.
     private func bothImages(_ name: Name, in states: [ImageMove.State]) async throws(RBDError) -> (old: Side, new: Side)
     {
-        let pair = try await pair(name)
+        let pair = try await findPair(name)
         guard let old = pair.old, let new = pair.new, let state = old.info.header.move?.state, states.contains(state)
         else {
             let state = pair.old?.info.header.move?.state
@@ -294,7 +295,7 @@ public struct ImageMover: Sendable {
     /// Replaces the old image with the new one, and removes the old one. Throws EINVAL unless the migration was
     /// executed. Throws EBUSY, and leaves the image as it was, if it changes faster than it can be copied.
     public func commit(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
-        let pair = try await pair(name)
+        let pair = try await findPair(name)
         if let new = pair.new {
             guard let old = pair.old else { return try await finish(nil, new) }
             let move = old.info.header.move
@@ -432,7 +433,7 @@ public struct ImageMover: Sendable {
             if let first = now.info.header.origin?.split(separator: ".").last {
                 try await recordLocation(of: now, as: String(first), in: now.images)
             }
-            try await clear(move.other, move.otherName, of: now)
+            try await removeImageRemains(move.other, move.otherName, of: now)
             if move.takesName, move.otherName != now.info.name {
                 try await now.images.rename(now.info.name, to: move.otherName)
                 now.info.name = move.otherName
@@ -444,17 +445,18 @@ public struct ImageMover: Sendable {
         try await clearMigrationRecord(now)
     }
 
-    /// Removes the old image. Its name is reserved for clients that use the new image by it, unless the new image gets this name.
-    private func clear(_ old: ImagePlace, _ name: Name, of new: Side) async throws(RBDError) {
+    /// Removes the old image. Unless the new image takes over the old name, that name stays reserved for the clients
+    /// that still use it.
+    private func removeImageRemains(_ old: ImagePlace, _ name: Name, of new: Side) async throws(RBDError) {
         let isSameNamespace = old.pool == new.images.pool.id && old.namespace == new.images.pool.namespace
         let isTaken = isSameNamespace && (new.info.name == name || new.info.header.move?.takesName == true)
         guard !isTaken, let there = try? await images.images(in: old.pool, old.namespace),
             let reserved = try await new.images.reservation(of: name, for: new.info, in: there)
-        else { return try await clear(old, name) }
+        else { return try await removeImageRemains(old, name) }
         try await new.images.perform(
             [.assertExists, .setOmap(entries: [reserved])], on: ImageNaming.header(new.info.id), new.info.name)
-        try await clear(old, name)
-        do throws(RBDError) { try await ImageNames(there).takeName(name, for: old.id) } catch {
+        try await removeImageRemains(old, name)
+        do throws(RBDError) { try await ImageNames(there).reserveName(name, for: old.id) } catch {
             // Another image has just got this name.
             guard error.errno == Errno.exists else { throw error }
         }
@@ -481,7 +483,7 @@ public struct ImageMover: Sendable {
 
     /// Removes the new image. The old one is as it was before. Throws EINVAL when it was moved already.
     public func abort(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
-        let pair = try await pair(name)
+        let pair = try await findPair(name)
         guard let old = pair.old, let state = old.info.header.move?.state, state != .moved else {
             throw .invalid("image '\(images.displayName(name))' was moved already: repeat 'rbd migration commit'")
         }
@@ -490,8 +492,8 @@ public struct ImageMover: Sendable {
         progress?(1, 1)
     }
 
-    /// Removes what exists of an image, and its names if they still refer to it.
-    private func clear(_ location: ImagePlace, _ name: Name) async throws(RBDError) {
+    /// Removes the remains of an image, and its names if they still refer to it.
+    private func removeImageRemains(_ location: ImagePlace, _ name: Name) async throws(RBDError) {
         let there: Images
         do throws(RADOSError) { there = try await images.images(in: location.pool, location.namespace) } catch {
             // The image was removed with its pool.
@@ -503,9 +505,9 @@ public struct ImageMover: Sendable {
 
     private func undo(_ seen: Side, _ new: ImagePlace, _ name: Name) async throws(RBDError) {
         let old = try await reload(seen)
-        // The move may not have got that far.
+        // An interrupted migration might not have written its record yet.
         if old.info.header.move != nil { try await setState(.aborting, of: old) }
-        try await clear(new, name)
+        try await removeImageRemains(new, name)
         try await removeMigrationSnapshots(old, nil, all: true)
         if old.info.header.move != nil { try await clearMigrationRecord(old) }
     }

@@ -174,7 +174,8 @@ struct AttachmentRegistry: Sendable {
         throw .contended(images.displayName(name))
     }
 
-    /// Ends the writes of the sessions with this attachment, or with none, which the header no longer allows.
+    /// Stops the writes of sessions that the header no longer allows to write. These are the sessions with
+    /// `attachment`, or the sessions without an attachment if it is nil.
     private func endWrites(under attachment: UInt64?, to info: ImageInfo) async throws(RBDError) {
         var confirmed: Set<Bytes> = []
         var left: [Images.OpenHandle] = []

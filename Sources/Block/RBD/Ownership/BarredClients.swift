@@ -14,7 +14,7 @@ public struct BarredClients: Hashable, Sendable {
 }
 
 extension Images {
-    /// The clients that may not change an image, although they may read it.
+    /// The clients that are barred from writing to an image. They can still read it.
     public func barred(from info: ImageInfo) async throws(RBDError) -> [BarredClients] {
         guard let owner = info.header.owner, !owner.isShared else { return [] }
         let (prefix, now) = (ImageNaming.displacedPrefix, UInt64(now().seconds))

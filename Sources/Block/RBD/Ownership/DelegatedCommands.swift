@@ -67,7 +67,7 @@ extension Images {
 
 extension ImageSession {
     /// From now on, this session carries out librbd's commands while it owns the image. Must be called on the loop.
-    package func takeCommands() {
+    package func enableDelegatedCommands() {
         let commands = DelegatedCommands()
         onCommand = { [unowned self] command in commands.begin(command, on: info.id, in: images) }
     }

@@ -8,16 +8,15 @@ extension Images {
         try await ImageLocks(self).locks(of: name)
     }
 
-    /// Takes an advisory lock. With `exclusive-lock`, Ceph's clients cannot write while it exists; ours can. With a
-    /// tag, it is shared with those that give the same tag. Throws EBUSY, naming the client that changes the image,
-    /// because a lock promises exclusive access.
+    /// Takes an advisory lock. If the image has `exclusive-lock`, the advisory lock blocks writes by Ceph clients, but
+    /// not by Nacre clients. Holders that give the same tag share the lock. Throws EBUSY with the writer's name if a
+    /// client writes to the image, because a lock promises exclusive access.
     public func addLock(_ id: Name, sharing tag: Name?, on name: Name) async throws(RBDError) {
         try await ImageLocks(self).addLock(id, sharing: tag, on: name)
     }
 
-    /// Takes a lock away from its holder. If the holder was changing the image, it cannot do so any more when this
-    /// returns, unless it is unresponsive. Clients that had lost the image to it may take it over again,
-    /// except for devices.
+    /// Breaks a lock. When this returns, the holder can no longer write to the image, unless the holder is
+    /// unresponsive. Clients that the holder had displaced may take the image over again, except for devices.
     public func removeLock(_ id: Name, of client: UInt64, on name: Name) async throws(RBDError) {
         try await ImageLocks(self).removeLock(id, of: client, on: name)
     }

@@ -5,7 +5,7 @@ import Wire
 /// Checks for commands that need an image to be unused.
 extension Images {
     /// Takes an image out of its group if that group no longer exists. Returns the updated image.
-    func leavingRemovedGroup(_ info: ImageInfo) async throws(RBDError) -> ImageInfo {
+    func leaveGroupIfRemoved(_ info: ImageInfo) async throws(RBDError) -> ImageInfo {
         var info = info
         if info.header.isInGroup, try await ImageGroups(self, pool: poolID).detachFromRemovedGroup(info) {
             info.header.isInGroup = false

@@ -52,7 +52,8 @@ extension Cluster {
             ScheduleReport.words, arguments: ["pool": pool.text], input: ScheduleReport(states).encoded)
     }
 
-    /// Calls `body` for every pool once a minute. A pool that this client may not access is left to other gateways.
+    /// Calls `body` for every pool once a minute. Pools that this client is not allowed to access are left to other
+    /// gateways.
     private func forEachPoolEveryMinute(_ job: String, _ body: @Sendable (Name) async throws -> Void) async {
         // Runs begin at full minutes, so that the duration of one does not delay the next.
         func restOfMinute() -> Duration {

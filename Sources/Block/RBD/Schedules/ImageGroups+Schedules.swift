@@ -28,7 +28,8 @@ extension ImageGroups {
         if isDue {
             do throws(RBDError) { try await createSnapshot(own, of: name, for: scheduledTime) } catch {
                 if error.errno == Errno.quota {
-                    // The limit of an image may be exactly what the schedule keeps. Then the oldest snapshot must go first.
+                    // An image's snapshot limit may equal the number of snapshots that the schedule keeps. In that
+                    // case, the oldest snapshot must be pruned first.
                     try await prune(ofID: id, run, beforeNext: true)
                     do throws(RBDError) { try await createSnapshot(own, of: name, for: scheduledTime) } catch {
                         failure = error
@@ -46,7 +47,7 @@ extension ImageGroups {
         let scheduledTime = run.mark.scheduledTime
         let expired = try await expiredSnapshots(ofID: id, run.keep, at: scheduledTime, beforeNext: beforeNext)
         for snapshot in expired where snapshot.name != ImageSnapshot.name(for: scheduledTime) {
-            guard try await need(of: snapshot, ofID: id) == nil else { continue }
+            guard try await reasonToKeep(of: snapshot, ofID: id) == nil else { continue }
             guard await run.isCurrent() else { return }
             try await remove(snapshot, ofID: id)
         }
@@ -82,8 +83,8 @@ extension ImageGroups {
     }
 
     /// Why a group snapshot must stay: the snapshot of one of its images is still needed.
-    func need(of snapshot: GroupSnapshot, ofID id: String) async throws(RBDError) -> SnapshotNeed? {
-        let own = imageSnapshot(snapshot, ofID: id)
+    func reasonToKeep(of snapshot: GroupSnapshot, ofID id: String) async throws(RBDError) -> SnapshotNeed? {
+        let own = imageSnapshotName(snapshot, ofID: id)
         for image in snapshot.images {
             let info: ImageInfo
             do { info = try await images.info(ofID: image) } catch {

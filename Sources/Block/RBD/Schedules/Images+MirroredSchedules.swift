@@ -8,7 +8,8 @@ extension ImageHeader {
     var takesSnapshots: Bool { mirror.map { $0.role == .primary } ?? true }
 }
 
-/// Scheduled snapshots stay scheduled in the copy of a mirror, so that each site can have its own retention.
+/// A mirror copies a scheduled snapshot together with its scheduled time, so that each site can apply its own
+/// retention.
 extension Images {
     /// The scheduled time of each snapshot that a schedule has taken.
     package func scheduledTimes(of info: ImageInfo) async throws(RBDError) -> [SnapID: UInt64] {

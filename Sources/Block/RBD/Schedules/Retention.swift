@@ -2,9 +2,8 @@ import Glibc
 import Protocol
 import Wire
 
-/// Which of the snapshots that a schedule has made are kept: `24h,7d,4w,12m,2y` keeps the newest of each of the last 24
-/// hours, 7 days, 4 weeks, 12 months and 2 years that have one, in UTC. A plain number keeps that many of the newest
-/// snapshots.
+/// The retention policy for a schedule's snapshots. `24h,7d,4w,12m,2y` keeps the newest snapshot of each of the last 24
+/// hours, 7 days, 4 weeks, 12 months and 2 years, in UTC. A plain number keeps that many of the newest snapshots.
 ///
 /// Periods without a snapshot do not count, so an outage does not cause old snapshots to be pruned.
 public struct Retention: Hashable, Sendable, CustomStringConvertible {

@@ -12,7 +12,7 @@ struct ScheduleRunner: Sendable {
 
     /// Executes a schedule's due run unless another client is doing so (`ScheduleProgress`), and returns the failures. `work`
     /// gets the run's scheduled time, and the current time as confirmed by the cluster.
-    func workOff(
+    func executeDueRun(
         _ stored: StoredSchedule, _ work: @escaping @Sendable (UInt64, Timestamp) async -> JobResult
     ) async throws(RBDError) -> [RBDError] {
         let began = images.now()

@@ -31,7 +31,8 @@ struct ScheduledSnapshots: Sendable {
         if same?.isBeingRemoved ?? true, info.header.takesSnapshots {
             do throws(RBDError) { try await ImageSnapshots(images).makeSnapshot(own, of: name, by: run.mark) } catch {
                 if error.errno == Errno.quota {
-                    // The limit may be exactly what the schedule keeps. Then the oldest snapshot must go first.
+                    // The snapshot limit may equal the number of snapshots that the schedule keeps. In that case, the
+                    // oldest snapshot must be pruned first.
                     try await prune(ofID: info.id, name, run, beforeNext: true)
                     do throws(RBDError) {
                         try await ImageSnapshots(images).makeSnapshot(own, of: name, by: run.mark)
@@ -55,7 +56,7 @@ struct ScheduledSnapshots: Sendable {
         let expired = try await expiredSnapshots(
             of: info, run.keep, by: run.mark.scheduleTag, at: run.mark.scheduledTime, beforeNext: beforeNext)
         guard !expired.isEmpty else { return }
-        let needs = try await needs(of: expired, in: info)
+        let needs = try await reasonsToKeep(of: expired, in: info)
         guard await run.isCurrent() else { return }
         for snapshot in expired where needs[snapshot.id] == nil {
             do throws(RBDError) {
@@ -115,7 +116,7 @@ struct ScheduledSnapshots: Sendable {
     }
 
     /// Which of these snapshots are still needed, and why. The request that starts a removal checks again for clones.
-    func needs(
+    func reasonsToKeep(
         of snapshots: [ImageSnapshot], in info: ImageInfo
     ) async throws(RBDError) -> [SnapID: SnapshotNeed] {
         let cloned = Set(try await ImageClones(images).clones(of: info.id, info.name, at: nil).children.map(\.snap))
@@ -160,7 +161,7 @@ struct ScheduledSnapshots: Sendable {
             throw error
         }
         let expired = try await expiredSnapshots(of: info, keep, by: maker, at: UInt64(images.now().seconds))
-        return expired.isEmpty ? [] : Array(try await needs(of: expired, in: info).values)
+        return expired.isEmpty ? [] : Array(try await reasonsToKeep(of: expired, in: info).values)
     }
 }
 

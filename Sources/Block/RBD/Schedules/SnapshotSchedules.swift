@@ -222,7 +222,7 @@ public struct SnapshotSchedules: Sendable {
         case .group(let name): return try await groups.images(of: name).count
         case .place:
             var count = 0
-            for place in try await coveredNamespaces() { count += try await place.covered().count }
+            for place in try await coveredNamespaces() { count += try await place.coveredImages().count }
             return count
         }
     }
@@ -239,11 +239,11 @@ public struct SnapshotSchedules: Sendable {
             for snapshot in try await groups.expiredSnapshots(
                 ofID: id, schedule.keep, at: UInt64(images.now().seconds))
             {
-                if let need = try await groups.need(of: snapshot, ofID: id) { needs.append(need) }
+                if let need = try await groups.reasonToKeep(of: snapshot, ofID: id) { needs.append(need) }
             }
         case .place:
             for place in try await coveredNamespaces() {
-                let (names, maker) = (try await place.covered(), self.scheduleTag(.allImages))
+                let (names, maker) = (try await place.coveredImages(), self.scheduleTag(.allImages))
                 needs += try await names.concurrentMap { name async throws(RBDError) in
                     try await ScheduledSnapshots(place.images).reasonsToKeepExpired(of: name, schedule.keep, by: maker)
                 }.flatMap(\.self)
@@ -288,7 +288,7 @@ public struct SnapshotSchedules: Sendable {
             case .allImages:
                 var failures: [RBDError] = []
                 for place in try await coveredNamespaces() {
-                    let names = try await place.covered()
+                    let names = try await place.coveredImages()
                     failures += await names.concurrentMap { name async -> [RBDError] in
                         do throws(RBDError) {
                             try await ScheduledSnapshots(place.images).snapshotOnSchedule(name, run)
@@ -304,7 +304,8 @@ public struct SnapshotSchedules: Sendable {
         } catch { return JobResult(failures: [error], isRepeated: true) }
     }
 
-    /// Where the schedule for all images applies: here, and in a pool's namespaces that have no such schedule.
+    /// The namespaces that the schedule for all images covers. A pool's schedule also covers each namespace that has no
+    /// such schedule of its own.
     private func coveredNamespaces() async throws(RBDError) -> [SnapshotSchedules] {
         var places = [self]
         guard images.namespace.isEmpty else { return places }
@@ -319,7 +320,7 @@ public struct SnapshotSchedules: Sendable {
     }
 
     /// The images here that have no more specific schedule.
-    private func covered() async throws(RBDError) -> [Name] {
+    private func coveredImages() async throws(RBDError) -> [Name] {
         var others: Set<String> = []
         for entry in try await entries() {
             switch entry.target {

@@ -12,7 +12,7 @@ struct AtomicSnapshots: Sendable {
 
     init(_ images: Images) { self.images = images }
 
-    /// A snapshot that all live clients of its image know, while the command still has the lease.
+    /// A new snapshot that all live clients of the image have acknowledged. The command still holds the lease.
     struct TakenSnapshot: Sendable {
         var info: ImageInfo
         var lease: ChangeLease
@@ -75,7 +75,8 @@ struct AtomicSnapshots: Sendable {
         throw failure
     }
 
-    /// Takes a snapshot of one image, or of several at the same moment. After a failure, some of them may have it.
+    /// Takes a snapshot of one image, or of several images at the same moment. After a failure, the snapshot might
+    /// exist on only some of the images.
     @discardableResult
     func takeSealedSnapshots(
         of infos: [ImageInfo], as name: Name, sealing: Images.Sealing = { _, _ in [] }

@@ -103,7 +103,8 @@ extension Images {
         try await AtomicSnapshots(self).takeSealedSnapshots(of: infos, as: name, sealing: sealing)
     }
 
-    /// Changes a snapshot as it gets its name, and returns more steps for the same request on the header.
+    /// A callback that can modify a snapshot when it gets its final name. Returns additional operations for the same
+    /// header request.
     package typealias Sealing = (ImageInfo, inout ImageSnapshot) -> [ObjectOperation]
 
     /// Lets `body` copy a consistent view of an image, by passing it the name of a temporary snapshot. If none can be

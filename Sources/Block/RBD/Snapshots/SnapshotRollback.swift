@@ -69,12 +69,12 @@ struct SnapshotRollback: Sendable {
                 .unwatch(cookie: lease.cookie), .assertUnwatched,
                 .setOmap(entries: [
                     KeyValue(ImageNaming.rollingBack, ImageNaming.number(snapshot.id.rawValue)),
-                    // The mark is removed at the end. This value remains, for clients that had the image open before
-                    // and come back only then.
+                    // Unlike the rollback mark, this value stays after the rollback. A client that was suspended during
+                    // the whole rollback uses it to detect the rollback.
                     KeyValue(ImageNaming.lastRollback, ImageNaming.number(lease.cookie)),
                     KeyValue(ImageNaming.size, ImageNaming.number(snapshot.size.rawValue)),
                 ]),
-                // A device that is away has cached the content from before, so the rollback displaces it.
+                // A disconnected device still caches the old contents, so the rollback displaces it.
                 .removeOmap(
                     keys: [ImageNaming.flattened, ImageNaming.lastDevice]
                         + (snapshot.parent == nil ? [ImageNaming.parent] : [])),

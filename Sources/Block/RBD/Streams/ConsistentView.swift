@@ -13,7 +13,7 @@ struct ConsistentView: Sendable {
         _ name: Name, in radosPool: RADOSPool, report: (String) -> Void, _ body: (Name?) async throws -> Result
     ) async throws -> Result {
         let info = try await images.info(name)
-        // Only the mirror writes to such an image, and a copy is consistent only in its base.
+        // Only the mirror writes to a non-primary image. A copy is consistent only at its base snapshot.
         if let mirror = info.header.mirror, mirror.role != .primary {
             return try await body(mirror.isCopy ? mirror.base : nil)
         }
@@ -62,8 +62,8 @@ struct ConsistentView: Sendable {
         }
     }
 
-    /// A client that may not make snapshots can still read. The same applies when there is no space for them, or when
-    /// another client prevents them.
+    /// Whether the live image can be copied after the snapshot failed with this error. That is so if the client lacks
+    /// the permission for snapshots, there is no space, or another client prevents the snapshot.
     private func mayCopyWithoutSnapshot(_ errno: Int32) -> Bool {
         [
             Errno.notPermitted, Errno.accessDenied, Errno.noSpace, Errno.quota, Errno.busy, Errno.timedOut,

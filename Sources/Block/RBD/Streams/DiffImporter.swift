@@ -43,12 +43,12 @@ public final class DiffImporter {
         images = images.acting(as: actor)
     }
 
-    /// Applies the next record. Throws EINVAL when the image lacks the snapshot at which the diff begins, EEXIST when
-    /// it has the one that the diff leads to. In both cases, nothing has changed.
+    /// Applies the next record. Throws EINVAL if the image lacks the diff's start snapshot, and EEXIST if it already
+    /// has the end snapshot. In both cases, nothing has changed.
     public func take(_ record: DiffRecord) async throws(RBDError) {
         switch record {
         case .from(let snapshot):
-            try await expect(snapshot)
+            try await requireStartSnapshot(snapshot)
             from = snapshot
         case .to(let snapshot):
             try ImageSpec.checkSnapshotName(snapshot)
@@ -64,7 +64,7 @@ public final class DiffImporter {
             if isNew, isFirst { return try await images.setSizeOfImport(ByteCount(bytes), name) }
             // Open the image before any change, because it may be in use.
             _ = try await open()
-            if let report { try await compare(report) }
+            if let report { try await warnIfImageDiffers(report) }
             guard try await images.info(name).header.size != ByteCount(bytes) else { return }
             hasChanged = true
             try await images.resize(name, to: ByteCount(bytes), allowShrink: true)
@@ -86,7 +86,7 @@ public final class DiffImporter {
     private var isFirst = true
     private var displayName: String { images.displayName(name) }
 
-    private func expect(_ snapshot: Name) async throws(RBDError) {
+    private func requireStartSnapshot(_ snapshot: Name) async throws(RBDError) {
         guard try await images.info(name).header.snapshots.contains(where: { $0.name == snapshot }) else {
             throw RBDError(
                 errno: Errno.invalid,
@@ -98,8 +98,9 @@ public final class DiffImporter {
         }
     }
 
-    /// Checks whether the image has changed since the snapshot at which the diff begins. Without one, checks whether it has data.
-    private func compare(_ report: (String) -> Void) async throws(RBDError) {
+    /// Checks whether the image has changed since the diff's start snapshot. If the diff has no start snapshot, checks
+    /// whether the image has data.
+    private func warnIfImageDiffers(_ report: (String) -> Void) async throws(RBDError) {
         guard let image else { return }
         let info = try await images.info(name)
         let snapshot = info.header.snapshots.first { $0.name == from }

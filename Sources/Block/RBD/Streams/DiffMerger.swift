@@ -51,7 +51,7 @@ public struct DiffMerger: Sendable {
         }
 
         /// Consumes the next change up to `end`.
-        mutating func pass(to end: UInt64) {
+        mutating func consumeChange(to end: UInt64) {
             guard let (range, isData) = change else { return }
             change = end < range.upperBound ? (end..<range.upperBound, isData) : nil
         }
@@ -91,7 +91,7 @@ public struct DiffMerger: Sendable {
             case .beginning, .changes:
                 guard try first.advance("first") else { return .needsFirst }
                 guard try second.advance("second") else { return .needsSecond }
-                if case .beginning = phase { try begin() } else { choose() }
+                if case .beginning = phase { try begin() } else { chooseNextRange() }
             }
         }
     }
@@ -105,7 +105,7 @@ public struct DiffMerger: Sendable {
         guard let start = side.change?.range.lowerBound,
             case .bytes(let bytes)? = try side.decoder.next(from: &side.input, atMost: end - start)
         else { return nil }
-        side.pass(to: start + UInt64(bytes.count))
+        side.consumeChange(to: start + UInt64(bytes.count))
         if start + UInt64(bytes.count) == end { phase = .changes }
         return bytes
     }
@@ -125,9 +125,10 @@ public struct DiffMerger: Sendable {
     }
 
     /// Chooses the next range. If both diffs change it, the second one wins.
-    private mutating func choose() {
+    private mutating func chooseNextRange() {
         let size = second.size ?? 0
-        // Space that was cut off and added again is zeros, whatever was there before.
+        // A range that was truncated and then added again by growing reads as zeros, regardless of its earlier
+        // contents.
         if first.isEnded, first.change == nil, let end = first.size, end < size {
             first.size = size
             first.change = (end..<size, false)
@@ -156,11 +157,11 @@ public struct DiffMerger: Sendable {
             phase = .data(isFirst: isFirst, end: range.upperBound, isPassedOn: true)
         } else {
             waiting.append(.zeros(offset: range.lowerBound, length: length))
-            if isFirst { first.pass(to: range.upperBound) } else { second.pass(to: range.upperBound) }
+            if isFirst { first.consumeChange(to: range.upperBound) } else { second.consumeChange(to: range.upperBound) }
         }
     }
 
     private mutating func skip(to end: UInt64, _ isData: Bool) {
-        if isData { phase = .data(isFirst: true, end: end, isPassedOn: false) } else { first.pass(to: end) }
+        if isData { phase = .data(isFirst: true, end: end, isPassedOn: false) } else { first.consumeChange(to: end) }
     }
 }

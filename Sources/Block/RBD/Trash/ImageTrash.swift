@@ -21,9 +21,10 @@ struct ImageTrash: Sendable {
     /// The command has the image's `ChangeLease` during this. Repeated after a crash, it completes.
     func moveToTrash(_ name: Name, keptUntil: Timestamp) async throws(RBDError) {
         let info = try await images.info(name)
-        try await images.require(.moveToTrash, on: images.leavingRemovedGroup(info))
+        try await images.require(.moveToTrash, on: images.leaveGroupIfRemoved(info))
         try await images.refreshClients(of: info)
-        // An OSD of an earlier version creates no object when it is full. Then nothing has changed yet.
+        // Create the trash object first. A full OSD of an earlier release refuses to create objects, and the command
+        // then fails before it has changed anything.
         try await images.perform([.create(exclusive: false)], on: ImageNaming.trash, name)
         let lease = try await images.takeLease(on: info)
         do throws(RBDError) {
@@ -106,7 +107,7 @@ struct ImageTrash: Sendable {
             // A name that an interrupted command has given to the image.
             let old = try await images.name(of: id)
             if let old, old != name { try await ImageNames(images).markName(old, of: id) }
-            try await ImageNames(images).takeName(name, for: id)
+            try await ImageNames(images).reserveName(name, for: id)
             if old != name { try await ImageNames(images).renameInDirectory(name, of: id, instead: old) }
             try await ImageNames(images).unmarkName(name, of: id)
             if let old, old != name { try await images.removeName(old, of: id) }
@@ -118,7 +119,7 @@ struct ImageTrash: Sendable {
             try? await images.release(lease, name)
             throw error
         }
-        try await forgetTrash(id, name)
+        try await removeTrashEntry(id, name)
     }
 
     /// Removes an image from the trash with all its data.
@@ -136,7 +137,7 @@ struct ImageTrash: Sendable {
             // The image was restored by a command that did not reach this step, or did not complete it.
             let steps: [ObjectOperation] = [.assertExists, .compareOmap(key: ImageNaming.trashed, expected: nil)]
             if try await images.performGuarded(steps, on: ImageNaming.header(id), named) {
-                return try await forgetTrash(id, named)
+                return try await removeTrashEntry(id, named)
             }
             throw RBDError(
                 errno: Errno.busy,
@@ -158,7 +159,7 @@ struct ImageTrash: Sendable {
                 "\(error.description); its snapshots can be removed after 'rbd trash restore \(images.pool.name)/\(id)'"
             )
         }
-        try await forgetTrash(id, entry.name)
+        try await removeTrashEntry(id, entry.name)
         progress?(1, 1)
     }
 
@@ -176,7 +177,7 @@ struct ImageTrash: Sendable {
         throw .contended(images.displayName(entry.name))
     }
 
-    private func forgetTrash(_ id: String, _ name: Name) async throws(RBDError) {
+    private func removeTrashEntry(_ id: String, _ name: Name) async throws(RBDError) {
         _ = try await images.performGuarded(
             [.assertExists, .removeOmap(keys: [ImageNaming.idKey(id)])], on: ImageNaming.trash, name)
     }
@@ -187,8 +188,8 @@ struct ImageTrash: Sendable {
     ) async -> [RBDError] {
         var (left, failures) = (selected, [RBDError]())
         var (removed, before) = (0, -1)
-        // An image can be removed only after its clones, which may come later in the list. So while images are being
-        // removed, the others are tried again.
+        // An image can be removed only after its clones, which may come later in the list. So retry the failed images
+        // as long as each pass removes at least one image.
         while !left.isEmpty, removed > before {
             before = removed
             let all = left

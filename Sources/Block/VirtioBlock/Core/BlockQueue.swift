@@ -74,13 +74,13 @@ package final class BlockQueue: Requester {
     package func start(_ addresses: RingAddresses, in memory: GuestMemory, record: InflightRecord? = nil) -> Bool {
         guard var ring = SplitRing(addresses, in: memory) else { return false }
         if let record {
-            resubmitted = record.begin(usedCount: ring.usedCount)
+            resubmitted = record.recoverInflightRequests(usedCount: ring.usedCount)
             ring.taken = ring.usedCount &+ UInt16(truncatingIfNeeded: resubmitted.count)
             takenRequests = UInt64(resubmitted.count)
             for (number, head) in resubmitted.enumerated() { record.recordTaken(head, number: UInt64(number)) }
         }
-        // The previous back end may have told the driver that it polls.
-        ring.wantsKicks(true)
+        // Enable kicks, because the previous back end may have disabled them while it was polling.
+        ring.setKicksEnabled(true)
         (self.ring, self.memory, self.record) = (ring, memory, record)
         isBroken = false
         while slots.count < Int(ring.count) { slots.append(Slot()) }
@@ -97,7 +97,7 @@ package final class BlockQueue: Requester {
     /// Stops taking requests. Once all have completed, reports how many were taken.
     package func stop(_ stopped: @escaping (_ taken: UInt16) -> Void) {
         whenIdle.append(stopped)
-        checkIdle()
+        notifyIfIdle()
     }
 
     /// Handles a front end that has gone. Replies that the export still owes are dropped.
@@ -113,9 +113,9 @@ package final class BlockQueue: Requester {
         isTurnRequested = false
         isProcessing = true
         while whenIdle.isEmpty, hasCapacity, !isBroken, let memory, !resubmitted.isEmpty {
-            begin(resubmitted.removeFirst(), in: memory, for: disk)
+            startRequest(resubmitted.removeFirst(), in: memory, for: disk)
         }
-        // A driver that always has more requests must not keep others from their disks.
+        // Limit the requests per turn, so that a busy driver cannot starve other disks.
         var left = 4 * Int(ring?.count ?? 0)
         while whenIdle.isEmpty, hasCapacity, !isBroken, resubmitted.isEmpty, let waiting = ring?.waiting, waiting > 0 {
             guard left > 0 else {
@@ -124,17 +124,17 @@ package final class BlockQueue: Requester {
                 break
             }
             left -= Int(waiting)
-            ring?.wantsKicks(false)
+            ring?.setKicksEnabled(false)
             startRequests(waiting, for: disk)
-            ring?.wantsKicks(true)
+            ring?.setKicksEnabled(true)
         }
         isProcessing = false
         if hasCompletions, ring?.wantsCalls == true { call() }
         hasCompletions = false
-        checkIdle()
+        notifyIfIdle()
     }
 
-    private func checkIdle() {
+    private func notifyIfIdle() {
         guard outstanding == 0, !isProcessing, !hasCompletions, !whenIdle.isEmpty else { return }
         let (taken, waiting) = (ring?.taken ?? 0, whenIdle)
         (ring, whenIdle) = (nil, [])
@@ -149,12 +149,12 @@ package final class BlockQueue: Requester {
             guard let head = ring?.take(), head < count else { return isBroken = true }
             record?.recordTaken(head, number: takenRequests)
             takenRequests += 1
-            begin(head, in: memory, for: disk)
+            startRequest(head, in: memory, for: disk)
         }
     }
 
     /// "Device Operation" of block devices: type, priority and sector, then data.
-    private func begin(_ head: UInt16, in memory: GuestMemory, for disk: some Export) {
+    private func startRequest(_ head: UInt16, in memory: GuestMemory, for disk: some Export) {
         let index = Int(head)
         guard let ring, index < slots.count, !slots[index].isBusy,
             slots[index].chain.collect(from: head, of: ring, in: memory), slots[index].chain.readableBytes >= 16,
@@ -179,33 +179,33 @@ package final class BlockQueue: Requester {
         case 0:
             guard length <= Limits.payloadBytes, let (offset, inside) = range(sector, UInt64(length), of: disk.size)
             else {
-                return end(reply, .failed, written: 0)
+                return finishRequest(reply, .failed, written: 0)
             }
             slots[index].padding = length - inside
             disk.read(offset: offset, length: inside, reply: reply)
         case 1:
             guard !properties.isReadOnly, length <= Limits.payloadBytes,
                 let (offset, inside) = range(sector, UInt64(length), of: disk.size)
-            else { return end(reply, .failed, written: 0) }
+            else { return finishRequest(reply, .failed, written: 0) }
             let data = Bytes(count: length) { slots[index].chain.copyReadable(from: 16, to: $0) }
             // Nothing can be stored beyond the end of the disk.
-            guard inside == length || data[inside..<length].isAllZero else { return end(reply, .failed, written: 0) }
+            guard inside == length || data[inside..<length].isAllZero else { return finishRequest(reply, .failed, written: 0) }
             disk.write(offset: offset, data: data[0..<inside], fua: false, reply: reply)
         case 4: disk.flush(reply: reply)
         case 8:
             let serialLength = min(20, slots[index].chain.writableBytes - 1)
             let serial = properties.serial + [UInt8](repeating: 0, count: 20 - properties.serial.count)
             slots[index].chain.writeReply(serial, serialLength, at: 0)
-            end(reply, .good, written: serialLength)
+            finishRequest(reply, .good, written: serialLength)
         case 11 where properties.canTrim, 13 where properties.canZero:
-            clear(reply, isTrim: type == 11, length, for: disk)
-        default: end(reply, .unsupported, written: 0)
+            discardOrZero(reply, isTrim: type == 11, length, for: disk)
+        default: finishRequest(reply, .unsupported, written: 0)
         }
     }
 
     /// Handles a discard or write-zeroes request: sector, number of sectors, and whether the space may be released.
-    private func clear(_ reply: PendingReply, isTrim: Bool, _ length: Int, for disk: some Export) {
-        guard length == 16 else { return end(reply, .unsupported, written: 0) }
+    private func discardOrZero(_ reply: PendingReply, isTrim: Bool, _ length: Int, for disk: some Export) {
+        guard length == 16 else { return finishRequest(reply, .unsupported, written: 0) }
         var (sector, count, flags) = (0 as UInt64, 0 as UInt32, 0 as UInt32)
         withUnsafeTemporaryAllocation(byteCount: 16, alignment: 8) { segment in
             slots[Int(reply.slot)].chain.copyReadable(from: 16, to: segment)
@@ -213,10 +213,10 @@ package final class BlockQueue: Requester {
             count = segment.load(fromByteOffset: 8, as: UInt32.self)
             flags = segment.load(fromByteOffset: 12, as: UInt32.self)
         }
-        guard flags & ~(isTrim ? 0 : 1) == 0 else { return end(reply, .unsupported, written: 0) }
+        guard flags & ~(isTrim ? 0 : 1) == 0 else { return finishRequest(reply, .unsupported, written: 0) }
         guard count <= Limits.maxDiscardSectors,
             let (offset, inside) = range(sector, UInt64(count) * DiskProperties.sector, of: disk.size)
-        else { return end(reply, .failed, written: 0) }
+        else { return finishRequest(reply, .failed, written: 0) }
         if isTrim {
             disk.trim(offset: offset, length: UInt64(inside), fua: false, reply: reply)
         } else {
@@ -240,7 +240,7 @@ package final class BlockQueue: Requester {
     // MARK: Answers
 
     package func complete(_ reply: PendingReply, failure: IOFailure?) {
-        end(reply, failure == nil ? .good : .failed, written: 0)
+        finishRequest(reply, failure == nil ? .good : .failed, written: 0)
     }
 
     package func complete(_ reply: PendingReply, data: Bytes) {
@@ -271,10 +271,10 @@ package final class BlockQueue: Requester {
         if slots[index].padding > 0, !isAbandoned {
             slots[index].chain.writeReply(nil, slots[index].padding, at: position)
         }
-        end(reply, .good, written: slots[index].heldBytes)
+        finishRequest(reply, .good, written: slots[index].heldBytes)
     }
 
-    private func end(_ reply: PendingReply, _ status: Status, written: Int) {
+    private func finishRequest(_ reply: PendingReply, _ status: Status, written: Int) {
         let index = Int(reply.slot)
         precondition(
             slots[index].isBusy && slots[index].generation == reply.generation,

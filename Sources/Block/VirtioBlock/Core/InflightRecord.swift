@@ -64,12 +64,13 @@ package struct InflightRecord {
 
     /// The entries that were taken but not completed, oldest first. `usedCount` is the used index that the driver has
     /// seen.
-    func begin(usedCount: UInt16) -> [UInt16] {
+    func recoverInflightRequests(usedCount: UInt16) -> [UInt16] {
         if word(start + 8).pointee.load(ordering: .relaxed) == 0 {
             word(start + 10).pointee.store(count, ordering: .relaxed)
             word(start + 8).pointee.store(1, ordering: .relaxed)
         } else {
-            // The process ended after it had told the driver, but before it recorded that.
+            // The previous process exited after it published completions to the driver, but before it recorded them
+            // here.
             var (left, head) = (
                 usedCount &- word(start + 14).pointee.load(ordering: .relaxed),
                 word(start + 12).pointee.load(ordering: .relaxed)

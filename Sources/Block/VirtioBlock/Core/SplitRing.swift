@@ -62,7 +62,7 @@ struct SplitRing {
 
     /// Sets whether the driver should notify the device when it has made more chains available. After enabling this,
     /// check `waiting` again.
-    func wantsKicks(_ wanted: Bool) {
+    func setKicksEnabled(_ wanted: Bool) {
         word(used).pointee.store(wanted ? 0 : 1, ordering: .relaxed)
         if wanted { atomicMemoryFence(ordering: .sequentiallyConsistent) }
     }

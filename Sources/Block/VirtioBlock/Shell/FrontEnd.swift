@@ -39,9 +39,9 @@ final class FrontEnd {
         var file: CInt = -1 { didSet { if oldValue >= 0 { close(oldValue) } } }
         deinit { if file >= 0 { close(file) } }
 
-        /// Takes a file to which writes never block, such as QEMU's; closes any other.
+        /// Stores the descriptor if writes to it never block, as with QEMU's descriptors. Otherwise, closes it.
         func replace(_ file: CInt?) {
-            guard let file, FrontEnd.isEventFile(file) else {
+            guard let file, FrontEnd.prepareEventFile(file) else {
                 if let file { close(file) }
                 self.file = -1
                 return
@@ -66,7 +66,8 @@ final class FrontEnd {
     private var features: UInt64 = 0
     /// The channel for messages that this back end sends on its own.
     private let channel = EventFile()
-    /// No size counts as reported at first, because the machine may know an older, smaller size from another gateway.
+    /// The initial value forces a size report, because the machine may know an older, smaller size from another
+    /// gateway.
     private var reportedSize = UInt64.max
     private var timer: Scheduled<Void>?
     private var hasEnded = false
@@ -110,7 +111,7 @@ final class FrontEnd {
             inflight = files.first.flatMap { InflightMemory($0, queues: queues, entries: entries) }
             isDone = inflight != nil
         case .setFeatures: features = message.word()
-        case .setMemory: isDone = share(message)
+        case .setMemory: isDone = mapGuestMemory(message)
         case .setBackEndChannel: channel.file = files.popLast() ?? -1
         case .setRingSize where index < queueStates.count:
             queueStates[index].addresses.count = UInt16(truncatingIfNeeded: message.u32(4))
@@ -125,13 +126,13 @@ final class FrontEnd {
             // The notifications of earlier completions may have been lost.
             queueStates[index].notifier.notifyDriver()
         case .setKick where index < queueStates.count:
-            if let file = files.last, Self.isEventFile(file) { listen(to: files.removeLast(), index) }
+            if let file = files.last, Self.prepareEventFile(file) { listen(to: files.removeLast(), index) }
             // A front end that does not negotiate the enabling of queues expects them to be enabled.
             if features & 1 << 30 == 0 { queueStates[index].isEnabled = true }
-            start(index)
+            startQueue(index)
         case .enableRing where index < queueStates.count:
             queueStates[index].isEnabled = message.u32(4) != 0
-            start(index)
+            startQueue(index)
         case .getRingBase where index < queueStates.count:
             queueStates[index].kick?.close(promise: nil)
             queueStates[index].kick = nil
@@ -154,7 +155,7 @@ final class FrontEnd {
         return Array(message.payload.prefix(12)) + Array(bytes[offset..<offset + count])
     }
 
-    private func share(_ message: FrontEndMessage) -> Bool {
+    private func mapGuestMemory(_ message: FrontEndMessage) -> Bool {
         let count = min(Int(message.u32(0)), message.files.count)
         let regions = (0..<count).map { number in
             let start = 8 + 32 * number
@@ -189,8 +190,9 @@ final class FrontEnd {
             to: message, FrontEndMessage.bytes([file < 0 ? 0 : count, 0]) + rest, files: file < 0 ? [] : [file])
     }
 
-    /// True for an eventfd, which then is non-blocking. The event loop would crash on other files that it cannot watch.
-    private static func isEventFile(_ file: CInt) -> Bool {
+    /// Returns true if the descriptor is an eventfd, and makes it non-blocking. The event loop would crash on a file
+    /// that it cannot watch.
+    private static func prepareEventFile(_ file: CInt) -> Bool {
         var name = [CChar](repeating: 0, count: 64)
         let count = readlink("/proc/self/fd/\(file)", &name, name.count)
         let text = String(decoding: name.prefix(max(0, count)).map { UInt8(bitPattern: $0) }, as: UTF8.self)
@@ -200,7 +202,7 @@ final class FrontEnd {
 
     // MARK: Queues
 
-    private func start(_ index: Int) {
+    private func startQueue(_ index: Int) {
         let line = queueStates[index]
         guard line.isEnabled, !line.queue.isRunning, line.kick != nil, let memory else { return }
         let record = inflight?.record(of: index, count: line.addresses.count)
@@ -237,7 +239,7 @@ final class FrontEnd {
             }
             guard !hasEnded else { return channel.close(promise: nil) }
             queueStates[index].kick = channel
-            start(index)
+            startQueue(index)
         }
     }
 

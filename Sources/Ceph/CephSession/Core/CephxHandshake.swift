@@ -10,7 +10,7 @@ struct CephxHandshake {
     enum Reply {
         /// A challenge that the client must answer.
         case challenge(Bytes)
-        case admitted(Admitted)
+        case admitted(AdmittedClient)
         /// The client may retry with one of these methods and modes.
         case refused(Refusal, [CephAuthMethod], [CephConnectionMode])
     }
@@ -26,7 +26,7 @@ struct CephxHandshake {
     }
 
     /// An admitted client.
-    struct Admitted {
+    struct AdmittedClient {
         var number: UInt64
         /// The payload of the final reply.
         var reply: Bytes
@@ -76,7 +76,7 @@ struct CephxHandshake {
     }
 
     /// Handles a client's request to authenticate with `method`. `modes` are the connection modes that it supports.
-    mutating func request(_ method: UInt32, _ modes: [UInt32], _ claim: Bytes) throws(WireError) -> Reply {
+    mutating func handleAuthRequest(_ method: UInt32, _ modes: [UInt32], _ claim: Bytes) throws(WireError) -> Reply {
         self.modes = modes.compactMap(CephConnectionMode.init)
         (login, authorizer) = (nil, nil)
         switch CephAuthMethod(rawValue: method) {
@@ -111,7 +111,7 @@ struct CephxHandshake {
         guard let number = claimed == 0 ? monitor?.newNumber() : claimed else {
             throw WireError("a client without a number")
         }
-        return .admitted(Admitted(number: number, reply: .empty, claimed: String(entity), isNew: claimed == 0))
+        return .admitted(AdmittedClient(number: number, reply: .empty, claimed: String(entity), isNew: claimed == 0))
     }
 
     /// Handles the client's answer to a challenge.
@@ -122,7 +122,7 @@ struct CephxHandshake {
                 return refusal(.wrongProof)
             }
             return .admitted(
-                Admitted(
+                AdmittedClient(
                     number: login.number, reply: reply, key: login.key, connectionSecret: secret, peer: login.peer,
                     isNew: login.isNew))
         }
@@ -131,7 +131,7 @@ struct CephxHandshake {
         case .challenge(let challenge)?: return .challenge(challenge)
         case .done(let reply)?:
             return .admitted(
-                Admitted(
+                AdmittedClient(
                     number: authorizer?.number ?? 0, reply: reply, key: authorizer?.key, connectionSecret: secret,
                     peer: authorizer?.peer))
         case nil: return refusal(.wrongProof)
@@ -139,14 +139,14 @@ struct CephxHandshake {
     }
 
     /// The cipher with which both ends sign; nil without authentication.
-    func seal(of admitted: Admitted) -> CephxCipher? { admitted.key.map { authenticator.seal($0) } }
+    func signingCipher(of admitted: AdmittedClient) -> CephxCipher? { admitted.key.map { authenticator.seal($0) } }
 
     /// Answers an open session's request for new tickets; nil if it did not log in with cephx here.
-    mutating func renewal(_ message: CephMessage) throws(WireError) -> CephMessage? {
+    mutating func renewTickets(_ message: CephMessage) throws(WireError) -> CephMessage? {
         guard login != nil else { return nil }
         var reader = ByteReader(message.front)
         _ = try reader.readRaw(8 + 2 + 8 + 4)
-        let reply = try login?.renewed(try reader.readBytes(atMost: CephLimits.maxCephxPayloadBytes))
+        let reply = try login?.renewTickets(try reader.readBytes(atMost: CephLimits.maxCephxPayloadBytes))
         let front = Bytes.encoding { w in
             w.writeU32(CephAuthMethod.tickets.rawValue)
             w.writeI32(reply == nil ? Refusal.wrongProof.result : 0)

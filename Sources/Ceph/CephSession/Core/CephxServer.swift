@@ -78,13 +78,13 @@ struct CephxServer {
         let session = authenticator.sessionKey(admission.secret.cipher), seal = authenticator.seal(session)
         (peer, key) = (admission.peer, session)
         let label = authenticator.loginTicket(for: admission.peer, number: number)
-        let login = ticket(.login, label, session, Self.loginValiditySeconds, under: authenticator.seal(admission.secret))
+        let login = encodeTicket(.login, label, session, Self.loginValiditySeconds, under: authenticator.seal(admission.secret))
         let encryptedSecret = seal.seal(.connectionSecret) { $0.writeBytes(connectionSecret) }
-        let further = try tickets(wanted, for: admission.peer, under: session)
+        let further = try issueTickets(wanted, for: admission.peer, under: session)
         return .encoding { w in
             w.writeU16(Self.loginRequest)
             w.writeI32(0)
-            w.writeRaw(Self.list([login]))
+            w.writeRaw(Self.encodeTicketList([login]))
             w.writeBytes(.encoding { $0.writeBytes(encryptedSecret) })
             w.writeBytes(further)
         }
@@ -99,8 +99,8 @@ struct CephxServer {
         return nil
     }
 
-    /// New tickets for an open session; nil if it may no longer have any.
-    mutating func renewed(_ request: Bytes) throws(WireError) -> Bytes? {
+    /// Issues new tickets for an open session. Returns nil if the client is no longer entitled to tickets.
+    mutating func renewTickets(_ request: Bytes) throws(WireError) -> Bytes? {
         var reader = ByteReader(request)
         let kind = try reader.readU16()
         if kind == Self.loginRequest { return try logIn(&reader, .empty) }
@@ -113,7 +113,7 @@ struct CephxServer {
         let wanted = try reader.readU32()
         // Look the client up again: its caps may have changed, or its key may have been removed.
         guard let admission = authenticator.admission(ofEntity: entity) else { return nil }
-        let tickets = try tickets(wanted, for: admission.peer, under: key)
+        let tickets = try issueTickets(wanted, for: admission.peer, under: key)
         return .encoding { w in
             w.writeU16(Self.ticketRequest)
             w.writeI32(0)
@@ -125,7 +125,7 @@ struct CephxServer {
 
     /// Clients also request the auth ticket here, but it is not issued again: a second one would replace their session
     /// key.
-    private func tickets(_ wanted: UInt32, for peer: AuthenticatedPeer, under session: Secret) throws(WireError)
+    private func issueTickets(_ wanted: UInt32, for peer: AuthenticatedPeer, under session: Secret) throws(WireError)
         -> Bytes
     {
         var tickets: [Bytes] = []
@@ -139,13 +139,13 @@ struct CephxServer {
                 }
                 label = made
             }
-            tickets.append(ticket(target, label, secret, Self.validitySeconds, under: authenticator.seal(session)))
+            tickets.append(encodeTicket(target, label, secret, Self.validitySeconds, under: authenticator.seal(session)))
         }
-        return Self.list(tickets)
+        return Self.encodeTicketList(tickets)
     }
 
     /// Encodes a ticket for a service, together with its key, which only the client can decrypt.
-    private func ticket(
+    private func encodeTicket(
         _ target: Target, _ label: Bytes, _ secret: Secret, _ validitySeconds: UInt32, under seal: CephxCipher
     ) -> Bytes {
         .encoding { w in
@@ -171,7 +171,7 @@ struct CephxServer {
         }
     }
 
-    private static func list(_ tickets: [Bytes]) -> Bytes {
+    private static func encodeTicketList(_ tickets: [Bytes]) -> Bytes {
         .encoding { w in
             w.writeU8(1)
             w.writeArray(tickets) { $0.writeRaw($1) }

@@ -37,7 +37,7 @@ public struct Msgr2Connection: ~Copyable {
     /// Replaces `parser` in secure mode.
     private var sealed: Msgr2SecureFrames?
     private var handshake: CephxHandshake
-    private var admitted: CephxHandshake.Admitted?
+    private var admitted: CephxHandshake.AdmittedClient?
     /// All bytes received and sent until authentication is complete. Both ends sign them.
     private var receivedBytes: [UInt8] = []
     private var sentBytes: [UInt8] = []
@@ -106,7 +106,7 @@ public struct Msgr2Connection: ~Copyable {
         case (.open, .message):
             let message = try CephMessage(frame)
             guard message.kind == CephMessage.Kind.authentication.rawValue else { return .message(message) }
-            if let response = try handshake.renewal(message) { send(response) }
+            if let response = try handshake.renewTickets(message) { send(response) }
         case (.open, .keepAlive): write(.keepAliveReply) { $0.writeRaw(frame.first) }
         case (.open, .acknowledgement):
             var reader = ByteReader(frame.first)
@@ -114,7 +114,8 @@ public struct Msgr2Connection: ~Copyable {
         case (.hello, .hello):
             let nonce = Self.dialedNonce(inHello: frame.first)
             if daemon.service == .monitor { replyToHello(nonce) }
-            // A request to resume names no address. The answer that it is unknown would make the client drop its session.
+            // Check the daemon's nonce now, because a resume request carries no address. If the wrong incarnation
+            // replied that the connection is unknown, the client would drop its session.
             if isLossless, nonce != daemon.nonce { throw Self.otherIncarnation }
             stage = .authentication
         case (.authentication, .authenticationRequest):
@@ -124,7 +125,7 @@ public struct Msgr2Connection: ~Copyable {
                 try r.readU32()
             }
             let claim = try request.readBytes(atMost: CephLimits.maxCephxPayloadBytes)
-            let response = try handshake.request(method, modes, claim)
+            let response = try handshake.handleAuthRequest(method, modes, claim)
             try reply(response, method)
             if case .refused(.mode, _, _) = response { return .refused(Self.modeAdvice) }
         case (.authentication, .authenticationReply):
@@ -137,7 +138,7 @@ public struct Msgr2Connection: ~Copyable {
                 throw WireError("its handshake was tampered with")
             }
             stage = .identity
-        case (.identity, .clientIdentity): return .opened(try identify(ByteReader(frame.first)))
+        case (.identity, .clientIdentity): return .opened(try handleIdentity(ByteReader(frame.first)))
         case (.identity, .reconnect) where isLossless: return try resume(ByteReader(frame.first)).map(Event.opened)
         default: throw WireError("a frame '\(frame.tag)' at the stage '\(stage)'")
         }
@@ -181,7 +182,7 @@ public struct Msgr2Connection: ~Copyable {
         }
     }
 
-    private mutating func admit(_ admitted: CephxHandshake.Admitted) throws(WireError) {
+    private mutating func admit(_ admitted: CephxHandshake.AdmittedClient) throws(WireError) {
         self.admitted = admitted
         let secret = admitted.connectionSecret
         write(.authenticationDone) { w in
@@ -192,14 +193,14 @@ public struct Msgr2Connection: ~Copyable {
         stage = .signature
         if !secret.isEmpty { sealed = Msgr2SecureFrames(secret) }
         // Without a key there is nothing to sign with.
-        let nothing = Bytes(repeating: 0, count: 32), seal = handshake.seal(of: admitted)
+        let nothing = Bytes(repeating: 0, count: 32), seal = handshake.signingCipher(of: admitted)
         expectedSignature = seal?.signature(of: Bytes(sentBytes)) ?? nothing
         let own = seal?.signature(of: Bytes(receivedBytes)) ?? nothing
         (receivedBytes, sentBytes) = ([], [])
         write(.signature) { $0.writeRaw(own) }
     }
 
-    private mutating func identify(_ identity: consuming ByteReader) throws(WireError) -> CephClient {
+    private mutating func handleIdentity(_ identity: consuming ByteReader) throws(WireError) -> CephClient {
         let addresses = try CephAddress.list(from: &identity)
         let dialed = try CephAddress(from: &identity)
         guard dialed.nonce == daemon.nonce else { throw Self.otherIncarnation }

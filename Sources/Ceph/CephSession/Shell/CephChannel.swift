@@ -69,7 +69,7 @@ final class CephChannel: ChannelInboundHandler {
             server.logger.notice("ended the connection of a Ceph client at \(address): \(error)")
             return close()
         }
-        if !isClosed, link?.outputCount ?? 0 > 0 { touch() }
+        if !isClosed, link?.outputCount ?? 0 > 0 { scheduleFlush() }
     }
 
     private func handle(_ event: Msgr2Connection.Event) {
@@ -89,7 +89,7 @@ final class CephChannel: ChannelInboundHandler {
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         isBackedUp = !context.channel.isWritable
         updateAutoRead()
-        if !isBackedUp { touch() }
+        if !isBackedUp { scheduleFlush() }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
@@ -102,7 +102,7 @@ final class CephChannel: ChannelInboundHandler {
     private func end() {
         guard !isClosed else { return }
         isClosed = true
-        server.ended(self, wasOpen: isKnown)
+        server.channelDidClose(self, wasOpen: isKnown)
     }
 
     // MARK: Calls from the listener
@@ -110,13 +110,13 @@ final class CephChannel: ChannelInboundHandler {
     func send(_ message: CephMessage) {
         guard !isClosed else { return }
         link?.send(message)
-        touch()
+        scheduleFlush()
     }
 
-    private func touch() {
+    private func scheduleFlush() {
         guard !isFlushPending else { return }
         isFlushPending = true
-        server.touch(self)
+        server.scheduleFlush(self)
     }
 
     func flush() {

@@ -107,7 +107,7 @@ public final class CephListener {
     /// The sessions of all clients, in order.
     public var sessions: [SessionID] { channels.keys.sorted() }
 
-    func ended(_ channel: CephChannel, wasOpen: Bool) {
+    func channelDidClose(_ channel: CephChannel, wasOpen: Bool) {
         channels[channel.id] = nil
         if wasOpen { owner.closed(channel.id) }
     }
@@ -123,7 +123,7 @@ public final class CephListener {
     /// Pauses or resumes reading from a client.
     public func setReading(_ isReading: Bool, from session: SessionID) { channels[session]?.setReading(isReading) }
 
-    func touch(_ channel: CephChannel) {
+    func scheduleFlush(_ channel: CephChannel) {
         if channelsToFlush.isEmpty { owner.wantsFlush() }
         channelsToFlush.append(channel)
     }

@@ -18,7 +18,7 @@ public struct CephFrameParser: ~Copyable {
     /// connection is unusable.
     public mutating func next(_ input: inout UnsafeRawBufferPointer) throws(WireError) -> CephFrame? {
         if preamble == nil {
-            guard try takeHead(&input) else { return nil }
+            guard try readPreamble(&input) else { return nil }
         }
         guard let head = preamble else { preconditionFailure("no head taken") }
         let missing = head.bodyCount - body.count
@@ -29,7 +29,7 @@ public struct CephFrameParser: ~Copyable {
         preamble = nil
         var taken = ByteWriter(capacity: 0)
         swap(&taken, &body)
-        return try Self.frame(head, taken.finish())
+        return try Self.decodeFrame(head, taken.finish())
     }
 
     /// Lets `source` write the next bytes of a long frame directly into its buffer. Returns false if no such frame is
@@ -42,7 +42,7 @@ public struct CephFrameParser: ~Copyable {
         return body.count > before
     }
 
-    private mutating func takeHead(_ input: inout UnsafeRawBufferPointer) throws(WireError) -> Bool {
+    private mutating func readPreamble(_ input: inout UnsafeRawBufferPointer) throws(WireError) -> Bool {
         let size = CephPreamble.byteCount
         if partial.isEmpty, input.count >= size {
             begin(try CephPreamble(decoding: input, limit: limit))
@@ -68,7 +68,7 @@ public struct CephFrameParser: ~Copyable {
         if head.bodyCount > 0 { body = ByteWriter(capacity: head.bodyCount) }
     }
 
-    private static func frame(_ head: CephPreamble, _ body: Bytes) throws(WireError) -> CephFrame {
+    private static func decodeFrame(_ head: CephPreamble, _ body: Bytes) throws(WireError) -> CephFrame {
         var reader = ByteReader(body)
         let first = try reader.readRaw(head.lengths.0)
         if !first.isEmpty, try reader.readU32() != CephChecksum.ofPart(first) { throw wrongChecksum }

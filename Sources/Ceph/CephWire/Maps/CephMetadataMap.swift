@@ -6,7 +6,7 @@ package struct CephMetadataMap {
         package var instance: UInt64
         package var name: String
         package var address: CephAddress
-        /// The epoch in which it got the rank.
+        /// The epoch in which the server got its rank.
         package var since: UInt32
 
         package init(instance: UInt64, name: String, address: CephAddress, since: UInt32) {
@@ -22,7 +22,7 @@ package struct CephMetadataMap {
     package var (metadataPool, dataPool) = (PoolID(-1), PoolID(-1))
     /// In seconds.
     package var sessionTimeout: UInt32 = 60
-    /// By rank; nil for one that has failed. Without any, clients refuse to mount.
+    /// The server of each rank; nil for a failed rank. Clients refuse to mount if there is no server.
     package var servers: [Server?] = []
 
     private enum State: Int32 {
@@ -36,10 +36,12 @@ package struct CephMetadataMap {
     /// The epoch that clients see. It advances by two for each of our epochs.
     package var version: UInt64 { 2 * UInt64(epoch) + 1 }
 
-    /// The messages for a client that has at least the version `known`; nil if it has no map.
+    /// The map messages for a client that has at least the version `known`. `known` is nil if the client has no map
+    /// yet.
     ///
-    /// A client keeps its session only if it sees a new server in the state `reconnect` first. That map has the version of
-    /// the takeover, so a client that knows the server already drops it. A mount fails if its first map is such a one.
+    /// A client keeps its session only if it first sees a new server in the state `reconnect`. The map with that state
+    /// has the version of the takeover, so a client that already knows the server ignores it. A mount fails if its
+    /// first map shows the state `reconnect`.
     package func messages(after known: UInt64?, of cluster: UniqueID) -> [CephMessage] {
         let starts = servers.map { 2 * UInt64($0?.since ?? 0) }
         let takeovers = Set(starts.filter { $0 > known ?? .max }).sorted().map { version in
@@ -130,8 +132,9 @@ package struct CephMetadataMap {
         return CephMessage(.fileSystemList, front: front)
     }
 
-    /// An empty `fsmap`. Clients need this map only to send commands to a metadata server, which takes none.
-    package static func withoutDaemons(epoch: UInt32) -> CephMessage {
+    /// An empty `fsmap`. Clients need this map only to send commands to a metadata server, and Nacre's servers accept
+    /// no such commands.
+    package static func emptyFSMapMessage(epoch: UInt32) -> CephMessage {
         let front = Bytes.encoding { w in
             w.writeU32(epoch)
             w.versioned(7, compatible: 6) { w in

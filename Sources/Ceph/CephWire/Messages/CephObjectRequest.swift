@@ -32,7 +32,7 @@ public struct CephObjectRequest: Sendable {
     public var group: PGID
     public var epoch: Epoch
     public var flags: Flags
-    /// Empty for none; a byte 1 for all, in listings.
+    /// Empty for the default namespace. In listings, the single byte 1 selects all namespaces.
     public var namespace: Bytes
     /// The key that determines placement instead of the name; empty for none.
     public var locator: Bytes

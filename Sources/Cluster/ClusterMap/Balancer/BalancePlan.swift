@@ -1,6 +1,6 @@
 import Wire
 
-/// Why a pool cannot be balanced, in one line that names it.
+/// Why a pool cannot be balanced, in one line that includes the pool's name.
 public struct BalanceError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The message.
     public let description: String
@@ -58,7 +58,7 @@ public struct BalancePlan: Hashable, Sendable {
     public var changes = PGExceptions()
     /// The resulting moves, by PG.
     public var moves: [Move] = []
-    /// The fewest moves that could bring every pool within one copy, if there were no rules.
+    /// The fewest moves that could bring every OSD within one copy of its ideal in every pool, ignoring CRUSH rules.
     public var leastMoves = 0
     /// The spread of each pool before the moves.
     public var before: [PoolID: Spread] = [:]

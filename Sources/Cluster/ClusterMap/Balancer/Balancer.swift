@@ -77,8 +77,8 @@ public struct Balancer {
     // MARK: Rounds
 
     private mutating func run() {
-        for pool in pools.indices { level(.pool(pool)) }
-        if pools.count > 1 { level(.all) }
+        for pool in pools.indices { equalizeLoad(.pool(pool)) }
+        if pools.count > 1 { equalizeLoad(.all) }
     }
 
     /// What is being balanced.
@@ -105,7 +105,7 @@ public struct Balancer {
     }
 
     /// Moves copies until every OSD is within one copy of the ideal, or nothing more can be moved.
-    private mutating func level(_ scope: Scope) {
+    private mutating func equalizeLoad(_ scope: Scope) {
         let members = members(scope)
         let one = 1 + BalancePlan.Spread.slack
         while steps < limit, stepsLeft > 0 {
@@ -121,8 +121,8 @@ public struct Balancer {
                 : exchange(high, with: receivers, isGiving: true, scope)
             if hasMoved { continue }
             let isRelieved =
-                high.contains { walk(from: [$0], to: receivers, scope) }
-                || low.contains { walk(from: donors, to: [$0], scope) }
+                high.contains { moveAlongShortestPath(from: [$0], to: receivers, scope) }
+                || low.contains { moveAlongShortestPath(from: donors, to: [$0], scope) }
             if !isRelieved { return }
         }
         // The search budget is spent. Another run is worthwhile only if this one has made progress.
@@ -144,8 +144,8 @@ public struct Balancer {
         for one in wanting where steps < limit && stepsLeft > 0 {
             for other in partners where !served.contains(other) {
                 let (source, target) = isGiving ? (one, other) : (other, one)
-                guard let (pool, seed) = copy(from: source, to: target, scope) else { continue }
-                step(pool, seed, source, target)
+                guard let (pool, seed) = bestCopyToMove(from: source, to: target, scope) else { continue }
+                moveCopy(pool, seed, source, target)
                 served.insert(other)
                 break
             }
@@ -154,7 +154,7 @@ public struct Balancer {
     }
 
     /// The best copy to move from one OSD to another; nil when the rule allows none.
-    private mutating func copy(from source: Int, to target: Int, _ scope: Scope) -> (pool: Int, seed: UInt32)? {
+    private mutating func bestCopyToMove(from source: Int, to target: Int, _ scope: Scope) -> (pool: Int, seed: UInt32)? {
         guard source != target else { return nil }
         let (from, to) = (OSDID(Int32(source)), OSDID(Int32(target)))
         var best: (pool: Int, seed: UInt32)?
@@ -187,7 +187,7 @@ public struct Balancer {
         return pools[pool].surplus[source] >= -slack && pools[pool].surplus[target] <= slack
     }
 
-    private mutating func step(_ pool: Int, _ seed: UInt32, _ source: Int, _ target: Int) {
+    private mutating func moveCopy(_ pool: Int, _ seed: UInt32, _ source: Int, _ target: Int) {
         pools[pool].move(seed, from: OSDID(Int32(source)), to: OSDID(Int32(target)))
         total[source] -= 1
         total[target] += 1
@@ -205,7 +205,7 @@ public struct Balancer {
 
     /// Moves a copy from one of `sources` to one of `targets` along the shortest path through other OSDs: each OSD on
     /// the path gives one copy and gets one. False when there is no path.
-    private mutating func walk(from sources: [Int], to targets: [Int], _ scope: Scope) -> Bool {
+    private mutating func moveAlongShortestPath(from sources: [Int], to targets: [Int], _ scope: Scope) -> Bool {
         let goals = Set(targets)
         let members = members(scope)
         var unseen = Set(members).subtracting(sources)
@@ -216,7 +216,7 @@ public struct Balancer {
             let source = queue[next]
             next += 1
             for target in members where unseen.contains(target) {
-                guard let (pool, seed) = copy(from: source, to: target, scope) else { continue }
+                guard let (pool, seed) = bestCopyToMove(from: source, to: target, scope) else { continue }
                 unseen.remove(target)
                 hops[target] = Hop(pool: pool, seed: seed, source: source, target: target)
                 if goals.contains(target) {
@@ -246,7 +246,7 @@ public struct Balancer {
                 (pools, total, steps) = before
                 return false
             }
-            step(hop.pool, hop.seed, hop.source, hop.target)
+            moveCopy(hop.pool, hop.seed, hop.source, hop.target)
         }
         return true
     }
@@ -268,14 +268,14 @@ public struct Balancer {
                     plan.changes.upmapItems[pg] = items
                 }
             }
-            if let after = plan.after[pool.id], !after.isWithinOne, !plan.isCut { explain(balance, map) }
+            if let after = plan.after[pool.id], !after.isWithinOne, !plan.isCut { reportImbalance(balance, map) }
         }
         plan.totalAfter = BalancePlan.Spread(total)
         return plan
     }
 
     /// Reports, by failure domain, the OSDs that remain more than one copy from their ideal.
-    private mutating func explain(_ balance: PoolBalance, _ map: OSDMap) {
+    private mutating func reportImbalance(_ balance: PoolBalance, _ map: OSDMap) {
         var named = Set<String>()
         for (osd, surplus) in balance.surplus.enumerated() where abs(surplus) > 1 + BalancePlan.Spread.slack {
             let id = OSDID(Int32(osd))

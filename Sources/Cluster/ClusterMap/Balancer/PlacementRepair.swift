@@ -12,7 +12,7 @@ struct PlacementRepair {
     private let shardsPerDomain: Int
     /// Nil if the rule cannot be analysed. Then no hole is filled.
     private let shape: RuleShape?
-    /// PGs that CRUSH places alike must stay together, for splits and merges.
+    /// PGs with the same CRUSH input must get the same OSDs, because splits and merges rely on that.
     private var setsByInput: [UInt32: [OSDID]] = [:]
     private var buffer = OSDMap.PlacementBuffer()
 

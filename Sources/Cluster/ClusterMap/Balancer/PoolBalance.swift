@@ -40,7 +40,7 @@ struct PoolBalance {
         isParticipating = Array(repeating: false, count: count)
         for (osd, record) in map.osds { isParticipating[Int(osd.rawValue)] = record.isUp && record.isIn }
         place(map)
-        for part in shape.parts.indices { share(part, map) }
+        for part in shape.parts.indices { computeIdeals(part, map) }
         for osd in surplus.indices where isParticipating[osd] {
             surplus[osd] = Double(holders[osd].count) - ideals[osd]
         }
@@ -59,9 +59,9 @@ struct PoolBalance {
             }
             // Keeps only the items that take effect. The others are not part of the balance, and the next change
             // removes them.
-            let (kept, set) = map.effective(map.exceptions.upmapItems[pg] ?? [], on: base, shape)
+            let (kept, set) = map.effectiveItems(map.exceptions.upmapItems[pg] ?? [], on: base, shape)
             raw.append(base)
-            items.append(Self.joined(kept))
+            items.append(Self.collapsingChains(kept))
             current.append(set)
             start.append(map.placementIfAllUp(base, pg))
             for osd in set where osd != .none { holders[Int(osd.rawValue)].append(seed) }
@@ -69,7 +69,7 @@ struct PoolBalance {
     }
 
     /// Collapses `a->b` and `b->c` into `a->c`.
-    private static func joined(_ items: [UpmapItem]) -> [UpmapItem] {
+    private static func collapsingChains(_ items: [UpmapItem]) -> [UpmapItem] {
         var joined: [UpmapItem] = []
         for item in items {
             if let index = joined.firstIndex(where: { $0.to == item.from }) {
@@ -86,7 +86,7 @@ struct PoolBalance {
     /// Computes the ideals for one part of the rule. Its copies on participating OSDs are distributed to these OSDs by
     /// weight and reweight, and no domain gets more than it can hold. A copy on any other OSD still counts in the
     /// domains above that OSD.
-    private mutating func share(_ number: Int, _ map: OSDMap) {
+    private mutating func computeIdeals(_ number: Int, _ map: OSDMap) {
         let part = shape.parts[number]
         var weights: [Double] = Array(repeating: 0, count: part.domains.count)
         var below: [[OSDID]] = Array(repeating: [], count: part.domains.count)
@@ -127,7 +127,7 @@ struct PoolBalance {
                 for index in dealt.bound {
                     let bucket = part.domains[children[index]].bucket
                     let (wants, capacity) = (dealt.wants[index], part.levels[level].capacity)
-                    bind(bucket, wants: wants, holds: limit, kept: kept[children[index]], capacity: capacity, map)
+                    recordConstraint(bucket, wants: wants, holds: limit, kept: kept[children[index]], capacity: capacity, map)
                 }
             }
         }
@@ -142,7 +142,7 @@ struct PoolBalance {
         for (osd, share) in zip(osds, dealt.shares) { ideals[Int(osd.rawValue)] = share }
         for index in dealt.bound {
             let (item, wants) = (ItemID(osds[index]), dealt.wants[index])
-            bind(item, wants: wants, holds: Int(pool.groupCount), kept: 0, capacity: 1, map)
+            recordConstraint(item, wants: wants, holds: Int(pool.groupCount), kept: 0, capacity: 1, map)
         }
     }
 
@@ -150,7 +150,7 @@ struct PoolBalance {
         Double(shape.position(of: osd)?.weight ?? 0) * Double(map.osds.reweights[Int(osd.rawValue)].rawValue) / 65536
     }
 
-    private mutating func bind(
+    private mutating func recordConstraint(
         _ item: ItemID, wants: Double, holds: Int, kept: Int, capacity: Int, _ map: OSDMap
     ) {
         guard wants > Double(holds - kept) + 1 else { return }
@@ -165,8 +165,8 @@ struct PoolBalance {
                     + (kept == 0 ? "" : ", \(kept) of them on OSDs that are down")))
     }
 
-    /// Distributes an amount by weight, with a limit for each receiver. What receivers at their limit cannot hold goes
-    /// to the others.
+    /// Distributes an amount by weight, with a limit for each receiver. Any excess over a limit goes to the other
+    /// receivers.
     static func distribute(
         _ amount: Double, _ weights: [Double], _ limits: [Double]
     ) -> (shares: [Double], bound: [Int], wants: [Double]) {
@@ -236,8 +236,8 @@ struct PoolBalance {
         if isParticipating[Int(target.rawValue)] { surplus[Int(target.rawValue)] += 1 }
     }
 
-    /// How good it is to move this copy: higher is better. A copy that was moved before still moves only once in total.
-    /// One that returns to CRUSH's choice needs no exception any more.
+    /// Scores the move of this copy; higher is better. Redirecting a copy that the plan already moves costs no extra
+    /// move. Returning a copy to CRUSH's choice removes an upmap item.
     func preference(_ seed: UInt32, from source: OSDID, to target: OSDID) -> Int {
         let pg = Int(seed)
         if !start[pg].contains(source) { return start[pg].contains(target) ? 3 : 2 }

@@ -1,10 +1,11 @@
 import CRUSH
 import Wire
 
-/// What a rule requires of the OSDs of a PG, in a form that shows without CRUSH whether an OSD can be replaced.
+/// The constraints that a rule puts on the OSDs of a PG. They show whether an OSD can be replaced, without running
+/// CRUSH.
 ///
-/// A rule has one or more parts, each with take, choose steps and emit. Each choose step before the OSDs is a level: it
-/// limits in how many domains of a type the PG's OSDs may be, and how many of them may be in each.
+/// A rule has one or more parts, each with take, choose steps and emit. Each choose step above the OSDs is a level. A
+/// level limits the number of domains that a PG uses, and the number of its OSDs in each domain.
 struct RuleShape {
     /// A choose step above the OSDs.
     struct Level {
@@ -191,7 +192,7 @@ struct RuleShape {
             }
             guard here <= part.levels[level].capacity else { return false }
             if isNew, !maySpread || part.levels[level].domains == 1 {
-                let others = siblings(below: parent, level, set, without: replaced, in: position.part)
+                let others = usedDomainCount(below: parent, level, set, without: replaced, in: position.part)
                 guard others < part.levels[level].domains else { return false }
             }
             domain = parent
@@ -201,7 +202,7 @@ struct RuleShape {
     }
 
     /// How many domains of a level below `parent` the set uses.
-    private func siblings(
+    private func usedDomainCount(
         below parent: Int, _ level: Int, _ set: [OSDID], without replaced: OSDID, in part: Int
     ) -> Int {
         var count = 0

@@ -38,7 +38,7 @@ extension OSDMap {
 
     /// Returns the upmap items that take effect on `base` and follow the rule, and the resulting set. One item may make
     /// room for another. If all of them together break the rule, each is checked after those before it.
-    func effective(_ items: [UpmapItem], on base: [OSDID], _ shape: RuleShape) -> (items: [UpmapItem], set: [OSDID]) {
+    func effectiveItems(_ items: [UpmapItem], on base: [OSDID], _ shape: RuleShape) -> (items: [UpmapItem], set: [OSDID]) {
         func apply(_ allows: ([OSDID], UpmapItem) -> Bool) -> (items: [UpmapItem], set: [OSDID]) {
             var set = base
             let kept = items.filter { item in
@@ -85,7 +85,7 @@ extension OSDMap {
                 changes.upmaps[pg] = []
             }
             guard let items = exceptions.upmapItems[pg] else { continue }
-            let kept = effective(items, on: setBeforeUpmapItems(of: pg, in: pool), shape).items
+            let kept = effectiveItems(items, on: setBeforeUpmapItems(of: pg, in: pool), shape).items
             if kept != items { changes.upmapItems[pg] = kept }
         }
         return changes

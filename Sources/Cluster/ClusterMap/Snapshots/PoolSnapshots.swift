@@ -7,7 +7,7 @@ public struct PoolSnapshots: Hashable, Sendable {
     public private(set) var sequence = SnapID.none
     /// All removed snapshots.
     public private(set) var removed = SnapIntervals()
-    /// The removed snapshots that some PG may not have trimmed yet.
+    /// The removed snapshots that some PG might still have to trim.
     public private(set) var trimming = SnapIntervals()
     /// How many IDs were skipped. Few of them, if any, are snapshots.
     var skipped: UInt64 = 0

@@ -36,7 +36,7 @@ package final class AuthHandshake {
     private enum FrameFormat: String { case encrypted = "nacre", plain = "nacre-plain" }
 
     private static let handshakeRecord: UInt8 = 22
-    /// The first byte of a frame, with which a peer without keys answers TLS.
+    /// The first byte of a frame. A peer without keys answers a TLS handshake with a plain frame.
     private static let frame = UInt8(truncatingIfNeeded: FrameHeader.magic)
 
     private enum Role {

@@ -78,7 +78,7 @@ extension MessengerCore {
     }
 
     /// Explains a refusal to the user at this end.
-    func explain(_ reason: String, _ connection: Connection) -> String {
+    func explainRefusal(_ reason: String, _ connection: Connection) -> String {
         guard reason == Refusal.notAdmitted, !connection.isAuthenticated else { return reason }
         return "\(connection.address) requires authentication, and there is no key: give --keyring FILE"
     }
@@ -153,8 +153,9 @@ extension MessengerCore {
             return authenticator.admitsUnauthenticated
                 ? nil : "\(entity) has not authenticated, and authentication is enabled"
         }
-        // Clients choose their visible name, but daemons must use their authenticated one. The exception is a peer
-        // monitor: it knows all keys, and authenticates with this end's own key if this end does not know its key.
+        // Clients choose their visible name, but daemons must use their authenticated name. A peer monitor is the
+        // exception. It knows all keys, so it authenticates with the local monitor's key if its own key is unknown
+        // here.
         let isPeerMonitor = entity.service == .monitor && authenticatedPeer.entity == "\(identity.entity)"
         guard entity.service != nil, authenticatedPeer.entity != "\(entity)", !isPeerMonitor else { return nil }
         return "\(authenticatedPeer.entity) claims to be \(entity)"
@@ -204,7 +205,7 @@ extension MessengerCore {
         link.peer = peer
         if link.isReadingPaused { shell.setReading(false, connection.id) }
         scheduleLivenessCheck()
-        touch(link)
+        scheduleSend(link)
         shell.opened(
             link.id,
             peer: PeerIdentity(peer, address: connection.address, authenticatedPeer: connection.authenticatedPeer),

@@ -76,7 +76,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
             // Drop the session at the end of the turn, not now: its owner is in the middle of an event.
             link.oversized = payload.count
         }
-        touch(link)
+        scheduleSend(link)
     }
 
     /// See `Messenger.close`.
@@ -170,7 +170,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
         shell.turnSent()
     }
 
-    func touch(_ link: Link) {
+    func scheduleSend(_ link: Link) {
         if !link.isTouched {
             link.isTouched = true
             touched.append(link)
@@ -191,7 +191,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
     /// The stream is writable again.
     public func writable(_ id: ConnectionID) {
         guard let link = connections[id.key]?.link, link.session.hasUnsent else { return }
-        touch(link)
+        scheduleSend(link)
     }
 
     /// Sends the acknowledgements that are due and that no message has carried.
@@ -206,7 +206,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
                 if isTimeUp { link.isOverdue = true }
                 return false
             }
-            write(.acknowledgement, on: connection, acknowledged: link.session.acknowledgement())
+            write(.acknowledgement, on: connection, acknowledged: link.session.takeAcknowledgement())
             link.isAckPending = false
             return true
         }
@@ -269,7 +269,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
             switch header.kind {
             case .welcome: try handleWelcome(Welcome(decoding: payload), connection)
             case .refusal:
-                fail(connection, .handshakeRefused(explain(try Refusal.reason(decoding: payload), connection)))
+                fail(connection, .handshakeRefused(explainRefusal(try Refusal.reason(decoding: payload), connection)))
             default: throw WireError("\(header.kind) in answer to the hello")
             }
         case .open:
@@ -299,7 +299,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
             if link.isPressureHigh { checkPressure(link) }
         case .probe:
             try link.session.acknowledge(header.acknowledged)
-            write(.acknowledgement, on: connection, acknowledged: link.session.acknowledgement())
+            write(.acknowledgement, on: connection, acknowledged: link.session.takeAcknowledgement())
         case .goodbye:
             guard !link.isInitiator else { throw WireError("goodbye from the acceptor") }
             remove(link, sayingGoodbye: false)
@@ -390,11 +390,11 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
             connection.silentPeriods = 0
             guard link.isReadingPaused else { return }
             // This side does not read the peer's probes, but the peer must still learn that this side is alive.
-            return write(.acknowledgement, on: connection, acknowledged: link.session.acknowledgement())
+            return write(.acknowledgement, on: connection, acknowledged: link.session.takeAcknowledgement())
         }
         connection.silentPeriods += 1
         guard connection.silentPeriods < MessengerLimits.silentPeriods else { return fail(connection, .timedOut) }
-        write(.probe, on: connection, acknowledged: link.session.acknowledgement())
+        write(.probe, on: connection, acknowledged: link.session.takeAcknowledgement())
     }
 }
 

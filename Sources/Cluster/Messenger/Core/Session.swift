@@ -3,16 +3,16 @@ import Wire
 
 /// The sequence numbers of one session in both directions, and the messages that may have to be resent. A pure value.
 ///
-/// Messages sent have the sequence numbers 1, 2, …; `acknowledged` ≤ `sent` ≤ `queued`: what is above `acknowledged` is
-/// kept, what is above `sent` has not been written to the current connection.
+/// Outgoing messages are numbered from 1, and `acknowledged` ≤ `sent` ≤ `queued`. Messages after `acknowledged` are
+/// kept for a resend. Messages after `sent` have not been written to the current connection.
 package struct Session {
     /// A message that waits for its acknowledgement, with its checksum, which is expensive to compute.
-    private struct Waiting {
+    private struct UnacknowledgedMessage {
         var payload: Payload
         var checksum: UInt32
     }
 
-    private var waiting = Deque<Waiting>()
+    private var waiting = Deque<UnacknowledgedMessage>()
     private(set) var waitingBytes = 0
     private(set) var acknowledged: UInt64 = 0
     private(set) var sent: UInt64 = 0
@@ -44,7 +44,7 @@ package struct Session {
 
     /// Appends a message to the send queue.
     package mutating func enqueue(_ payload: Payload) {
-        waiting.append(Waiting(payload: payload, checksum: payload.checksum))
+        waiting.append(UnacknowledgedMessage(payload: payload, checksum: payload.checksum))
         waitingBytes += payload.count
     }
 
@@ -55,7 +55,7 @@ package struct Session {
         sent += 1
         let header = FrameHeader(
             .message, payload: message.payload, payloadChecksum: message.checksum, sequence: sent,
-            acknowledged: acknowledgement())
+            acknowledged: takeAcknowledgement())
         return (header, message.payload)
     }
 
@@ -89,7 +89,7 @@ package struct Session {
     }
 
     /// The acknowledgement for a frame that is being sent now.
-    package mutating func acknowledgement() -> UInt64 {
+    package mutating func takeAcknowledgement() -> UInt64 {
         messagesSinceAck = 0
         bytesSinceAck = 0
         return received
@@ -107,6 +107,6 @@ package struct Session {
         try acknowledge(peerReceived)
         sent = peerReceived
         // The handshake has already acknowledged everything received.
-        _ = acknowledgement()
+        _ = takeAcknowledgement()
     }
 }

@@ -4,10 +4,9 @@ import SecureTransport
 import Sockets
 import Wire
 
-/// Gives frames to sockets directly from where they are in memory. All connections of a messenger share it.
+/// Writes frames to sockets without copying large payloads. All connections of a messenger share one sender.
 final class FrameSender {
-    /// Parts of payloads with at least this many bytes are sent from where they are; shorter ones are copied after the
-    /// preceding bytes.
+    /// Payload parts of at least this size are sent without copying. Shorter parts are appended to the `copied` buffer.
     private static let minZeroCopyBytes = 1024
     /// Headers and short parts.
     private let copied = UnsafeMutableRawBufferPointer.allocate(
@@ -49,18 +48,18 @@ final class FrameSender {
                     end += part.count
                     return
                 }
-                close(begun..<end, &count)
+                appendCopiedPiece(begun..<end, &count)
                 begun = end
                 pieces[count] = iovec(part)
                 count += 1
             }
         }
-        close(begun..<end, &count)
+        appendCopiedPiece(begun..<end, &count)
         return count
     }
 
     /// The bytes that were copied since the last piece become the next piece.
-    private func close(_ range: Range<Int>, _ count: inout Int) {
+    private func appendCopiedPiece(_ range: Range<Int>, _ count: inout Int) {
         guard !range.isEmpty, let base = copied.baseAddress else { return }
         pieces[count] = iovec(iov_base: base + range.lowerBound, iov_len: range.count)
         count += 1

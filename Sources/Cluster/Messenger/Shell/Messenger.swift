@@ -94,9 +94,9 @@ public final class Messenger<Handler: MessengerHandler> {
         }
         let binding: EventLoopFuture<any Channel>
         if let address = try? SocketAddress(ipAddress: endpoint.host, port: Int(endpoint.port)) {
-            binding = server().childChannelOption(.tcpOption(.tcp_nodelay), value: 1).bind(to: address)
+            binding = makeServerBootstrap().childChannelOption(.tcpOption(.tcp_nodelay), value: 1).bind(to: address)
         } else {
-            binding = server().childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+            binding = makeServerBootstrap().childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
                 .bind(host: endpoint.host, port: Int(endpoint.port))
         }
         return binding.assumeIsolated().flatMapErrorThrowing { error in
@@ -117,7 +117,7 @@ public final class Messenger<Handler: MessengerHandler> {
             let bound = Endpoint(
                 host: endpoint.host, port: UInt16(channel.localAddress?.port ?? Int(endpoint.port)))
             guard let local else { return loop.makeSucceededFuture(bound) }
-            return server().childChannelOption(.socketOption(.so_sndbuf), value: LocalSocket.bufferBytes)
+            return makeServerBootstrap().childChannelOption(.socketOption(.so_sndbuf), value: LocalSocket.bufferBytes)
                 .bind(to: local).assumeIsolated().flatMapErrorThrowing { error in
                     // Another process owns the local socket's name, and clients would mistake that process for this
                     // one.
@@ -135,7 +135,7 @@ public final class Messenger<Handler: MessengerHandler> {
         }.nonisolated()
     }
 
-    private func server() -> ServerBootstrap {
+    private func makeServerBootstrap() -> ServerBootstrap {
         let bound = NIOLoopBound(self, eventLoop: loop)
         return ServerBootstrap(group: loop)
             .serverChannelOption(.backlog, value: 1024)
@@ -270,18 +270,18 @@ extension Messenger: MessengerEnvironment {
         let bound = NIOLoopBound(self, eventLoop: loop)
         let dialing: EventLoopFuture<any Channel>
         if let address = try? SocketAddress(ipAddress: endpoint.host, port: Int(endpoint.port)) {
-            let overTCP = client().channelOption(.tcpOption(.tcp_nodelay), value: 1)
+            let overTCP = makeClientBootstrap().channelOption(.tcpOption(.tcp_nodelay), value: 1)
             if let local = LocalSocket.unixAddress(address) {
                 // If the local socket does not answer, use TCP: the port may lead elsewhere, for example through a
                 // tunnel.
-                dialing = client().channelOption(.socketOption(.so_sndbuf), value: LocalSocket.bufferBytes)
+                dialing = makeClientBootstrap().channelOption(.socketOption(.so_sndbuf), value: LocalSocket.bufferBytes)
                     .connect(to: local).assumeIsolated().flatMapError { _ in overTCP.connect(to: address) }
                     .nonisolated()
             } else {
                 dialing = overTCP.connect(to: address)
             }
         } else {
-            dialing = client().channelOption(.tcpOption(.tcp_nodelay), value: 1)
+            dialing = makeClientBootstrap().channelOption(.tcpOption(.tcp_nodelay), value: 1)
                 .connect(host: endpoint.host, port: Int(endpoint.port))
         }
         dialing.hop(to: loop).whenComplete { result in
@@ -292,7 +292,7 @@ extension Messenger: MessengerEnvironment {
         }
     }
 
-    private func client() -> ClientBootstrap {
+    private func makeClientBootstrap() -> ClientBootstrap {
         ClientBootstrap(group: loop)
             .connectTimeout(.milliseconds(Int64(MessengerLimits.handshakeMilliseconds)))
             .channelOption(.maxMessagesPerRead, value: MessengerLimits.receivesPerTurn)

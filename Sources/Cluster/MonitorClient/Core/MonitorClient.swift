@@ -98,7 +98,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         closeSlowerSessions()
         isReachable = false
         attempt += 1
-        for number in commands.keys.sorted() { end(number, .failure(MonitorClientError("stopped"))) }
+        for number in commands.keys.sorted() { completeCommand(number, .failure(MonitorClientError("stopped"))) }
     }
 
     /// True when the session is this client's, so that its events belong here.
@@ -154,7 +154,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         return nil
     }
 
-    private func end(_ number: UInt64, _ result: Result<CommandReply, MonitorClientError>) {
+    private func completeCommand(_ number: UInt64, _ result: Result<CommandReply, MonitorClientError>) {
         guard commands.removeValue(forKey: number) != nil else { return }
         timedCommands.remove(number)
         owner.commandEnded(number, result)
@@ -168,7 +168,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         closeSlowerSessions()
         (lastTriedMonitorIndex, mayOverlap) = (currentMonitorIndex, false)
         guard case .monitor = peer.entity else {
-            return failed(
+            return handleMonitorFailure(
                 "\(monitors[currentMonitorIndex]) is \(peer.entity), not a monitor: check the list of monitors",
                 isFinal: true)
         }
@@ -210,15 +210,15 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
                 }
                 if why.isRefusal {
                     if let keyRefusal {
-                        return failed(
+                        return handleMonitorFailure(
                             "monitor at \(monitors[currentMonitorIndex]): \(keyRefusal)", isFinal: true, isForKey: true)
                     }
-                    // The monitor supports keys and did not refuse this one, so it is presented again.
+                    // The monitor supports keys and did not refuse our key, so present the key again.
                     if authenticator.hasKey, !authenticator.requiresKey { return }
                 }
             }
         }
-        failed("monitor at \(monitors[currentMonitorIndex]): \(why)", isFinal: why.isRefusal, isForKey: why.isRefusal)
+        handleMonitorFailure("monitor at \(monitors[currentMonitorIndex]): \(why)", isFinal: why.isRefusal, isForKey: why.isRefusal)
     }
 
     /// The session was restarted, or given up without an interruption: no monitor is connected until `opened` follows,
@@ -239,7 +239,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         if isAnswer, noQuorumReason != nil { (noQuorumReason, isNoQuorumCertain, failures) = (nil, false, 0) }
         switch message {
         case .maps(let update): applyUpdate(update)
-        case .commandReply(let reply): end(reply.number, .success(reply))
+        case .commandReply(let reply): completeCommand(reply.number, .success(reply))
         case .bootRefused(let reason): owner.bootRefused(reason)
         case .convertStore: owner.convertStore()
         case .tickets(let grant): adopt(grant)
@@ -250,10 +250,10 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
                 owner.setTimer(.quorum, milliseconds: MonitorClientLimits.quorumMilliseconds)
             }
             noQuorumReason = reason
-            failed("monitor at \(monitors[currentMonitorIndex]): \(reason)")
+            handleMonitorFailure("monitor at \(monitors[currentMonitorIndex]): \(reason)")
         case .subscribe, .boot, .failure, .failureWithdrawn, .alive, .acting, .statistics, .leaving, .command,
             .wantTickets, .quorum:
-            failed("monitor at \(monitors[currentMonitorIndex]) sent a message that is meant for monitors")
+            handleMonitorFailure("monitor at \(monitors[currentMonitorIndex]) sent a message that is meant for monitors")
         }
     }
 
@@ -279,7 +279,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
             guard let request = commands[number] else { return }
             let words = request.words.prefix(4).map { $0.prefix(64) }.joined(separator: " ")
             let why = rejectionReason(to: request).map { "the command is refused: \($0)" }
-            end(
+            completeCommand(
                 number,
                 .failure(
                     MonitorClientError(
@@ -326,7 +326,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         failedAttempts += 1
         session = owner.connect(toMonitor: monitors[currentMonitorIndex])
         mayOverlap = failedAttempts < monitors.count
-        wait(
+        startAttemptTimer(
             milliseconds: !mayOverlap
                 ? MonitorClientLimits.attemptMilliseconds
                 : monitors[currentMonitorIndex].isLoopback
@@ -334,7 +334,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     }
 
     /// Starts the timeout for the current monitor.
-    private func wait(milliseconds: Int) {
+    private func startAttemptTimer(milliseconds: Int) {
         attempt += 1
         owner.setTimer(.attempt(attempt), milliseconds: milliseconds)
     }
@@ -366,14 +366,14 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
             liveness = .probed
             // Each monitor answers a ping by itself. No command of the owner has the number 0.
             send(.command(CommandRequest(number: 0, words: ["ping"])))
-        case .probed: return failed("monitor at \(monitors[currentMonitorIndex]) has stopped responding")
+        case .probed: return handleMonitorFailure("monitor at \(monitors[currentMonitorIndex]) has stopped responding")
         }
         owner.setTimer(.livenessCheck(livenessRound), milliseconds: MonitorClientLimits.probeMilliseconds)
     }
 
     /// Handles the failure of the current monitor. The next one is tried at once; after all have failed, there is a
     /// pause. A single monitor is left to the messenger, which reconnects by itself.
-    private func failed(_ reason: String, isFinal: Bool = false, isForKey: Bool = false) {
+    private func handleMonitorFailure(_ reason: String, isFinal: Bool = false, isForKey: Bool = false) {
         let wasReachable = isReachable
         isReachable = false
         failures += 1
@@ -395,13 +395,13 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
             // Close the session, or the messenger would reconnect to the failed monitor at once.
             if monitors.count > 1 { owner.close(session) }
             mayOverlap = false
-            wait(milliseconds: MonitorClientLimits.pauseMilliseconds)
+            startAttemptTimer(milliseconds: MonitorClientLimits.pauseMilliseconds)
         } else if failedAttempts >= monitors.count, let other = slowerSessions.keys.min() {
             // All monitors were tried, and this one may still answer.
             switchMonitor(to: other)
             slowerSessions[session] = nil
             owner.close(session)
-            wait(milliseconds: MonitorClientLimits.attemptMilliseconds)
+            startAttemptTimer(milliseconds: MonitorClientLimits.attemptMilliseconds)
         } else {
             next()
         }
@@ -420,10 +420,10 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     /// Commands with a time limit fail at once, with this reason.
     private func failTimedCommands(_ reason: String) {
         owner.noQuorum(reason)
-        for number in timedCommands.sorted() { end(number, .failure(MonitorClientError(reason))) }
+        for number in timedCommands.sorted() { completeCommand(number, .failure(MonitorClientError(reason))) }
     }
 
-    /// Switches to the monitors that a map names, beginning with the current one.
+    /// Adopts the map's list of monitors, with the current monitor first.
     private func learnMonitors(_ map: OSDMap) {
         let announced = map.monitors.map(\.endpoint)
         guard !announced.isEmpty else { return }
@@ -508,10 +508,10 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     /// The current monitor is connected, but cannot be used.
     private func abandonMonitor(_ reason: String) {
         let line = "monitor at \(monitors[currentMonitorIndex]) \(reason)"
-        // If there are other monitors, `failed` closes the session itself.
+        // If there are other monitors, `handleMonitorFailure` closes the session itself.
         if monitors.count == 1, let session { owner.close(session) }
         // Count this as a failed round: after the pause, a session with the next monitor replaces this one.
         failures = monitors.count - 1
-        failed(line, isFinal: true)
+        handleMonitorFailure(line, isFinal: true)
     }
 }

@@ -81,7 +81,7 @@ public final class TicketAuthenticator: Authenticator {
     public func credential(for service: Service) -> Credential? {
         switch service {
         case .monitor: presentsKey ? own : nil
-        // Until tickets are required, some OSDs may not be able to open them.
+        // Until tickets are required, some OSDs might be unable to decrypt them, so none is presented.
         case .osd: isRequired ? ticket : nil
         }
     }

@@ -275,7 +275,7 @@ extension DaemonOption {
         .clients, "s3_anonymous_access", .flag, standard: "false",
         "Policies and ACLs can open buckets to requests without a signature. Set it for global."
     ).requiring(.bucketSettings)
-    /// The day of lifecycle rules.
+    /// The length of a day for lifecycle rules.
     package static let lifecycleDay = DaemonOption(
         .clients, "s3_lifecycle_day_seconds", .seconds(1...86400), standard: "86400",
         "The length of a day in lifecycle rules, for trying them out. It never shortens a lock. Set it for global."

@@ -23,7 +23,7 @@ public struct GatewayReport: Hashable, Sendable {
     public private(set) var loads: [Load] = []
     /// Clients that have lost an image to something other than a gateway, or were dropped, since the last report.
     package var events: [Incident] = []
-    /// Clients whose writes have failed in the last minute, because they may not write.
+    /// Clients whose writes have failed in the last minute because they are not allowed to write.
     package var displaced: [Incident] = []
     /// Clients whose writes wait for space.
     package var waiting: [Incident] = []

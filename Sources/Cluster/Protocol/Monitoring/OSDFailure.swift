@@ -1,6 +1,6 @@
 import Wire
 
-/// An OSD's report that another one is gone, or (in `failureWithdrawn`) that it is not gone after all.
+/// An OSD's report that a peer has failed. In `failureWithdrawn`, it identifies the report to withdraw.
 public struct OSDFailure: Hashable, Sendable {
     /// The reporter's reason.
     public enum Evidence: Hashable, Sendable {

@@ -8,7 +8,7 @@ package struct ScheduleReport: Hashable, Sendable {
 
     package struct State: Hashable, Sendable {
         package var kind: Kind
-        /// The readable name of what the schedule applies to.
+        /// The readable name of the schedule's target.
         package var name: String
         /// The time of the last complete run, in seconds since 1970; 0 before the first.
         package var done: UInt64

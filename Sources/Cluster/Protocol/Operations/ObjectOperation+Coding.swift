@@ -149,13 +149,13 @@ extension ObjectOperation {
         guard let tag = Tag(rawValue: raw) else { throw WireError("unknown object operation \(raw)") }
         switch tag {
         case .read:
-            let (offset, length) = try Self.range(from: &reader)
+            let (offset, length) = try Self.decodeRange(from: &reader)
             self = .read(offset: offset, length: length)
         case .stat: self = .stat
         case .listSnaps: self = .listSnaps
         case .tryWhenFull: self = .tryWhenFull
         case .getAttribute: self = .getAttribute(name: try reader.readName(atMost: StorageLimits.attributeName))
-        case .getOmap: self = .getOmap(keys: try Self.keys(from: &reader))
+        case .getOmap: self = .getOmap(keys: try Self.decodeKeys(from: &reader))
         case .listOmap:
             let after = try reader.readBytes(atMost: StorageLimits.omapKey)
             let prefix = try reader.readBytes(atMost: StorageLimits.omapKey)
@@ -171,14 +171,14 @@ extension ObjectOperation {
         case .sparseRead, .getAttributes, .compareAttribute, .compareExtent, .assertVersion, .assertUnwatched, .append,
             .writeSame, .removeAttribute, .removeOmapRange, .clearOmap, .call, .notify, .acknowledge, .administer:
             self = try Self.decodeUncommon(tag, from: &reader)
-        default: self = try Self.change(tag, from: &reader)
+        default: self = try Self.decodeChange(tag, from: &reader)
         }
     }
 
     private static func decodeUncommon(_ tag: Tag, from reader: inout ByteReader) throws(WireError) -> ObjectOperation {
         switch tag {
         case .sparseRead:
-            let (offset, length) = try range(from: &reader)
+            let (offset, length) = try decodeRange(from: &reader)
             return .sparseRead(offset: offset, length: length)
         case .getAttributes: return .getAttributes
         case .compareAttribute:
@@ -222,7 +222,7 @@ extension ObjectOperation {
     }
 
     /// Decodes the range of a read.
-    private static func range(from reader: inout ByteReader) throws(WireError) -> (offset: UInt64, length: UInt32) {
+    private static func decodeRange(from reader: inout ByteReader) throws(WireError) -> (offset: UInt64, length: UInt32) {
         let (offset, length) = (try reader.readU64(), try reader.readU32())
         guard length <= OperationLimits.readSize else {
             throw WireError("a read of \(length) bytes is over the limit of \(OperationLimits.readSize)")
@@ -231,13 +231,13 @@ extension ObjectOperation {
         return (offset, length)
     }
 
-    private static func keys(from reader: inout ByteReader) throws(WireError) -> [Bytes] {
+    private static func decodeKeys(from reader: inout ByteReader) throws(WireError) -> [Bytes] {
         try reader.readArray(atMost: StorageLimits.omapEntries) { r throws(WireError) in
             try r.readBytes(atMost: StorageLimits.omapKey)
         }
     }
 
-    private static func change(_ tag: Tag, from reader: inout ByteReader) throws(WireError) -> ObjectOperation {
+    private static func decodeChange(_ tag: Tag, from reader: inout ByteReader) throws(WireError) -> ObjectOperation {
         switch tag {
         case .create: return .create(exclusive: try reader.readBool())
         case .write:
@@ -263,7 +263,7 @@ extension ObjectOperation {
                 entries: try reader.readArray(atMost: StorageLimits.omapEntries) { r throws(WireError) in
                     try KeyValue(from: &r)
                 })
-        case .removeOmap: return .removeOmap(keys: try keys(from: &reader))
+        case .removeOmap: return .removeOmap(keys: try decodeKeys(from: &reader))
         case .watch:
             return .watch(cookie: try reader.readU64(), timeoutMilliseconds: try reader.readU32())
         case .unwatch: return .unwatch(cookie: try reader.readU64())

@@ -102,8 +102,8 @@ public struct OperationRequest: Sendable {
         if let excess = Self.excess(of: steps) { throw WireError(excess) }
     }
 
-    /// Which limit these steps exceed together. Nil if the request, its reply, and the primary's message to the members
-    /// all fit.
+    /// Describes the limit that these steps together exceed. Nil if the request, its reply, and the primary's message
+    /// to the members all fit.
     public static func excess(of steps: [ObjectOperation]) -> String? {
         var (data, asked, keys) = (0, 0, 0)
         // One class call is allowed on top of the data: cloned images read and write whole objects together with a

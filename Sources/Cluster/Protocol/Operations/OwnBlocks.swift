@@ -19,7 +19,7 @@ public struct OwnBlocks: Hashable, Sendable {
 
     /// True when the object owns every block, however many there are.
     public private(set) var isWhole: Bool
-    /// Bit n of byte n / 8 is block n. There are no zero bytes at the end, and none at all if the object owns every
+    /// Block n is bit n % 8 of byte n / 8. Trailing zero bytes are omitted. The array is empty if the object owns every
     /// block.
     private var bits: [UInt8]
 

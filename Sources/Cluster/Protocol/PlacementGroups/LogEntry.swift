@@ -17,7 +17,7 @@ public struct LogEntry: Hashable, Sendable, CustomStringConvertible {
     }
 
     public var kind: Kind
-    /// The blocks outside of which the object's stored data is the same as in the prior version; nil if unknown.
+    /// A span that covers all stored blocks that changed since the prior version; nil if unknown.
     public var changed: BlockSpan?
     public var object: ObjectID
     public var version: Version

@@ -1,8 +1,8 @@
 import Storage
 import Wire
 
-/// A part of an object that is being sent to a member. The first part replaces what the member has, by nothing or by
-/// the base of its plan. The object counts as present only when the member has stored the last part.
+/// A part of an object that is being sent to a member. The first part resets the member's copy, either to empty or to
+/// the base version in the plan. The object counts as present only when the member has stored the last part.
 public struct ObjectPart: Sendable {
     /// New content for a range of the object.
     public enum Piece: Equatable, Sendable {
@@ -42,7 +42,7 @@ public struct ObjectPart: Sendable {
 }
 
 extension ObjectPart {
-    /// True if the part has the encoding that all levels read.
+    /// True if the part uses the encoding that every format level can read.
     var isPlain: Bool {
         guard plan == nil, pieces.count <= 1 else { return false }
         return switch pieces.first {

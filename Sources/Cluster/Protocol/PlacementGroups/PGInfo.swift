@@ -54,7 +54,7 @@ public struct PGInfo: Hashable, Sendable {
     public var historyLastEpochStarted: Epoch
     /// The newest interval in which the PG was clean: older intervals hold no further data.
     public var historyLastEpochClean: Epoch
-    /// Objects that the copy does not have at the version that its log names.
+    /// The number of objects that this copy lacks at the version recorded in its log.
     public var missingCount: UInt32
     /// The copy covers the hash range that its PG had in this epoch: later splits and merges have not been applied to
     /// it yet.

@@ -130,10 +130,10 @@ extension PGMessage {
     public init(from reader: inout ByteReader) throws(WireError) {
         group = try PGID(from: &reader)
         interval = Epoch(try reader.readU32())
-        body = try Self.body(from: &reader, in: group)
+        body = try Self.decodeBody(from: &reader, in: group)
     }
 
-    private static func body(from reader: inout ByteReader, in pg: PGID) throws(WireError) -> Body {
+    private static func decodeBody(from reader: inout ByteReader, in pg: PGID) throws(WireError) -> Body {
         let raw = try reader.readU8()
         guard let tag = Tag(rawValue: raw) else { throw WireError("unknown PG message \(raw)") }
         switch tag {
@@ -168,7 +168,7 @@ extension PGMessage {
         case .queryLog: return .queryLog(since: try Version(from: &reader))
         case .log:
             let info = try PGInfo(from: &reader)
-            let entries = try Self.entries(from: &reader)
+            let entries = try Self.decodeEntries(from: &reader)
             return .log(info, entries: entries, missing: try Self.missing(from: &reader))
         case .activate: return .activate(try Activation(from: &reader))
         case .activated: return .activated(isFull: try reader.readBool())
@@ -213,7 +213,7 @@ extension PGMessage {
         }
     }
 
-    fileprivate static func entries(from reader: inout ByteReader) throws(WireError) -> [LogEntry] {
+    fileprivate static func decodeEntries(from reader: inout ByteReader) throws(WireError) -> [LogEntry] {
         try reader.readArray(atMost: PGLimits.logEntries) { r throws(WireError) in try LogEntry(from: &r) }
     }
 
@@ -226,7 +226,7 @@ extension Activation {
     public init(from reader: inout ByteReader) throws(WireError) {
         info = try PGInfo(from: &reader)
         rewindTo = try Version(from: &reader)
-        entries = try PGMessage.entries(from: &reader)
+        entries = try PGMessage.decodeEntries(from: &reader)
         missing = try PGMessage.missing(from: &reader)
         removals = try reader.readArray(atMost: PGLimits.missingObjects) { r throws(WireError) in
             try ObjectID(from: &r)

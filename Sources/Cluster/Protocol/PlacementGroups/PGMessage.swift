@@ -185,14 +185,15 @@ public enum PGLimits {
     public static let longestProbeWait = 600
     /// Before an unfound object is given up, it must have been looked for within this many milliseconds.
     public static let maxSearchAge: UInt64 = 60_000
-    /// For this many objects that a full member lacks, the primary checks each second whether they still have data.
+    /// The number of missing objects of a full member that the primary checks per second, to see whether they still
+    /// have data.
     public static let spaceChecksPerSecond = 256
     /// Bytes of data in one part of a push. It is small, so that client requests do not wait long behind it.
     public static let partSize = 512 << 10
     /// How many parts of an object are in flight while clients are idle or wait for that object. Otherwise each part
     /// waits for the one before.
     public static let partsInFlight = 4
-    /// The bytes in which a store allocates space.
+    /// The size of a store's allocation unit, in bytes.
     public static let unitSize: UInt64 = 64 << 10
     /// The maximum number of separate ranges of blocks in one object.
     public static let objectRanges = Int(StorageLimits.objectSize / blockSize / 2)
@@ -224,8 +225,8 @@ public enum PGLimits {
     /// The maximum number of writes that some member has not committed. Further writes wait, so that the log can always
     /// be trimmed.
     public static let writesInFlight = 3072
-    /// A page of omap entries ends when it has this many bytes, as does one part of an object. With the last entry,
-    /// which may be of the largest size, it has about as much as one request sets.
+    /// A page of omap entries, or a part of an object, ends once it has this many bytes. Even with a last entry of
+    /// maximum size, the total stays near the limit of one request.
     public static let omapPage = 3 << 20
     /// The maximum number of requests that wait for a PG to become active. Clients must retry further ones.
     public static let waitingRequests = 16384

@@ -18,7 +18,7 @@ public struct PushBase: Hashable, Sendable {
     }
 }
 
-/// What the primary allows the receiver of a push.
+/// The permissions that the primary grants to the receiver of a push.
 public struct PushRights: OptionSet, Sendable {
     public let rawValue: UInt8
 
@@ -30,7 +30,7 @@ public struct PushRights: OptionSet, Sendable {
     public static let repairFromBase = PushRights(rawValue: 2)
 }
 
-/// What the primary knows of the receiver of a push. The sender makes its plan from this.
+/// The primary's information about the receiver of a push. The sender builds its plan from these options.
 public struct PushOptions: Sendable {
     /// Clones that the receiver has: the older ones, nearest first, and then the newer ones.
     public var clones: [PushBase] = []
@@ -58,9 +58,9 @@ public struct PushOptions: Sendable {
     }
 }
 
-/// What the first part of a push tells about the whole push.
+/// The description of a whole push, sent with its first part.
 public struct PushPlan: Sendable {
-    /// The version that has all blocks that are not sent; nil if those are holes.
+    /// The version from which the receiver takes the blocks that are not sent; nil if those blocks are holes.
     public var base: PushBase?
     /// The units that get data.
     public var units: [Range<UInt64>]

@@ -24,7 +24,7 @@ public enum ShardRequest: Sendable {
     case list(after: ObjectID?, limit: Int)
     /// Removes shards.
     case drop([ShardID])
-    /// Asks a copy which `bases` the versions of these objects name.
+    /// Asks a copy for the `bases` that the versions of these objects refer to.
     case namedBases([ObjectID])
     /// Asks for the `differences` between a shard and that of another base: the ranges in which they share no blocks.
     /// Needs `ClusterFeature.deltaTransfers`.
@@ -69,7 +69,8 @@ public struct ShardPut: Sendable {
     }
 
     public var shard: ShardID
-    /// The shard that has the chunks that are not sent; nil if those are zeros. A partial shard is used up.
+    /// The shard that supplies the chunks that are not sent; nil if those chunks are zeros. A partial shard is consumed
+    /// when it is used as the source.
     public var source: ShardID?
     public var purpose: Purpose
     public var chunkSize: Int
@@ -97,7 +98,7 @@ public enum ShardLimits {
     public static let sourceCandidates = 16
     /// The number of folds that an OSD runs at a time, apart from those that writes wait for.
     public static let folds = 8
-    /// The most objects that a PG remembers for a later fold. The next audit finds the others.
+    /// The maximum number of objects that a PG remembers for a later fold. The next audit finds any further objects.
     public static let foldCandidates = 4096
     /// Milliseconds after which a request to an OSD that is not a shard holder any more counts as unanswered.
     public static let strayTimeout: UInt64 = 10_000

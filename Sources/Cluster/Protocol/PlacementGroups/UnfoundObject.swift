@@ -1,7 +1,7 @@
 import Storage
 import Wire
 
-/// An object that no reachable OSD has at the version that the PG's log names.
+/// An object whose required version, according to the PG's log, is on no reachable OSD.
 public struct UnfoundObject: Hashable, Sendable {
     public var object: ObjectID
     /// The version that is needed.
@@ -13,7 +13,7 @@ public struct UnfoundObject: Hashable, Sendable {
     public var holder: OSDID
     /// OSDs that may still have the object, and cannot be asked now.
     public var holders: [OSDID]
-    /// The blocks that cannot be read, if the others can. `UnfoundListing` encodes them.
+    /// The unreadable blocks of a partly readable object. `UnfoundListing` encodes them.
     package var unreadable: [BlockSpan] = []
 
     public init(object: ObjectID, need: Version, have: Version, holder: OSDID, holders: [OSDID]) {
@@ -160,7 +160,7 @@ public enum UnfoundLimits {
     public static let batchSize = 128
     /// The maximum number of OSDs that are named in a message.
     public static let holders = 64
-    /// A reply ends with the object that takes it beyond this many such ranges.
+    /// A reply ends after the object that brings its total of unreadable ranges above this limit.
     package static let listedSpans = 4096
 }
 

@@ -330,8 +330,8 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         pools[pool].backlog.append(submission)
     }
 
-    /// All pools share a budget of twice the limits, and a pool may use at most as much of it as it leaves free. So a
-    /// single pool gets the full limits, other pools always find room, and the total stays below the budget.
+    /// All pools share a budget of twice the limits. A pool's usage must not exceed the part of the budget that remains
+    /// free. So a single pool gets the full limits, other pools always find room, and the total stays below the budget.
     private func isWithinLimits(_ cost: Int, in pool: Int) -> Bool {
         let count = pools[pool].requestsInFlight
         return count == 0

@@ -1,6 +1,6 @@
 import Protocol
 
-/// The errors of the last seconds that are not the fault of a request. Times are milliseconds of a monotonic clock.
+/// Recent errors that were not caused by the request itself. Times are milliseconds of a monotonic clock.
 package struct RecentFailures {
     private var lastTimes: [Int32: UInt64] = [:]
     private var lastOther: (text: String, time: UInt64)?
@@ -12,7 +12,7 @@ package struct RecentFailures {
         if errno == Errno.inputOutput || errno == Errno.noSpace || errno == Errno.timedOut { lastTimes[errno] = now() }
     }
 
-    /// A failure that its errno alone does not show. Only the last one is kept.
+    /// Records a failure that an errno alone cannot describe. Only the latest such failure is kept.
     package mutating func record(other text: String, now: UInt64) { lastOther = (String(text.prefix(300)), now) }
 
     package func texts(now: UInt64) -> [String] {

@@ -4,7 +4,7 @@ import Wire
 
 /// The oldest request of a client, which has no answer yet.
 package struct WaitingRequest: Sendable {
-    /// It has waited at least this long.
+    /// A lower bound on the time that the request has waited.
     package var milliseconds: UInt64
     package var group: PGID
     /// Nil while its PG has no primary.

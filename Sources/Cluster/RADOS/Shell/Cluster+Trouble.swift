@@ -2,15 +2,15 @@ import NIOCore
 import Protocol
 import Wire
 
-/// What keeps a connection from serving its users.
+/// The problems that prevent a connection from serving its users.
 package struct ClientTrouble: Sendable {
     package var oldest: WaitingRequest?
-    /// The errors of requests that have recently failed for the cluster's reasons.
+    /// Recent request errors that were caused by the cluster.
     package var failures: [String] = []
 }
 
 extension Cluster {
-    /// Ask every few seconds, because the ages of requests are measured from these calls.
+    /// Returns the current problems. Call this every few seconds, because request ages are sampled at these calls.
     package func trouble() async -> ClientTrouble {
         let state = state
         return (try? await loop.submit { state.value.trouble() }.get()) ?? ClientTrouble()

@@ -235,8 +235,8 @@ public final class RADOSPool: ObjectPool {
         _ steps: [ObjectOperation], on object: ObjectName, in scope: SnapshotScope
     ) async throws(RADOSError) -> [Bytes] {
         let (state, slot, run) = (state, slot, instance)
-        let object = try stored(object)
-        return try await respond(
+        let object = try storageName(object)
+        return try await awaitOutputs(
             loop.flatSubmit {
                 state.value.perform {
                     state.value.objecter.submit(steps, on: object, in: slot, scope: scope, token: $0, as: run)
@@ -302,8 +302,8 @@ public final class RADOSPool: ObjectPool {
         _ steps: [ObjectOperation], on object: ObjectName, seconds: Int64
     ) async throws(RADOSError) -> [Bytes] {
         let (state, slot, run) = (state, slot, instance)
-        let object = try stored(object)
-        return try await respond(
+        let object = try storageName(object)
+        return try await awaitOutputs(
             loop.flatSubmit {
                 state.value.perform(seconds: seconds) {
                     state.value.objecter.submit(steps, on: object, in: slot, token: $0, as: run)
@@ -346,7 +346,7 @@ public final class RADOSPool: ObjectPool {
 
     private func list(_ seed: UInt32, _ step: ObjectOperation, at snap: SnapID) async throws(RADOSError) -> Bytes {
         let (state, slot) = (state, slot)
-        let outputs = try await respond(
+        let outputs = try await awaitOutputs(
             loop.flatSubmit {
                 state.value.perform {
                     state.value.objecter.submit(
@@ -360,7 +360,7 @@ public final class RADOSPool: ObjectPool {
     /// no primary.
     public func administer(_ command: PGCommand, group seed: UInt32) async throws(RADOSError) -> Bytes {
         let (state, slot) = (state, slot)
-        let outputs = try await respond(
+        let outputs = try await awaitOutputs(
             loop.flatSubmit {
                 state.value.perform {
                     state.value.objecter.submit(.administer(command), onGroup: seed, in: slot, token: $0)
@@ -369,7 +369,7 @@ public final class RADOSPool: ObjectPool {
         return outputs.first ?? .empty
     }
 
-    private func respond(_ future: EventLoopFuture<OperationReply>) async throws(RADOSError) -> [Bytes] {
+    private func awaitOutputs(_ future: EventLoopFuture<OperationReply>) async throws(RADOSError) -> [Bytes] {
         let reply: OperationReply
         do {
             reply = try await future.get()
@@ -393,7 +393,7 @@ public final class RADOSPool: ObjectPool {
     }
 
     /// The object's name in storage. Throws ENAMETOOLONG.
-    private func stored(_ object: ObjectName) throws(RADOSError) -> ObjectName {
+    private func storageName(_ object: ObjectName) throws(RADOSError) -> ObjectName {
         guard !namespacePrefix.isEmpty else { return object }
         guard let name = ObjectName(namespacePrefix + object.bytes) else {
             throw RADOSError(
@@ -444,12 +444,12 @@ public final class PoolChannel {
         isUrgent: Bool = false
     ) {
         cluster.objecter.submit(
-            steps, on: stored(object), in: slot, scope: scope, token: RequestToken(owner: owner, value: token),
+            steps, on: storageName(object), in: slot, scope: scope, token: RequestToken(owner: owner, value: token),
             isUrgent: isUrgent, as: instance)
     }
 
     /// Callers ensure that object names fit together with the namespace's name.
-    private func stored(_ object: ObjectName) -> ObjectName {
+    private func storageName(_ object: ObjectName) -> ObjectName {
         guard !namespacePrefix.isEmpty else { return object }
         guard let name = ObjectName(namespacePrefix + object.bytes) else {
             preconditionFailure("object name of \(object.bytes.count) bytes in a namespace")
@@ -463,7 +463,7 @@ public final class PoolChannel {
     /// Registers `handler` for events of the watch with `cookie` on an object. No other watch of this client may have
     /// the same cookie. Notifications to watches without a handler are acknowledged with an empty reply.
     public func listen(cookie: UInt64, on object: ObjectName, _ handler: @escaping (WatchUpdate) -> Void) {
-        cluster.listen(cookie: cookie, on: stored(object), in: slot, handler)
+        cluster.listen(cookie: cookie, on: storageName(object), in: slot, handler)
     }
 
     /// Unregisters the handler that was passed to `listen`.

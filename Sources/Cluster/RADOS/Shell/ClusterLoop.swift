@@ -30,7 +30,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         var id: SessionID
         var endpoint: Endpoint
         var incarnation: UInt64
-        /// Nil while it is connected.
+        /// Why the session has no connection; nil while it is connected.
         var error: String? = "no answer yet"
     }
 
@@ -207,7 +207,8 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     func completed(_ token: RequestToken, _ reply: OperationReply) {
         if case .done(let errno) = reply.outcome, errno != 0 {
             failures.note(errno, now: Self.nowMilliseconds)
-            // Single requests also try pools that the key may not use. Channels carry the I/O of clients.
+            // Record permission errors only for channels, which carry client I/O. Single requests also probe pools that
+            // the key is not allowed to use.
             if errno == Errno.notPermitted, token.owner != 0 {
                 recordFailure("the OSDs refuse its key: " + String(reply.outputs.first ?? .empty))
             }

@@ -15,8 +15,9 @@ public enum ObjectWatchEvent: Sendable {
 /// A watch on an object. It renews itself while it is held, across all changes in the cluster, and answers
 /// notifications with the result of its handler.
 public final class ObjectWatch: ReplyReceiver, @unchecked Sendable {
-    // Confined to the event loop once it is registered; Sendable relies on that.
-    /// The client instance that watches, and the id of this watch.
+    // The client instance that watches, and the ID of this watch.
+    //
+    // Once registered, a watch is confined to the event loop. Its `Sendable` conformance relies on that.
     public let client: UInt64
     public let cookie: UInt64
     private let loop: any EventLoop

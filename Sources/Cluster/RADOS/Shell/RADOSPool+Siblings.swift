@@ -22,8 +22,8 @@ extension RADOSPool {
             return RADOSPool(pool: pool, namespace: namespace, slot: slot, loop: loop, state: state)
         }.get()
         if let found { return found }
-        // A caller that believes a pool to be gone removes data that the pool's images need. So do not rely on a map
-        // from before the pool was created.
+        // If the pool is reported as gone, the caller may remove data that the pool's images need. So do not rely on a
+        // map from before the pool was created.
         let wasThere = try? await loop.submit { () -> Bool in
             guard let map = state.value.map else { return false }
             return id < map.nextPool

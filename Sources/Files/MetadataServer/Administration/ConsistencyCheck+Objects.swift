@@ -4,8 +4,9 @@ import Glibc
 import Protocol
 import Wire
 
-/// `fs check --data-objects`. An inode is stored before its first data object, and removed after its last one. So an
-/// object is orphaned if it still exists after its inode was found missing.
+/// Implements `fs check --data-objects`. The server stores an inode before any of its data objects exist, and removes
+/// the inode only after all of them are gone. So an object is an orphan if the check finds no inode, and the object
+/// still exists afterwards.
 extension ConsistencyCheck {
     /// Checks the data pool from `position` on. Nil marks the end of the listing.
     func checkObjects(from position: ListingPosition?, then done: @escaping () -> Void) {

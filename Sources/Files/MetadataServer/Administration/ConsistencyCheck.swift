@@ -14,7 +14,7 @@ final class ConsistencyCheck {
         /// The link count of each inode. It is stored in pages, because inode numbers are mostly dense.
         private var pages: [UInt64: [UInt32]] = [:]
         var contents: [InodeNumber: (files: UInt64, subdirectories: UInt64)] = [:]
-        /// The correct parent and name of each directory whose inode has wrong ones.
+        /// For each directory whose inode records a wrong parent or name: the correct values.
         var correctParents: [InodeNumber: (parent: InodeNumber, name: Bytes)] = [:]
         var usage = Usage()
         var orphans: [InodeNumber] = []
@@ -141,7 +141,7 @@ final class ConsistencyCheck {
             subvolume.ranges.map { RowKey.rows(kind, ofRange: $0) }
         }
         core.scheduler.scan(prefixes[...], at: generation) { [self] rows, next in
-            // Each row is counted once, however often the operation runs.
+            // Keep the position outside the operation, so that a restart does not count a row twice.
             var rest = rows[...]
             core.perform { [self] _ in
                 guard tree.subvolumes[subvolume.id]?.state == .complete else { throw FileError(ESTALE) }
@@ -186,7 +186,8 @@ final class ConsistencyCheck {
 
     /// Nil for an inode whose row is missing or cannot be decoded.
     private func inode(_ number: InodeNumber) throws -> Inode? {
-        // A read error aborts the check. The rows may be intact, and must not be repaired.
+        // Let a read error abort the check. Rows that cannot be read might still be intact, so they must not be
+        // repaired.
         _ = try core.store.value(of: RowKey.inode(number))
         do { return try tree.inode(number, at: generation) } catch is FileError { return nil }
     }
@@ -231,7 +232,7 @@ final class ConsistencyCheck {
         )
         let names = number == subvolume.root ? 1 : tally[names: number]
         let (contents, correctParent) = (tally.contents[number] ?? (0, 0), tally.correctParents[number])
-        // A file without links is open, or waits for its purge.
+        // An inode with a link count of 0 is not an orphan: the file is still open, or is waiting to be purged.
         if names == 0, inode.links > 0 { tally.orphans.append(number) }
         var faults: [String] = []
         if names > 0, names != inode.links { faults.append("has \(names) name(s) but counts \(inode.links)") }
@@ -256,7 +257,7 @@ final class ConsistencyCheck {
             recordProblem("inode \(number) has no name") { [self] operation in
                 guard try isUnchanged(RowKey.inode(number)) else { return false }
                 let time = core.environment.wallNanoseconds
-                let directory = try core.directory(
+                let directory = try core.findOrCreateDirectory(
                     "lost+found", in: subvolume.root, like: Inode(mode: S_IFDIR | 0o700, uid: 0, gid: 0, time: time),
                     by: operation)
                 let name = Bytes(number.description)

@@ -13,7 +13,7 @@ extension MetadataCore {
         guard let name = fileSystem?.name, isOpen else { return beacon }
         (beacon.statistics, beacon.usedRanks) = (statistics, balancer.usedRanks)
         beacon.problems = damage.map { .init(.damage, "\(name): \($0)") }
-        beacon.problems += waits(longerThan: sessionTimeout).map { .init(.lateRelease, "\(name): \($0)") }
+        beacon.problems += describeRevocations(longerThan: sessionTimeout).map { .init(.lateRelease, "\(name): \($0)") }
         for session in sessions.sortedByID where !capabilities.mayGetCapability(session) {
             beacon.problems.append(
                 .init(.recall, "\(name): \(session.name) keeps \(session.inodes.count) inodes, and can open no more"))
@@ -45,7 +45,7 @@ extension MetadataCore {
         }
         metrics.removals = tree.subvolumes.values.count { $0.state == .removing }
         metrics.waits =
-            waits(longerThan: 1000)
+            describeRevocations(longerThan: 1000)
             + (balancer.stalledMigrations + subvolumeWorker.delayedRemovals.values.sorted()).prefix(20)
             + awaitedClients.sorted().prefix(20).compactMap {
                 sessions[$0].map { "all wait for \($0.name) to reconnect" }
@@ -58,11 +58,11 @@ extension MetadataCore {
     package var oldestWait: DaemonReport.Wait? {
         let requests = sessions.all.lazy.flatMap(\.requests.values).filter { !$0.hasWaitedForLock }
         guard let oldest = requests.min(by: { $0.arrival < $1.arrival }) else { return nil }
-        let reason = "\(oldest.session?.name ?? "") waits for \(cause(of: oldest))"
+        let reason = "\(oldest.session?.name ?? "") waits for \(waitReason(of: oldest))"
         return .init(seconds: (now - oldest.arrival) / 1000, reason: reason)
     }
 
-    private func cause(of operation: Operation) -> String {
+    private func waitReason(of operation: Operation) -> String {
         for requirement in operation.requirements {
             if let holder = capabilities[requirement.inode].first(where: { $0.held != $0.granted }) {
                 return "\(holder.session.name) to release \(shortPath(of: requirement.inode))"
@@ -75,11 +75,12 @@ extension MetadataCore {
     }
 
     private func shortPath(of inode: InodeNumber) -> String {
-        String(((try? describe(inode)) ?? "inode \(inode)").suffix(400))
+        String(((try? displayPath(inode)) ?? "inode \(inode)").suffix(400))
     }
 
-    /// The oldest revocations, with the paths and the clients that wait.
-    private func waits(longerThan milliseconds: UInt64) -> [String] {
+    /// Describes the oldest unconfirmed revocations. Each line gives the holder, the file's path, and the blocked
+    /// clients.
+    private func describeRevocations(longerThan milliseconds: UInt64) -> [String] {
         let late = capabilities.revoking.filter { now - $0.revokedSince >= milliseconds }
         return late.sorted { ($0.revokedSince, $0.inode) < ($1.revokedSince, $1.inode) }.prefix(20).map { capability in
             let wanting = capabilities[capability.inode].filter {

@@ -24,7 +24,7 @@ extension MetadataCore {
                 if session.afterEviction != nil { "killing" } else if awaitedClients.contains(session.id) {
                     "reconnecting"
                 } else {
-                    silence(of: session) >= sessionTimeout ? "stale" : "open"
+                    silenceDuration(of: session) >= sessionTimeout ? "stale" : "open"
                 }
             return ClientSummary(
                 id: session.id, rank: rank, entity: session.record.entity, address: session.record.address,
@@ -54,11 +54,11 @@ extension MetadataCore {
         gatherClients { all, error in
             guard error == nil else { return respond(nil, error) }
             let clients = Dictionary(grouping: all, by: \.id).sorted { $0.key < $1.key }.map(\.value)
-            respond(Self.report(clients.map { $0.dropFirst().reduce($0[0]) { $0.adding($1) } }), nil)
+            respond(Self.makeClientReport(clients.map { $0.dropFirst().reduce($0[0]) { $0.adding($1) } }), nil)
         }
     }
 
-    private static func report(_ clients: [ClientSummary]) -> CephReport {
+    private static func makeClientReport(_ clients: [ClientSummary]) -> CephReport {
         let fields = clients.map { each -> JSONFields in
             [
                 "id": each.id, "entity": each.entity, "state": each.state, "num_caps": each.capabilities,
@@ -94,7 +94,8 @@ extension MetadataCore {
         }
     }
 
-    /// One rank blocklists the client. The others then end their sessions by themselves.
+    /// Evicts a client through one rank, which blocklists it. The other ranks see the blocklist entry, and end their
+    /// own sessions with that client.
     func evictClient(_ text: String, then respond: @escaping CommandCompletion) {
         let id = UInt64(text.trimmingPrefix("client.").trimmingPrefix("id="))
         if let session = id.flatMap({ sessions[$0] }) {

@@ -37,9 +37,9 @@ extension MetadataCore {
 
     private func dispatch(_ command: MetadataBeacon.Command) {
         let (prefix, arguments) = (command.words, command.arguments)
-        let respond: CommandCompletion = { [self] in finish(command.id, $0, $1) }
+        let respond: CommandCompletion = { [self] in finishCommand(command.id, $0, $1) }
         switch (prefix, RankCall(rawValue: prefix)) {
-        case ("fs check", _): check(command.id, ConsistencyCheck.Options(arguments))
+        case ("fs check", _): executeCheck(command.id, ConsistencyCheck.Options(arguments))
         case ("fs client ls", _): listClients(then: respond)
         case ("fs client evict", _): evictClient(arguments["id"] ?? "", then: respond)
         case ("fs subvolume evict", _):
@@ -66,7 +66,7 @@ extension MetadataCore {
     private func summarizeSubvolumes(_ arguments: [String: String], then respond: @escaping CommandCompletion) {
         var report: CephReport?
         perform { [self] _ in
-            if let quotas = try GroupQuota.list(in: arguments) { try tree.replaceGroupQuotas(with: quotas) }
+            if let quotas = try GroupQuota.decodeQuotas(in: arguments) { try tree.replaceGroupQuotas(with: quotas) }
             tree.updateGroupLimits()
             report = CephReport(encoding: try SubvolumeSummaries(of: tree))
         } then: {
@@ -107,7 +107,7 @@ extension MetadataCore {
         }
     }
 
-    func finish(_ id: UInt64, _ report: CephReport?, _ error: FileError? = nil) {
+    func finishCommand(_ id: UInt64, _ report: CephReport?, _ error: FileError? = nil) {
         let message = error.map { $0.description.isEmpty ? String(cString: strerror($0.errno)) : $0.description } ?? ""
         store.whenDurable { [self] in
             commands.running.remove(id)
@@ -123,7 +123,7 @@ extension MetadataCore {
     func reasonToStay(for subvolume: Subvolume) throws -> String? {
         let isInside = { [tree] (number: InodeNumber) in tree.subvolumeID(of: number) == subvolume.id }
         if let user = capabilities.holder(where: { isInside($0.inode) }) {
-            guard silence(of: user) < staleTimeout else {
+            guard silenceDuration(of: user) < staleTimeout else {
                 evict(user, "it is silent, and keeps a subvolume from moving")
                 return "\(user.name) is silent, and is being evicted: try again"
             }

@@ -7,8 +7,8 @@ import Wire
 /// Groups of subvolumes, which are plain directories in `/volumes`.
 extension SubvolumeCommand {
     func createGroup(_ name: Name, like inode: Inode? = nil) throws -> InodeNumber {
-        try core.directory(
-            name, in: try core.directory(Self.volumes, in: .root, by: operation), like: inode, by: operation)
+        try core.findOrCreateDirectory(
+            name, in: try core.findOrCreateDirectory(Self.volumes, in: .root, by: operation), like: inode, by: operation)
     }
 
     func group(_ name: Name) throws -> (number: InodeNumber, parent: InodeNumber) {
@@ -34,7 +34,7 @@ extension SubvolumeCommand {
     }
 
     func removeGroup() throws {
-        let name = try name("group_name"), (number, parent) = try group(name)
+        let name = try nameArgument("group_name"), (number, parent) = try group(name)
         guard try tree.isEmpty(number), members(of: name).isEmpty else {
             throw FileError(ENOTEMPTY, "subvolume group '\(name)' is not empty: remove its subvolumes first")
         }
@@ -45,19 +45,20 @@ extension SubvolumeCommand {
             Bytes(name.text), in: parent, of: number, at: core.environment.wallNanoseconds, by: operation)
     }
 
-    /// Nil if the group has members on other ranks but no quota, because rank 0 does not track their usage then.
+    /// The bytes that a group uses. Nil if the group has no quota and has members on other ranks. Rank 0 tracks remote
+    /// usage only for groups with a quota.
     private func usedBytes(ofGroup name: Name) throws -> UInt64? {
         if let quota = try tree.quota(ofGroup: name) { return try tree.totalUsage(of: quota) }
         return tree.assignments.values.contains { $0.group == name } ? nil : try tree.localUsage(ofGroup: name)
     }
 
     func groupInfo() throws -> CephReport {
-        let name = try name("group_name"), inode = try tree.existingInode(try group(name).number)
+        let name = try nameArgument("group_name"), inode = try tree.existingInode(try group(name).number)
         let fields: JSONFields = [
             "uid": inode.uid, "gid": inode.gid, "mode": inode.mode, "data_pool": dataPool,
-            "created_at": Self.time(inode.created), "atime": Self.time(inode.accessed),
-            "mtime": Self.time(inode.modified),
-            "ctime": Self.time(inode.changed),
+            "created_at": Self.formatTime(inode.created), "atime": Self.formatTime(inode.accessed),
+            "mtime": Self.formatTime(inode.modified),
+            "ctime": Self.formatTime(inode.changed),
         ]
         let usage = Self.usageFields(try usedBytes(ofGroup: name), quota: try tree.quota(ofGroup: name)?.bytes ?? 0)
         return CephReport(fields.with(JSONFields(usage)))
@@ -65,7 +66,8 @@ extension SubvolumeCommand {
 
     /// Sets the quota of a group, or removes it if `bytes` is 0. Returns the group's usage.
     ///
-    /// A removal must work while a rank is down, so it returns the last reported usage, if there is one.
+    /// Removing a quota must work even while a rank is down. So a removal returns the last reported usage, or nil if
+    /// none was reported.
     @discardableResult
     func setQuota(ofGroup name: Name, to bytes: UInt64) throws -> UInt64? {
         guard bytes > 0 else {
@@ -102,7 +104,7 @@ extension SubvolumeCommand {
     }
 
     func resizeGroup() throws -> CephReport {
-        let (name, size) = (try name("group_name"), try size("new_size") ?? 0)
+        let (name, size) = (try nameArgument("group_name"), try sizeArgument("new_size") ?? 0)
         _ = try group(name)
         let used = try setQuota(ofGroup: name, to: size)
         if arguments["no_shrink"] != nil, size > 0, let used, size < used {
@@ -111,15 +113,16 @@ extension SubvolumeCommand {
         return Self.resizeReport(used, quota: size)
     }
 
-    /// The server copies clones itself, so no client enforces the quota for them.
+    /// Checks the group's quota before a clone is created. Normally clients enforce quotas, but the server itself
+    /// copies the data of a clone.
     func checkSpaceForClone(inGroup name: Name) throws {
         guard let quota = try tree.quota(ofGroup: name), try tree.totalUsage(of: quota) >= quota.bytes else { return }
         throw FileError(EDQUOT, "subvolume group '\(name)' has reached its quota: resize it, or remove files")
     }
 
-    /// Accepts the settings that leave the choice of the rank to the server. It stores nothing.
+    /// Accepts a pin setting only if it lets the server choose the rank. The setting is not stored.
     func pinGroup() throws {
-        _ = try group(try name("group_name"))
+        _ = try group(try nameArgument("group_name"))
         switch (arguments["pin_type"], arguments["pin_setting"]?.lowercased() ?? "") {
         case ("distributed", "1"), ("distributed", "true"), ("export", "-1"): return
         case ("distributed", "0"), ("distributed", "false"): return

@@ -7,16 +7,17 @@ import Wire
 /// Snapshots, clones, and custom metadata.
 extension SubvolumeCommand {
     private func snapshotIndex(in subvolume: Subvolume) throws -> Int {
-        let name = try name("snap_name")
+        let name = try nameArgument("snap_name")
         guard let index = subvolume.snapshots.firstIndex(where: { $0.name == name }) else {
-            throw SnapshotManager.noSnapshot(name)
+            throw SnapshotManager.missingSnapshotError(name)
         }
         return index
     }
 
-    /// After a restore in place, the older snapshots belong to a retained subvolume with the same name.
+    /// Finds the subvolume that owns the requested snapshot. After an in-place restore, the older snapshots belong to a
+    /// retained subvolume with the same name.
     func ownerOfSnapshot() throws -> Subvolume {
-        let (present, name) = (try subvolume(), try name("snap_name"))
+        let (present, name) = (try subvolume(), try nameArgument("snap_name"))
         return tree.subvolumes(named: present.name, in: present.group).first {
             $0.snapshots.contains { $0.name == name }
         }
@@ -25,7 +26,7 @@ extension SubvolumeCommand {
 
     /// As in Ceph, an existing snapshot is not an error, because drivers repeat the command.
     func createSnapshot() throws {
-        let (subvolume, name) = (try completeSubvolume(), try name("snap_name"))
+        let (subvolume, name) = (try requireCompleteSubvolume(), try nameArgument("snap_name"))
         guard !subvolume.snapshots.contains(where: { $0.name == name }) else { return }
         _ = try core.snapshots.takeSnapshot(name, of: subvolume, by: operation)
         core.snapshots.announceSnapshots(of: subvolume.id)
@@ -33,7 +34,7 @@ extension SubvolumeCommand {
 
     func removeSnapshot() throws {
         let subvolume = try ownerOfSnapshot()
-        try core.snapshots.removeSnapshot(try name("snap_name"), of: subvolume, by: operation)
+        try core.snapshots.removeSnapshot(try nameArgument("snap_name"), of: subvolume, by: operation)
         core.snapshots.announceSnapshots(of: subvolume.id)
     }
 
@@ -41,17 +42,17 @@ extension SubvolumeCommand {
         let subvolume = try ownerOfSnapshot(), snapshot = subvolume.snapshots[try snapshotIndex(in: subvolume)]
         let clones = tree.pendingClones(of: snapshot, in: subvolume).map { ["name": $0.name] as JSONFields }
         let fields: JSONFields = [
-            "created_at": Self.time(snapshot.created), "data_pool": dataPool,
+            "created_at": Self.formatTime(snapshot.created), "data_pool": dataPool,
             "has_pending_clones": clones.isEmpty ? "no" : "yes",
         ]
         return CephReport(clones.isEmpty ? fields : fields.with(["pending_clones": clones]))
     }
 
-    /// Creates a clone, and migrates it to the rank of its source, which copies the files. The clone gets as many inode
-    /// ranges as the source, so each inode keeps its index.
+    /// Creates a clone, and migrates it to the rank that owns the source. That rank copies the files. The clone gets as
+    /// many inode ranges as the source, so each inode keeps its index.
     func clone(to rank: Int) throws -> Outcome {
         let source = try source ?? ownerOfSnapshot(), snapshot = source.snapshots[try snapshotIndex(in: source)]
-        let (name, group) = (try name("target_sub_name"), try name("target_group_name", default: Self.defaultGroup))
+        let (name, group) = (try nameArgument("target_sub_name"), try nameArgument("target_group_name", default: Self.defaultGroup))
         let isInPlace = (name, group) == (source.name, source.group)
         if let state = findAssignment(name, in: group)?.state
             ?? find(name, in: group).map({ RankAssignment.Summary($0).state })
@@ -69,11 +70,12 @@ extension SubvolumeCommand {
         let root = Inode(mode: S_IFDIR | 0o700, uid: 0, gid: 0, time: core.environment.wallNanoseconds)
         let path = arguments["path"] ?? (isInPlace ? source.formerPath : nil)
         var clone = try add(name, to: group, at: path, root: root, isIsolated: !source.namespace.isEmpty)
-        // Existing keys grant access to the old namespace, so a restore keeps it.
+        // An in-place restore keeps the old pool namespace, because the clients' existing keys grant access to that
+        // namespace.
         if isInPlace { (clone.namespace, clone.values) = (source.namespace, source.values) }
         (clone.state, clone.source) = (.cloning, Subvolume.Source(subvolume: source.id, snap: snapshot.id))
         (clone.quotaBytes, clone.quotaFiles) = (source.quotaBytes, source.quotaFiles)
-        clone.ranges += try source.ranges.dropFirst().map { _ in try tree.newRange() }
+        clone.ranges += try source.ranges.dropFirst().map { _ in try tree.allocateRange() }
         try tree.put(clone)
         core.subvolumeWorker.scheduleJob(clone.id)
         return try core.balancer.assign(new: clone.id, to: rank)
@@ -130,7 +132,7 @@ extension SubvolumeCommand {
             guard let value = subvolume[keyPath: path].removeValue(forKey: key) else {
                 throw FileError(ENOENT, "key '\(Text.short(key))' does not exist")
             }
-            if command.hasSuffix(" get") { return Self.value(value) }
+            if command.hasSuffix(" get") { return Self.textReport(value) }
         }
         try tree.put(subvolume)
         return nil

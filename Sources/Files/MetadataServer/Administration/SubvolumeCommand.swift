@@ -37,7 +37,7 @@ struct SubvolumeCommand {
             throw FileError(EINVAL, "'\(Text.short(pool))' is not the data pool of the file system: give \(dataPool)")
         }
         let key = arguments["clone_name"] == nil ? "sub_name" : "clone_name"
-        let assignment = arguments[key] == nil ? nil : findAssignment(try name(key), in: try groupName)
+        let assignment = arguments[key] == nil ? nil : findAssignment(try nameArgument(key), in: try groupName)
         if let assignment {
             guard !core.failedRanks.contains(assignment.rank) else {
                 throw FileError(
@@ -64,28 +64,28 @@ struct SubvolumeCommand {
         case "authorize": return CephReport(try namespaces())
         case "subvolume authorize":
             return CephReport([
-                Name(try core.describe(try completeSubvolume().root)), try completeSubvolume().namespace,
+                Name(try core.displayPath(try requireCompleteSubvolume().root)), try requireCompleteSubvolume().namespace,
             ])
         case "subvolume authorized_list": _ = try subvolume()
         case "subvolumegroup info": return try groupInfo()
         case "subvolumegroup pin": try pinGroup()
         case "subvolumegroup resize": return try resizeGroup()
         case "subvolumegroup create":
-            if let size = try size("size") { try setQuota(ofGroup: try name("group_name"), to: size) }
-            try applyOwnerAndMode(to: try createGroup(try name("group_name"), like: try directory()))
-        case "subvolumegroup ls": return Self.names(try groups())
+            if let size = try sizeArgument("size") { try setQuota(ofGroup: try nameArgument("group_name"), to: size) }
+            try applyOwnerAndMode(to: try createGroup(try nameArgument("group_name"), like: try makeDirectoryInode()))
+        case "subvolumegroup ls": return Self.nameListReport(try groups())
         case "subvolumegroup exist":
-            return Self.value(try groups().isEmpty ? "no subvolumegroup exists" : "subvolumegroup exists")
-        case "subvolumegroup getpath": return Self.value(try core.describe(try group(try name("group_name")).number))
+            return Self.textReport(try groups().isEmpty ? "no subvolumegroup exists" : "subvolumegroup exists")
+        case "subvolumegroup getpath": return Self.textReport(try core.displayPath(try group(try nameArgument("group_name")).number))
         case "subvolumegroup rm": try removeGroup()
-        case "subvolume ls": return Self.names(try list())
-        case "subvolume exist": return Self.value(try list().isEmpty ? "no subvolume exists" : "subvolume exists")
-        case "subvolume getpath": return Self.value(try core.describe(try completeSubvolume().root))
+        case "subvolume ls": return Self.nameListReport(try list())
+        case "subvolume exist": return Self.textReport(try list().isEmpty ? "no subvolume exists" : "subvolume exists")
+        case "subvolume getpath": return Self.textReport(try core.displayPath(try requireCompleteSubvolume().root))
         case "subvolume info": return try info()
         case "subvolume resize": return try resize()
         case "subvolume rm": try remove()
         case "subvolume snapshot create": try createSnapshot()
-        case "subvolume snapshot ls": return Self.names(tree.snapshotNames(of: try subvolume()))
+        case "subvolume snapshot ls": return Self.nameListReport(tree.snapshotNames(of: try subvolume()))
         case "subvolume snapshot info": return try snapshotInfo()
         case "subvolume snapshot rm": try removeSnapshot()
         case "clone status": return try cloneStatus()
@@ -98,12 +98,12 @@ struct SubvolumeCommand {
 
     // MARK: Arguments
 
-    static func value(_ text: String) -> CephReport { CephReport(text, text: text) }
+    static func textReport(_ text: String) -> CephReport { CephReport(text, text: text) }
 
-    static func names(_ names: [Name]) -> CephReport { CephReport(names.map { ["name": $0] as JSONFields }) }
+    static func nameListReport(_ names: [Name]) -> CephReport { CephReport(names.map { ["name": $0] as JSONFields }) }
 
     /// Reads an argument that must be a valid file name.
-    func name(_ key: String, default standard: Name? = nil) throws -> Name {
+    func nameArgument(_ key: String, default standard: Name? = nil) throws -> Name {
         let text = arguments[key] ?? ""
         if text.isEmpty, let standard { return standard }
         guard (1...FileLimits.name).contains(text.utf8.count),
@@ -116,9 +116,9 @@ struct SubvolumeCommand {
         return Name(text)
     }
 
-    var groupName: Name { get throws { try name("group_name", default: Self.defaultGroup) } }
+    var groupName: Name { get throws { try nameArgument("group_name", default: Self.defaultGroup) } }
 
-    func size(_ key: String) throws -> UInt64? {
+    func sizeArgument(_ key: String) throws -> UInt64? {
         guard let text = arguments[key] else { return nil }
         guard let size = ["inf", "infinite"].contains(text) ? 0 : UInt64(sizeWithUnit: text) else {
             throw FileError(EINVAL, "'\(Text.short(text))' is no size: give bytes, a size such as 500G, or inf")
@@ -127,7 +127,7 @@ struct SubvolumeCommand {
     }
 
     /// A new directory with the owner and the mode of the arguments. `owner` supplies the default uid and gid.
-    func directory(owner: Inode? = nil) throws -> Inode {
+    func makeDirectoryInode(owner: Inode? = nil) throws -> Inode {
         func number(_ key: String, radix: Int = 10, upTo limit: UInt32 = .max) throws -> UInt32? {
             guard let text = arguments[key], !text.isEmpty else { return nil }
             guard let value = UInt32(text, radix: radix), value <= limit else {
@@ -142,10 +142,10 @@ struct SubvolumeCommand {
             time: core.environment.wallNanoseconds)
     }
 
-    /// Applies the owner and the mode that the arguments give to an existing directory.
+    /// Sets the owner and the mode of an existing directory from the command's arguments.
     func applyOwnerAndMode(to number: InodeNumber) throws {
         let old = try tree.existingInode(number)
-        var new = try directory(owner: old)
+        var new = try makeDirectoryInode(owner: old)
         if arguments["mode"] ?? "" == "" { new.mode = old.mode }
         guard (new.mode, new.uid, new.gid) != (old.mode, old.uid, old.gid) else { return }
         try core.capabilities.require(
@@ -168,14 +168,14 @@ struct SubvolumeCommand {
     }
 
     func subvolume(_ key: String = "sub_name") throws -> Subvolume {
-        let name = try name(key)
+        let name = try nameArgument(key)
         guard let found = find(name, in: try groupName) else {
             throw FileError(ENOENT, "subvolume '\(name)' does not exist")
         }
         return found
     }
 
-    func completeSubvolume() throws -> Subvolume {
+    func requireCompleteSubvolume() throws -> Subvolume {
         let found = try subvolume()
         switch found.state {
         case .complete: return found
@@ -184,8 +184,9 @@ struct SubvolumeCommand {
         }
     }
 
-    /// The inode at a path, or at the longest part of it that exists.
-    private func walk(_ names: some Collection<Substring>) throws -> (number: InodeNumber, isWhole: Bool) {
+    /// Resolves a path as far as it exists, and returns the last inode found. `isWhole` is true if the entire path
+    /// exists.
+    private func resolvePath(_ names: some Collection<Substring>) throws -> (number: InodeNumber, isWhole: Bool) {
         var current = InodeNumber.root
         for name in names {
             guard let entry = try tree.entry(Bytes(String(name)), in: current) else { return (current, false) }
@@ -198,16 +199,16 @@ struct SubvolumeCommand {
     private func namespaces() throws -> [Name] {
         let tokens = (arguments["caps"] ?? "").split(separator: "\n")
         return try stride(from: 0, to: tokens.count, by: 2).map {
-            let number = try walk(tokens[$0].split(separator: "/")).number
+            let number = try resolvePath(tokens[$0].split(separator: "/")).number
             return try tree.assignment(of: number)?.namespace ?? tree.subvolume(of: number).namespace
         }
     }
 
     // MARK: Subvolumes
 
-    /// An existing subvolume is not an error, and gets the given size, owner and mode.
+    /// Creates a subvolume. If it already exists, the command succeeds and applies the given size, owner and mode.
     private func create() throws -> Outcome {
-        let (name, group, size) = (try name("sub_name"), try groupName, try size("size"))
+        let (name, group, size) = (try nameArgument("sub_name"), try groupName, try sizeArgument("size"))
         let isIsolated = arguments["namespace_isolated"] != nil
         guard let existing = find(name, in: group) else { return try createNew(at: core.balancer.leastLoadedRank) }
         if existing.state == .retained { return try recreate(at: 0, namespace: existing.namespace) }
@@ -228,20 +229,20 @@ struct SubvolumeCommand {
         let isIsolated = arguments["namespace_isolated"] != nil
         let owner = try groupName == Self.defaultGroup ? nil : tree.existingInode(group(groupName).number)
         var new = try add(
-            try name("sub_name"), to: try groupName, at: arguments["path"], root: try directory(owner: owner),
+            try nameArgument("sub_name"), to: try groupName, at: arguments["path"], root: try makeDirectoryInode(owner: owner),
             isIsolated: isIsolated)
         if isIsolated, !namespace.isEmpty { new.namespace = namespace }
-        new.quotaBytes = try size("size") ?? 0
+        new.quotaBytes = try sizeArgument("size") ?? 0
         try tree.put(new)
         return try core.balancer.assign(new: new.id, to: rank)
     }
 
-    /// Creates an empty subvolume with the name of a retained one. Both must be on one rank, which lists their
-    /// snapshots.
+    /// Creates an empty subvolume with the same name as a retained subvolume. Both must be on the same rank, because
+    /// one rank lists the snapshots of both.
     private func recreate(at rank: Int, namespace: Name) throws -> Outcome {
         guard core.environment.level.supports(.restoredSubvolumes) else {
             throw FileError(
-                EEXIST, "subvolume '\(try name("sub_name"))' has retained snapshots: remove them, or finish the upgrade"
+                EEXIST, "subvolume '\(try nameArgument("sub_name"))' has retained snapshots: remove them, or finish the upgrade"
             )
         }
         return try createNew(at: rank, namespace: namespace)
@@ -258,7 +259,7 @@ struct SubvolumeCommand {
                 EINVAL, "'\(Text.short(setting))' is no active rank: give one of \(ranks), or raise max_mds")
         }
         guard rank != assignment?.rank ?? 0 else { return .done(nil) }
-        let (name, group) = (try name("sub_name"), try groupName)
+        let (name, group) = (try nameArgument("sub_name"), try groupName)
         guard tree.subvolumes(named: name, in: group).count + tree.assignments(named: name, in: group).count == 1 else {
             throw FileError(EBUSY, "subvolume '\(name)' has snapshots from before it was restored: remove them first")
         }
@@ -275,7 +276,7 @@ struct SubvolumeCommand {
         var (parent, entry) = (InodeNumber.none, Bytes(name.text))
         if group != Self.defaultGroup { parent = try self.group(group).number }
         if let path {
-            let names = path.split(separator: "/"), found = try walk(names.dropLast())
+            let names = path.split(separator: "/"), found = try resolvePath(names.dropLast())
             let isNested = tree.subvolumeID(of: found.number) != 0
             guard let last = names.last, last.utf8.count <= FileLimits.name, last != ".snap", found.isWhole || isNested
             else {
@@ -289,10 +290,10 @@ struct SubvolumeCommand {
             throw FileError(EINVAL, "a subvolume cannot be inside another one")
         }
         guard try tree.entry(entry, in: parent) == nil else {
-            throw FileError(EEXIST, "'\(String(entry))' exists in \(try core.describe(parent)): choose another name")
+            throw FileError(EEXIST, "'\(String(entry))' exists in \(try core.displayPath(parent)): choose another name")
         }
         try core.capabilities.require(.entries(of: parent), for: operation)
-        var subvolume = Subvolume(id: try tree.newRange(), group: group, name: name, created: root.created)
+        var subvolume = Subvolume(id: try tree.allocateRange(), group: group, name: name, created: root.created)
         if isIsolated { subvolume.namespace = Name("fsvolumens_\(subvolume.id)") }
         try tree.put(subvolume)
         _ = try core.create(root, as: entry, in: parent, number: subvolume.root, by: operation)
@@ -322,7 +323,7 @@ struct SubvolumeCommand {
     }
 
     private func resize() throws -> CephReport {
-        let (subvolume, size) = (try completeSubvolume(), try size("new_size") ?? 0),
+        let (subvolume, size) = (try requireCompleteSubvolume(), try sizeArgument("new_size") ?? 0),
             used = try tree.usage(of: subvolume.id).bytes
         guard arguments["no_shrink"] == nil || size == 0 || size >= used else {
             // Manila looks for the text "would be lesser than".
@@ -335,7 +336,7 @@ struct SubvolumeCommand {
         return Self.resizeReport(used, quota: size)
     }
 
-    /// As in Ceph, the quota is a number here even if there is none.
+    /// The reply to a resize. As in Ceph, the quota field is always a number here, even if no quota is set.
     static func resizeReport(_ used: UInt64?, quota: UInt64) -> CephReport {
         CephReport(usageFields(used, quota: quota).map { JSONFields([$0.0 == "bytes_quota" ? ($0.0, quota) : $0]) })
     }
@@ -343,7 +344,7 @@ struct SubvolumeCommand {
     var dataPool: Name { FileSystemPool(of: core.fileSystem?.name ?? "", .data).name }
 
     /// As in `2026-12-28 10:15:00`, in UTC.
-    static func time(_ nanoseconds: UInt64) -> String {
+    static func formatTime(_ nanoseconds: UInt64) -> String {
         var (seconds, parts, text) = (time_t(nanoseconds / 1_000_000_000), tm(), [UInt8](repeating: 0, count: 32))
         gmtime_r(&seconds, &parts)
         let count = text.withUnsafeMutableBytes {
@@ -358,12 +359,12 @@ struct SubvolumeCommand {
             "features": ["snapshot-clone", "snapshot-autoprotect", "snapshot-retention"],
         ]
         guard try subvolume().state != .retained else { return CephReport(common.with(["state": "snapshot-retained"])) }
-        let subvolume = try completeSubvolume(), root = try tree.existingInode(subvolume.root)
+        let subvolume = try requireCompleteSubvolume(), root = try tree.existingInode(subvolume.root)
         let fields: JSONFields = [
-            "state": "complete", "path": try core.describe(subvolume.root), "uid": root.uid, "gid": root.gid,
+            "state": "complete", "path": try core.displayPath(subvolume.root), "uid": root.uid, "gid": root.gid,
             "mode": root.mode, "rank": core.rank,
-            "data_pool": dataPool, "pool_namespace": subvolume.namespace, "created_at": Self.time(subvolume.created),
-            "atime": Self.time(root.accessed), "mtime": Self.time(root.modified), "ctime": Self.time(root.changed),
+            "data_pool": dataPool, "pool_namespace": subvolume.namespace, "created_at": Self.formatTime(subvolume.created),
+            "atime": Self.formatTime(root.accessed), "mtime": Self.formatTime(root.modified), "ctime": Self.formatTime(root.changed),
         ]
         let usage = Self.usageFields(try tree.usage(of: subvolume.id).bytes, quota: subvolume.quotaBytes)
         return CephReport(common.with(fields).with(JSONFields(usage)))
@@ -378,7 +379,7 @@ struct SubvolumeCommand {
         guard subvolume.state != .retained else { return }
         let root = try tree.existingInode(subvolume.root)
         if core.environment.level.supports(.restoredSubvolumes) {
-            subvolume.formerPath = try core.describe(subvolume.root)
+            subvolume.formerPath = try core.displayPath(subvolume.root)
         }
         if core.rank == 0 {
             try core.capabilities.require(.entries(of: root.parent), for: operation)
@@ -390,7 +391,8 @@ struct SubvolumeCommand {
         }
         (subvolume.state, subvolume.path) = (subvolume.snapshots.isEmpty ? .removing : .retained, nil)
         try tree.put(subvolume)
-        // A restore from an older snapshot needs the present settings too.
+        // Copy the current settings to the earlier subvolumes of this lineage. A restore from one of their snapshots
+        // needs these settings too.
         for previous in lineage(of: subvolume) {
             try tree.update(subvolume: previous.id) {
                 ($0.formerPath, $0.values) = (subvolume.formerPath, subvolume.values)

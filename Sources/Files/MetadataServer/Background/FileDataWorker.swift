@@ -5,10 +5,11 @@ import Glibc
 import Protocol
 import Wire
 
-/// Works on the objects of files: truncates them, recovers a file's size after its writer has died, and purges removed
-/// files.
+/// Works on the data objects of files: truncates them, recovers a file's size after its writer has died, and purges
+/// removed files.
 ///
-/// Each file has at most one job. A job starts only after its cause is durable and no client can write to the file.
+/// Each file has at most one job. A job starts only when the metadata change that requires it is durable, and no client
+/// can write to the file.
 final class FileDataWorker: ServerComponent {
     let context: ServerContext
     private let sessions: SessionTable
@@ -63,7 +64,7 @@ final class FileDataWorker: ServerComponent {
             environment.log("cannot work on the objects of inode \(number): \(String(cString: strerror(errno)))")
             return after(milliseconds: 5000) { [self] in
                 busyInodes.remove(number)
-                capabilities.scheduleReview(number)
+                capabilities.scheduleGrantUpdate(number)
             }
         }
         perform { _ in
@@ -96,10 +97,12 @@ final class FileDataWorker: ServerComponent {
         }
     }
 
-    /// Calls back with the indexes in `range` whose objects may exist. For a short range, that is all of them, at once.
+    /// Calls back with the indexes in `range` whose objects might exist. For a short range, it calls back immediately
+    /// with every index.
     ///
-    /// A long range may be sparse, so it lists the pool. The listing stops before it costs more than it can save.
-    /// It also returns the objects beyond the end of the range, so that a removal leaves none behind.
+    /// A long range can be sparse, so this method lists the pool. It gives up before the listing costs more than trying
+    /// every index. A listing also returns the file's objects beyond the end of the range, so that a removal leaves
+    /// none behind.
     func findObjects(
         _ range: Range<UInt64>, of number: InodeNumber, in subvolume: Subvolume, at snap: SnapID = .head,
         then done: @escaping (AnyCollection<UInt64>) -> Void
@@ -131,7 +134,7 @@ final class FileDataWorker: ServerComponent {
 
     /// Removes the data beyond the new size. All data rights were revoked, so no write is in flight.
     private func truncate(_ view: InodeView) {
-        let (number, size) = (view.number, view.inode.size), kept = FileLimits.wholeObjects(size)
+        let (number, size) = (view.number, view.inode.size), kept = FileLimits.roundUpToObjectSize(size)
         func finish(_ errno: Int32) {
             finishWork(on: number, errno: errno) { [self] in
                 try tree.update(number) {

@@ -80,7 +80,7 @@ final class SubvolumeWorker: ServerComponent {
     /// Removes the history rows that no snapshot needs. If another snapshot is removed meanwhile, the job runs again.
     private func trimHistory(of subvolume: Subvolume, then done: @escaping Completion) {
         let prefixes = subvolume.ranges.flatMap { range in
-            [RowKey.Kind.entry, .inode].map { RowKey.inHistory(RowKey.rows($0, ofRange: range)) }
+            [RowKey.Kind.entry, .inode].map { RowKey.togglingHistory(RowKey.rows($0, ofRange: range)) }
         }
         scheduler.scan(prefixes[...]) { [self] rows, next in
             perform(
@@ -196,7 +196,7 @@ final class SubvolumeWorker: ServerComponent {
 
         init(_ inode: Inode, from source: InodeNumber, to target: InodeNumber) {
             (self.source, self.target, size) = (source, target, inode.size)
-            range = 0..<FileLimits.wholeObjects(min(inode.size, inode.maxSize)) / FileLimits.objectSize
+            range = 0..<FileLimits.roundUpToObjectSize(min(inode.size, inode.maxSize)) / FileLimits.objectSize
             objects = AnyCollection(range)
         }
     }
@@ -229,7 +229,7 @@ final class SubvolumeWorker: ServerComponent {
         }
     }
 
-    /// Returns what the row adds to the usage.
+    /// Copies one row into the clone. Returns the row's contribution to the clone's usage.
     private func copy(_ row: KeyValue, into clone: Subvolume, _ numberInClone: (InodeNumber) -> InodeNumber) throws -> (
         files: UInt64, bytes: UInt64
     ) {
@@ -243,7 +243,7 @@ final class SubvolumeWorker: ServerComponent {
         var inode = try tree.inode(owner, in: row.value)
         guard inode.links > 0 else { return (0, 0) }
         (inode.parent, inode.writers, inode.needsTruncation) = (numberInClone(inode.parent), [], false)
-        inode.maxSize = min(inode.maxSize, FileLimits.wholeObjects(inode.size))
+        inode.maxSize = min(inode.maxSize, FileLimits.roundUpToObjectSize(inode.size))
         if number == clone.root {
             let placeholder = try tree.existingInode(number)
             (inode.parent, inode.name, inode.version) = (placeholder.parent, placeholder.name, placeholder.version + 2)

@@ -2,12 +2,13 @@ import FileFormat
 import FileWire
 import Wire
 
-/// What one client may do with one inode without asking. It does not keep the inode in memory.
+/// The rights that let one client use one inode without asking the server. A capability does not pin the inode in the
+/// server's cache.
 final class Capability {
     let session: Session
     let inode: InodeNumber
     var id: UInt64
-    /// False if the client's key is read-only for every path by which the client has found this inode.
+    /// True if the client has reached this inode through at least one path at which its key allows writing.
     var mayWrite: Bool
     /// The sequence numbers of the last message of any kind, and of the last reply to a request.
     private(set) var sequence: UInt32 = 0
@@ -22,7 +23,7 @@ final class Capability {
     /// The granted and the requested write limit. The server must remember the request, because clients do not repeat
     /// it.
     var (limit, requestedLimit): (UInt64, UInt64) = (0, 0)
-    /// True if the inode may list the session among its writers.
+    /// True if the session might be in the inode's `writers` list.
     var isWriter = false
     /// When the client last changed the entries of this directory.
     var lastChange: UInt64?
@@ -30,12 +31,12 @@ final class Capability {
     private var resizeSequence: UInt32?
     /// When the revocation began, if one is in progress.
     var revokedSince: UInt64 = 0
-    var pages = Pages.current
+    var pages = PageCacheState.current
     private let omittedRule: CoherenceRule?
 
-    /// Linux fills its page cache for `mmap` even without `Fc`, and trusts those pages once it gets that bit. Only a
-    /// revocation of `Fc` drops them.
-    enum Pages {
+    /// The state of a Linux client's page cache. Linux caches pages for `mmap` even without `Fc`. If it later gets
+    /// `Fc`, it trusts those pages, although they can be stale. It drops them only when `Fc` is revoked.
+    enum PageCacheState {
         case current, stale, dropping
 
         /// The rights that the client must not have in this state.
@@ -56,7 +57,7 @@ final class Capability {
     /// The upper bits of a capability's id are a serial number. The lower bits are a signature of its write permission.
     static let serialShift: UInt64 = 41
 
-    func matches(_ other: UInt64) -> Bool { id >> Self.serialShift == other >> Self.serialShift }
+    func hasSameSerial(_ other: UInt64) -> Bool { id >> Self.serialShift == other >> Self.serialShift }
 
     /// True if the inode is a file that the client may have open.
     var usesData: Bool { held.union(wanted).overlaps(.data) }
@@ -77,7 +78,7 @@ final class Capability {
     }
 
     /// Records that these rights are being sent, and returns the fields for the message.
-    func nextGrant(_ rights: Rights, for inode: Inode) -> Grant {
+    func recordGrant(_ rights: Rights, for inode: Inode) -> Grant {
         precondition(
             !usesGrantTable(inode) || GrantTable.allows(rights, after: granted), "clients cannot work with \(rights)")
         precondition(
@@ -88,7 +89,7 @@ final class Capability {
         (granted, held) = (rights, held.union(rights))
         unconfirmed.removeAll { rights.isSuperset(of: $0.rights) }
         unconfirmed.append((sequence, rights))
-        trackPages()
+        updatePageCacheState()
         var grant = Grant()
         (grant.id, grant.sequence, grant.issueSequence) = (id, sequence, replySequence)
         (grant.rights, grant.wanted, grant.limit) = (rights, wanted, limit)
@@ -100,10 +101,10 @@ final class Capability {
         unconfirmed.removeAll { !Self.isLater($0.sequence, than: seen) }
         held.formIntersection(unconfirmed.reduce(rights) { $0.union($1.rights) })
         granted.formIntersection(held)
-        trackPages()
+        updatePageCacheState()
     }
 
-    private func trackPages() {
+    private func updatePageCacheState() {
         guard omittedRule != .dropMappedPages else { return pages = .current }
         if pages == .dropping, !held.contains(.cacheData) { pages = .current }
         if session.isLinux, granted.contains(.read), !granted.contains(.cacheData) { pages = .stale }
@@ -115,11 +116,11 @@ final class Capability {
     /// arrive after it has released its rights.
     func predatesResize(_ seen: UInt32) -> Bool { resizeSequence.map { !Self.isLater(seen, than: $0) } ?? false }
 
-    /// Sequences wrap around.
+    /// Compares two sequence numbers, allowing for wraparound.
     static func isLater(_ one: UInt32, than other: UInt32) -> Bool { Int32(bitPattern: one &- other) > 0 }
 
-    /// Restores the rights that a client reports after a takeover. The previous server may have been interrupted while
-    /// it invalidated the client's page cache.
+    /// Restores the rights that a client reports after a takeover. The client's page cache might be stale, because the
+    /// previous server might have stopped in the middle of invalidating it.
     func restore(_ rights: Rights) {
         (granted, held) = (rights, rights)
         guard session.isLinux, !rights.contains([.cacheData, .read]) else { return }

@@ -16,16 +16,16 @@ final class CapabilityManager: ServerComponent {
     private let sessions: SessionTable
     /// Called after the capabilities of an inode have been brought up to date.
     private let didReview: (InodeView) -> Void
-    /// Called for a revocation that its client will probably not confirm.
+    /// Called after a revocation is sent to a stale client, which will probably not confirm it.
     private let didRevokeFromStale: (Capability) -> Void
     private var table = CapabilityTable()
     private var lastSerial: UInt64 = 0
-    /// The inodes for which a review is queued.
+    /// The inodes for which a call of `updateGrants` is queued.
     private var underReview: Set<InodeNumber> = []
     private var timeSlices: [InodeNumber: TimeSlice] = [:]
     /// The operations that wait for the capabilities of each inode.
     private var waiting: [InodeNumber: [Operation]] = [:]
-    /// Has one element for each snapshot in progress.
+    /// The ids of the frozen subvolumes. An id appears once for each snapshot in progress.
     private var frozenSubvolumes: [UInt32] = []
     /// The OSD epoch barrier: an epoch in which all evicted clients and the previous server are blocklisted.
     private var barrier: UInt32 = 0
@@ -42,13 +42,14 @@ final class CapabilityManager: ServerComponent {
         self.didRevokeFromStale = didRevokeFromStale
     }
 
-    /// Call it when the server gets its rank. Random serial numbers avoid the ids that the previous server has issued.
+    /// Call this when the server gets its rank. Serial numbers start at a random value, so that new capability ids do
+    /// not collide with those of the previous server.
     func start(barrier epoch: UInt32) { (barrier, lastSerial) = (epoch, environment.random()) }
 
     /// Call it once all clients have reported their capabilities. Nothing is granted or revoked before.
     func activate() {
         isActive = true
-        scheduleReview { $0.isWriter || !$0.granted.isSuperset(of: $0.wanted) }
+        scheduleGrantUpdate { $0.isWriter || !$0.granted.isSuperset(of: $0.wanted) }
     }
 
     func shutdown() { (table, waiting, isActive) = (CapabilityTable(), [:], false) }
@@ -78,8 +79,9 @@ final class CapabilityManager: ServerComponent {
         session.inodes.count < (isShortOfCapabilities ? limits.fairShare : limits.capabilities)
     }
 
-    /// Signs the write permission of a path-restricted key for an inode. The signature is part of the capability's id,
-    /// so a new server can verify what a client reclaims.
+    /// Signs whether a client may write to an inode, for clients whose key is restricted to certain paths. The
+    /// signature is part of the capability's id. So after a takeover, the new server can verify the permission that the
+    /// client claims.
     private func signature(_ inode: InodeNumber, mayWrite: Bool, of session: Session) -> UInt64 {
         guard session.uniformAccess == nil else { return 0 }
         let statement = Bytes.encoding { w in
@@ -130,12 +132,12 @@ final class CapabilityManager: ServerComponent {
 
     // MARK: Granting and revoking
 
-    private func sharing(of view: InodeView, among holders: [Capability]) -> SharingPolicy {
+    private func sharingPolicy(of view: InodeView, among holders: [Capability]) -> SharingPolicy {
         SharingPolicy(of: view.inode, among: holders, slice: timeSlices[view.number], now: now)
     }
 
     /// The rights that a client may keep.
-    private func allowed(_ capability: Capability, _ view: InodeView, _ sharing: SharingPolicy) -> Rights {
+    private func allowedRights(_ capability: Capability, _ view: InodeView, _ sharing: SharingPolicy) -> Rights {
         guard view.subvolume.state == .complete || view.subvolume.isRemoved && view.inode.isRegular else { return .pin }
         var rights = sharing.allowedRights(for: capability)
         for operation in waiting[view.number] ?? [] {
@@ -147,7 +149,7 @@ final class CapabilityManager: ServerComponent {
     }
 
     /// The rights that a client can get now. It gets no `F` right while another `F` right is being revoked from it.
-    private func grantable(_ capability: Capability, offered: Rights, _ view: InodeView, _ sharing: SharingPolicy)
+    private func grantableRights(_ capability: Capability, offered: Rights, _ view: InodeView, _ sharing: SharingPolicy)
         -> Rights
     {
         var useful = capability.wanted.union(offered).union(.shared).union(.reading), pending = capability.revoked
@@ -157,23 +159,23 @@ final class CapabilityManager: ServerComponent {
             }
             if pending.overlaps(.content) { pending.formUnion(.content) }
         }
-        if limits.omittedRule != .awaitConflictingRights { pending.formUnion(sharing.conflicts(for: capability)) }
-        return allowed(capability, view, sharing).intersection(useful).subtracting(pending)
+        if limits.omittedRule != .awaitConflictingRights { pending.formUnion(sharing.conflictingRights(for: capability)) }
+        return allowedRights(capability, view, sharing).intersection(useful).subtracting(pending)
     }
 
     /// The offset up to which a client may write. The limit is stored before it is granted, so the server can find all
     /// data of a client that has died.
-    private func writeLimit(for capability: Capability, with rights: Rights, _ view: inout InodeView) throws -> UInt64 {
+    private func updateWriteLimit(for capability: Capability, with rights: Rights, _ view: inout InodeView) throws -> UInt64 {
         let (token, inode) = (capability.session.record.token, view.inode)
         let isListed = inode.writers.contains(token)
         guard rights.contains(.write) else { return isListed ? inode.maxSize : 0 }
-        // Extending a file with `truncate` writes no data, so that size does not raise the limit.
+        // Ignore a size beyond the write limit. Such a size comes from `truncate`, which writes no data.
         let used = max(
             inode.size > inode.maxSize ? 0 : inode.size,
             capability.requestedLimit > inode.maxSize ? capability.requestedLimit : 0)
         let maxSize =
             2 * used < inode.maxSize
-            ? inode.maxSize : max(inode.maxSize, FileLimits.wholeObjects(min(2 * used + 1, used + Self.limitStep)))
+            ? inode.maxSize : max(inode.maxSize, FileLimits.roundUpToObjectSize(min(2 * used + 1, used + Self.limitStep)))
         if maxSize != inode.maxSize || !isListed {
             view.inode.version &+= 2
             try tree.setWriters(
@@ -193,14 +195,15 @@ final class CapabilityManager: ServerComponent {
         guard view.snapshot == nil else {
             return view.grant.rights = Rights.shared.union(view.inode.isRegular ? .reading : .cacheSize)
         }
-        guard let capability = capability(on: view.number, of: session, mayWrite: mayWrite, mayAdd: mayAdd) else {
+        guard let capability = findOrAddCapability(on: view.number, of: session, mayWrite: mayWrite, mayAdd: mayAdd) else {
             return
         }
         capability.wanted.formUnion(opens)
         let holders = table[view.number]
-        var added = grantable(capability, offered: offered, view, sharing(of: view, among: holders))
+        var added = grantableRights(capability, offered: offered, view, sharingPolicy(of: view, among: holders))
         added.subtract(capability.pages.withheld)
-        // Only capability messages carry the epoch barrier. The client must not access data before it has received one.
+        // Withhold data rights until the client has the epoch barrier. This reply cannot carry the barrier; only
+        // capability messages do.
         if view.inode.isRegular, session.barrier < barrier { added.subtract(Rights.content.subtracting(.cacheSize)) }
         let rights = capability.rights(adding: added, for: view.inode).union(forced)
         if view.inode.isDirectory { session.directories.insert(view.number) }
@@ -209,15 +212,15 @@ final class CapabilityManager: ServerComponent {
         let isAuthoritative =
             capability.mayWrite || !session.isLinux || !view.inode.isRegular || session.uniformAccess != nil
         if !isAuthoritative, capability.sequence > 0 { sendUpdate(capability, .grant, capability.granted, view) }
-        capability.limit = try writeLimit(for: capability, with: rights, &view)
-        view.grant = capability.nextGrant(rights, for: view.inode)
+        capability.limit = try updateWriteLimit(for: capability, with: rights, &view)
+        view.grant = capability.recordGrant(rights, for: view.inode)
         (view.grant.isAuthoritative, capability.replySequence) = (isAuthoritative, view.grant.sequence)
         if holders.count > 1 || !rights.isSuperset(of: capability.wanted.intersection(.content)) {
-            scheduleReview(view.number)
+            scheduleGrantUpdate(view.number)
         }
     }
 
-    private func capability(on inode: InodeNumber, of session: Session, mayWrite: Bool, mayAdd: Bool) -> Capability? {
+    private func findOrAddCapability(on inode: InodeNumber, of session: Session, mayWrite: Bool, mayAdd: Bool) -> Capability? {
         if let known = table[inode, session] {
             if mayWrite, !known.mayWrite {
                 known.mayWrite = true
@@ -239,7 +242,7 @@ final class CapabilityManager: ServerComponent {
         _ capability: Capability, _ operation: CapabilityOperation, _ rights: Rights, _ view: InodeView
     ) {
         var view = view
-        view.grant = capability.nextGrant(rights, for: view.inode)
+        view.grant = capability.recordGrant(rights, for: view.inode)
         capability.session.barrier = barrier
         links.send(view.message(operation, barrier: barrier), over: capability.session.link)
     }
@@ -251,12 +254,12 @@ final class CapabilityManager: ServerComponent {
         if capability.session.isStale { scheduler.addTask { [self] in didRevokeFromStale(capability) } }
     }
 
-    func scheduleReview(where isAffected: (Capability) -> Bool) {
-        for inode in table.inodes(where: isAffected) { scheduleReview(inode) }
+    func scheduleGrantUpdate(where isAffected: (Capability) -> Bool) {
+        for inode in table.inodes(where: isAffected) { scheduleGrantUpdate(inode) }
     }
 
     /// Queues `updateGrants`.
-    func scheduleReview(_ inode: InodeNumber) {
+    func scheduleGrantUpdate(_ inode: InodeNumber) {
         guard isActive, underReview.insert(inode).inserted else { return }
         perform { [self] _ in
             try updateGrants(inode)
@@ -265,23 +268,23 @@ final class CapabilityManager: ServerComponent {
         }
     }
 
-    /// Revokes the rights that clients may not keep on an inode, and grants those that they want. `informed` gets a
-    /// message even if its rights do not change.
+    /// Revokes the rights that clients must give up on an inode, and grants the rights that they want. The session
+    /// `informed` gets a message even if its rights do not change.
     func updateGrants(_ number: InodeNumber, informing informed: Session? = nil) throws {
         precondition(isActive, "inode \(number) is reviewed before all clients have reconnected")
         var view = try view(of: number)
         let holders = table[number]
         try removeFinishedWriters(&view, holders)
-        var sharing = sharing(of: view, among: holders)
+        var sharing = sharingPolicy(of: view, among: holders)
         for capability in holders {
             let withheld = capability.pages.withheld
             let kept = capability.rights(
-                within: allowed(capability, view, sharing).subtracting(withheld), for: view.inode)
+                within: allowedRights(capability, view, sharing).subtracting(withheld), for: view.inode)
             guard kept == capability.granted else {
                 revoke(from: capability, keeping: kept, view)
                 continue
             }
-            let available = capability.session.isStale ? [] : grantable(capability, offered: [], view, sharing)
+            let available = capability.session.isStale ? [] : grantableRights(capability, offered: [], view, sharing)
             let caching = capability.rights(adding: available, for: view.inode).intersection([.cacheData, .buffer])
             if capability.pages == .stale, caching.contains(.cacheData), capability.wanted.overlaps(.data) {
                 dropPages(of: capability, byRevoking: caching, view)
@@ -290,7 +293,7 @@ final class CapabilityManager: ServerComponent {
             // Do not grant `Xs` here, because only replies carry extended attributes.
             let rights = capability.rights(
                 adding: available.subtracting(withheld.union(.cacheAttributes)), for: view.inode)
-            let limit = try writeLimit(for: capability, with: rights, &view)
+            let limit = try updateWriteLimit(for: capability, with: rights, &view)
             // A client drops an inode when it learns that no link is left.
             let needed = view.inode.links == 0 ? capability.wanted.union(.cacheLinks) : capability.wanted
             guard
@@ -327,12 +330,12 @@ final class CapabilityManager: ServerComponent {
         guard slice.isRunning else { return }
         after(milliseconds: slice.milliseconds) { [self] in
             timeSlices[number] = table[number].isEmpty ? nil : slice.next
-            scheduleReview(number)
+            scheduleGrantUpdate(number)
         }
     }
 
-    /// Removes the writers that have released `Fw`, and so have reported the size. Losing this change costs at most a
-    /// needless size recovery.
+    /// Removes sessions from the inode's `writers` once they have released `Fw`. By then they have reported the file's
+    /// size. If a crash loses this change, the only cost is an unnecessary size recovery.
     private func removeFinishedWriters(_ view: inout InodeView, _ holders: [Capability]) throws {
         let writers = view.inode.writers.filter { token in
             guard let session = sessions[token: token] else { return sessions.isLostWriter(token) }
@@ -340,7 +343,7 @@ final class CapabilityManager: ServerComponent {
         }
         guard writers.count < view.inode.writers.count else { return }
         let inode = view.inode, isExact = writers.isEmpty && !inode.needsTruncation
-        let maxSize = isExact ? min(inode.maxSize, FileLimits.wholeObjects(inode.size)) : inode.maxSize
+        let maxSize = isExact ? min(inode.maxSize, FileLimits.roundUpToObjectSize(inode.size)) : inode.maxSize
         try store.withLazyCommit { try tree.setWriters(of: view.number, &view.inode, to: writers, maxSize: maxSize) }
     }
 
@@ -376,7 +379,7 @@ final class CapabilityManager: ServerComponent {
                 waiting[requirement.inode, default: []].append(operation)
             }
             if !operation.requirements.contains(requirement) { operation.requirements.append(requirement) }
-            scheduleReview(requirement.inode)
+            scheduleGrantUpdate(requirement.inode)
         }
         throw Operation.Blocked()
     }
@@ -391,14 +394,14 @@ final class CapabilityManager: ServerComponent {
         operation.requirements = []
     }
 
-    /// Runs the operations that wait for an inode again, and then grants the rights that are still free.
+    /// Retries the operations that are blocked on an inode. Then grants clients the rights that are still available.
     func wakeWaiters(_ inode: InodeNumber) {
         for operation in waiting[inode] ?? [] { scheduler.enqueue(operation) }
-        scheduleReview(inode)
+        scheduleGrantUpdate(inode)
     }
 
-    /// Waits until the client can get `Fs` on a directory. libcephfs caches a listing even without `Fs`, and would then
-    /// miss later changes. Waiting changes to the directory run first.
+    /// Blocks a listing until the client can get `Fs` on the directory. libcephfs caches a listing even without `Fs`,
+    /// and would then miss later changes. Operations that are already waiting to change the directory run first.
     func prepareListing(of directory: InodeNumber, for operation: Operation, of session: Session) throws {
         guard mayGetCapability(session) || session.inodes.contains(directory) else { throw FileError(EMFILE) }
         let requirement = Operation.Requirement(inode: directory, fromOthers: .changeSize)
@@ -417,7 +420,7 @@ final class CapabilityManager: ServerComponent {
     func freeze(_ id: UInt32) -> [InodeNumber] {
         frozenSubvolumes.append(id)
         let inodes = table.inodes { $0.held.overlaps(.changing) && tree.subvolumeID(of: $0.inode) == id }
-        for inode in inodes { scheduleReview(inode) }
+        for inode in inodes { scheduleGrantUpdate(inode) }
         return inodes
     }
 
@@ -426,7 +429,7 @@ final class CapabilityManager: ServerComponent {
             preconditionFailure("subvolume \(id) is not frozen")
         }
         frozenSubvolumes.remove(at: index)
-        scheduleReview { $0.wanted.overlaps(.changing) && tree.subvolumeID(of: $0.inode) == id }
+        scheduleGrantUpdate { $0.wanted.overlaps(.changing) && tree.subvolumeID(of: $0.inode) == id }
     }
 
     /// Tells clients that the inodes of a removed subvolume are unlinked, so that they drop them.
@@ -460,7 +463,7 @@ final class CapabilityManager: ServerComponent {
     /// Applies the releases that a client has attached to a request.
     func apply(_ releases: [FileRequest.Release], of session: Session) {
         for release in releases {
-            guard let capability = table[release.inode, session], capability.matches(release.id) else {
+            guard let capability = table[release.inode, session], capability.hasSameSerial(release.id) else {
                 continue
             }
             confirm(capability, release.kept, asOf: release.sequence)
@@ -469,7 +472,7 @@ final class CapabilityManager: ServerComponent {
     }
 
     func apply(_ release: CapabilityRelease, of session: Session) {
-        guard let capability = table[release.inode, session], capability.matches(release.id) else { return }
+        guard let capability = table[release.inode, session], capability.hasSameSerial(release.id) else { return }
         guard Capability.isLater(capability.replySequence, than: release.sequence) else {
             return dropCapability(on: release.inode, of: session)
         }
@@ -487,16 +490,17 @@ final class CapabilityManager: ServerComponent {
         if !update.dirty.isEmpty {
             do {
                 if capability?.mayWrite ?? session.uniformAccess?.contains(.write) ?? false {
-                    try tree.transaction { try flush(update, of: session) }
+                    try tree.transaction { try applyFlush(update, of: session) }
                 }
             } catch let error as FileError where error.errno == ESTALE {
                 // The file was deleted with its subvolume.
             }
             links.send(update.acknowledgement(barrier: barrier), over: session.link)
         }
-        guard let capability, capability.matches(update.grant.id) else { return }
+        guard let capability, capability.hasSameSerial(update.grant.id) else { return }
         confirm(capability, update.grant.rights, asOf: update.grant.sequence)
-        // If the update raced with a reply, the client may have opened the file again.
+        // If the update raced with a reply, the client might have reopened the file. In that case, keep the previously
+        // wanted rights too.
         let wanted = update.grant.wanted.intersection(.all)
         capability.wanted =
             update.grant.issueSequence == capability.replySequence ? wanted : capability.wanted.union(wanted)
@@ -507,7 +511,7 @@ final class CapabilityManager: ServerComponent {
         wakeWaiters(update.inode)
     }
 
-    private func flush(_ update: CapabilityUpdate, of session: Session) throws {
+    private func applyFlush(_ update: CapabilityUpdate, of session: Session) throws {
         guard try sessions.completion(.flush, of: session, tid: update.tid) == nil else { return }
         let isOutdated = table[update.inode, session]?.predatesResize(update.grant.sequence) == true
         let (reported, dirty) = (update.fields, update.dirty.subtracting(isOutdated ? .content : []))
@@ -519,7 +523,7 @@ final class CapabilityManager: ServerComponent {
                 inode.size = max(inode.size, min(reported.size, CephMetadataMap.fileSizeLimit))
                 // After a takeover, a flush can arrive when the client is no longer listed as a writer.
                 if dirty.contains(.write), !inode.writers.contains(session.record.token) {
-                    inode.maxSize = max(inode.maxSize, FileLimits.wholeObjects(inode.size))
+                    inode.maxSize = max(inode.maxSize, FileLimits.roundUpToObjectSize(inode.size))
                 }
             }
             if dirty.contains(.changeSize), Capability.isLater(reported.timeWarp, than: inode.timeWarp) {

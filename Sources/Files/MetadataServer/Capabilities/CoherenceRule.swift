@@ -1,4 +1,5 @@
-/// The rules that keep the caches of clients coherent. A simulation omits each in turn, and must then find a violation.
+/// The rules that keep the caches of clients coherent. The simulation disables one rule at a time, to prove that it
+/// detects the resulting violation.
 package enum CoherenceRule: CaseIterable, Sendable {
     /// Clients get only the sets of rights in `GrantTable`: for example, never `Fc` and `Fw` without `Fb`.
     case grantOnlyKnownSets

@@ -89,7 +89,7 @@ extension MetadataCore {
     }
 
     /// The directory with this name, which is created if it is missing.
-    func directory(_ name: Name, in parent: InodeNumber, like template: Inode? = nil, by operation: Operation) throws
+    func findOrCreateDirectory(_ name: Name, in parent: InodeNumber, like template: Inode? = nil, by operation: Operation) throws
         -> InodeNumber
     {
         if let entry = try tree.entry(Bytes(name.text), in: parent) {
@@ -102,13 +102,13 @@ extension MetadataCore {
     }
 
     /// The path of an inode for messages.
-    func describe(_ number: InodeNumber) throws -> String {
+    func displayPath(_ number: InodeNumber) throws -> String {
         try tree.path(of: number).map { "/" + $0.map { String($0) }.joined(separator: "/") } ?? "inode \(number)"
     }
 }
 
 extension Inode {
-    /// Sets the directory's mtime. The client may have an older, unflushed mtime, and adds 1 to `timeWarp` for each
-    /// such change. Adding 16 makes this mtime win.
+    /// Sets the directory's mtime. A client might later flush an older mtime. The client adds 1 to `timeWarp` for each
+    /// local mtime change, so the server adds 16 to give its own mtime precedence.
     fileprivate mutating func recordEntryChange(at time: UInt64) { (modified, timeWarp) = (time, timeWarp &+ 16) }
 }

@@ -60,7 +60,7 @@ package final class MetadataCore: ServerComponent {
         scheduler.willComplete = { [unowned self] operation in
             capabilities.clearRequirements(of: operation)
             snapshots.thaw(after: operation)
-            for inode in operation.changed { capabilities.scheduleReview(inode) }
+            for inode in operation.changed { capabilities.scheduleGrantUpdate(inode) }
         }
     }
 
@@ -92,7 +92,7 @@ package final class MetadataCore: ServerComponent {
 
     private func createRoot() throws {
         let time = environment.wallNanoseconds
-        try tree.put(Subvolume(id: try tree.newRange(), group: "", name: "", created: time))
+        try tree.put(Subvolume(id: try tree.allocateRange(), group: "", name: "", created: time))
         try tree.create(.root, Inode(mode: S_IFDIR | 0o755, uid: 0, gid: 0, time: time))
     }
 
@@ -113,7 +113,7 @@ package final class MetadataCore: ServerComponent {
         if state == .active { fileData.scanWork() }
         guard now - lastSecond >= 1000 else { return }
         lastSecond = now
-        watchSessions()
+        checkSessions()
         if state == .active { tree.updateGroupLimits() }
         if rank == 0, state == .active { balancer.tick() }
     }

@@ -4,8 +4,9 @@ import FileWire
 import Glibc
 import Wire
 
-/// A client's request, an administrator's command, or a step of background work. It is one transaction, which restarts
-/// each time it has had to wait. Only rows are rolled back, so the body must make other changes last.
+/// A client's request, an administrator's command, or a step of background work. An operation is one transaction, and
+/// restarts from the beginning after each wait. A rollback restores only rows. So the body must change other state only
+/// after the last point at which it can throw.
 final class Operation {
     /// The rights on an inode that clients must release before the operation can run.
     struct Requirement {
@@ -15,7 +16,7 @@ final class Operation {
         var fromOthers: Rights = []
     }
 
-    /// The operation must wait. The code that throws this arranges for it to be queued again.
+    /// Thrown when the operation must wait. The throwing code is responsible for queuing the operation again.
     struct Blocked: Error {}
 
     let session: Session?
@@ -57,11 +58,11 @@ final class Operation {
 }
 
 extension Operation.Requirement: Equatable {
-    /// For a change of a directory's entries.
+    /// The rights that clients must release before a directory's entries change.
     static func entries(of directory: InodeNumber) -> Self {
         Self(inode: directory, fromOthers: [.cacheSize, .changeSize])
     }
 
-    /// For a change of the number of links.
+    /// The rights that other clients must release before an inode's link count changes.
     static func links(of inode: InodeNumber) -> Self { Self(inode: inode, fromOthers: .cacheLinks) }
 }

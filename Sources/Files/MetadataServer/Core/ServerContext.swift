@@ -4,8 +4,8 @@ import FileWire
 import Reports
 import Wire
 
-/// What all components of one server share: the environment, the metadata, the scheduler and the file system's
-/// settings.
+/// The state that all components of one server share: the environment, the metadata, the scheduler and the file
+/// system's settings.
 final class ServerContext {
     unowned let environment: any ServerEnvironment
     let limits: ServerLimits
@@ -21,7 +21,7 @@ final class ServerContext {
     }
 }
 
-/// A part of the metadata server. The extension gives short names to what the context provides.
+/// A component of the metadata server. The protocol's extension provides shortcuts to the members of `ServerContext`.
 protocol ServerComponent: AnyObject {
     var context: ServerContext { get }
 }
@@ -37,7 +37,7 @@ extension ServerComponent {
     var now: UInt64 { environment.nowMilliseconds }
     var dataPool: PoolID { PoolID(fileSystem?.dataPool ?? 0) }
 
-    /// Queues an operation of the server itself.
+    /// Queues an internal operation, which belongs to no client.
     func perform(_ body: @escaping (Operation) throws -> Void, then done: @escaping Completion = { _ in }) {
         scheduler.enqueue(Operation(body, then: done))
     }

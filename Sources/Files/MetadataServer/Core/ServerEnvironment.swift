@@ -64,8 +64,8 @@ package struct ServerLimits: Sendable {
     package var store = RowStoreLimits()
     /// A client with more capabilities is asked to release some, and gets no new ones from `readdir`.
     package var recallAbove = 500_000
-    /// Each client may hold `capabilities`. Once all clients together hold `totalCapabilities`, that limit drops to
-    /// `fairShare`.
+    /// `capabilities` is the maximum number of capabilities per client. Once all clients together hold
+    /// `totalCapabilities`, the maximum per client drops to `fairShare`.
     package var (capabilities, totalCapabilities, fairShare) = (1_000_000, 2_000_000, 10_000)
     /// A client is evicted if its queued incoming and outgoing messages exceed this size.
     package var queuedBytes = 256 << 20
@@ -76,7 +76,7 @@ package struct ServerLimits: Sendable {
     package var locks = 100_000
     /// The size of the objects that carry a subvolume to another rank.
     package var migrationPartBytes = 1 << 20
-    /// Only for the negative controls of the simulation.
+    /// A coherence rule to disable. Only the simulation sets this, to prove that it detects violations.
     package var omittedRule: CoherenceRule?
 
     package init() {}

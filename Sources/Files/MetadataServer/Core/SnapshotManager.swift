@@ -56,7 +56,7 @@ final class SnapshotManager: ServerComponent {
             throw Operation.Blocked()
         }
         var changed = subvolume
-        changed.sequence = try snapID(for: operation, in: subvolume)
+        changed.sequence = try allocateSnapID(for: operation, in: subvolume)
         changed.generation += 1
         let snapshot = Subvolume.Snapshot(
             name: name, id: changed.sequence, generation: changed.generation, created: environment.wallNanoseconds)
@@ -66,13 +66,13 @@ final class SnapshotManager: ServerComponent {
     }
 
     func removeSnapshot(_ name: Name, of subvolume: Subvolume, by operation: Operation) throws {
-        guard let snapshot = subvolume.snapshots.first(where: { $0.name == name }) else { throw Self.noSnapshot(name) }
+        guard let snapshot = subvolume.snapshots.first(where: { $0.name == name }) else { throw Self.missingSnapshotError(name) }
         guard tree.pendingClones(of: snapshot, in: subvolume).isEmpty else {
             throw FileError(EAGAIN, "snapshot '\(name)' has pending clones")
         }
         var changed = subvolume
         // Clients ignore a snap realm update unless its sequence is higher.
-        changed.sequence = try snapID(for: operation, in: subvolume)
+        changed.sequence = try allocateSnapID(for: operation, in: subvolume)
         changed.snapshots.removeAll { $0.id == snapshot.id }
         changed.removedSnaps += [snapshot.id, changed.sequence]
         changed.needsTrim = true
@@ -80,11 +80,11 @@ final class SnapshotManager: ServerComponent {
         try tree.put(changed)
     }
 
-    static func noSnapshot(_ name: Name) -> FileError {
+    static func missingSnapshotError(_ name: Name) -> FileError {
         FileError(ENOENT, "snapshot '\(Text.short(name))' does not exist")
     }
 
-    /// Sends a subvolume's snapshots to all clients. Call it before they can write again.
+    /// Sends a subvolume's list of snapshots to all clients. Call this before the clients get their write rights back.
     func announceSnapshots(of id: UInt32) {
         guard let message = tree.subvolumes[id]?.realmMessage else { return }
         for session in sessions.sortedByID where !session.inodes.isEmpty { links.send(message, over: session.link) }
@@ -92,7 +92,7 @@ final class SnapshotManager: ServerComponent {
     }
 
     /// Allocates a snap id above the subvolume's sequence. Throws `Blocked` until the monitors have replied.
-    private func snapID(for operation: Operation, in subvolume: Subvolume) throws -> UInt64 {
+    private func allocateSnapID(for operation: Operation, in subvolume: Subvolume) throws -> UInt64 {
         if let id = try operation.snap?.get(), id > subvolume.sequence { return id }
         environment.createSnap { [self] id in
             operation.snap = id.map { .success($0) } ?? .failure(FileError(EIO, "the monitors have given no snap id"))

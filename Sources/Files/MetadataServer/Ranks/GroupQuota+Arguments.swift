@@ -3,11 +3,12 @@ import Protocol
 import Reports
 import Wire
 
-/// Rank 0 sends all group quotas in one call. The monitors limit the size and the number of its arguments.
+/// Encodes group quotas as the arguments of a call between ranks. Rank 0 sends all quotas in one call, and the monitors
+/// limit the size and number of a call's arguments.
 extension GroupQuota {
     private static let argumentPrefix = "quotas"
 
-    /// An upper bound for its JSON with one entry in `usage`.
+    /// An upper bound on the size of this quota in JSON, assuming one entry in `usage`.
     private var encodedSize: Int { GroupQuota(group: group, bytes: .max).json().count + 32 }
 
     static func fitInOneCall(_ quotas: [GroupQuota]) -> Bool {
@@ -26,7 +27,7 @@ extension GroupQuota {
     }
 
     /// Nil if the call carries no list of quotas.
-    static func list(in arguments: [String: String]) throws -> [GroupQuota]? {
+    static func decodeQuotas(in arguments: [String: String]) throws -> [GroupQuota]? {
         let chunks = arguments.filter { $0.key.hasPrefix(argumentPrefix) }.values
         return chunks.isEmpty ? nil : try chunks.flatMap { try [GroupQuota](json: Bytes($0)) }
     }

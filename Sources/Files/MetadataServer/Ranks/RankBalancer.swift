@@ -10,19 +10,20 @@ import Wire
 /// idempotent call.
 final class RankBalancer: ServerComponent {
     let context: ServerContext
-    /// Removes the directory entry of a subvolume that its rank has removed.
+    /// Removes a subvolume's directory entry on rank 0, after the owning rank has removed the subvolume.
     private let removeName: (Bytes, _ directory: InodeNumber, Operation) throws -> Void
     /// The subvolumes whose migration has a call in flight.
     private var callsInFlight: Set<UInt32> = []
     /// The operations that wait for each migration.
     private var waiting: [UInt32: [Operation]] = [:]
-    /// The number of forwarded commands in flight for each subvolume. It cannot migrate until they return.
+    /// The number of forwarded commands in flight for each subvolume. A subvolume cannot migrate until these commands
+    /// have finished.
     private var forwardedCommands: [UInt32: Int] = [:]
     /// The last error of each subvolume's migration, and its time.
     private var lastErrors: [UInt32: (error: FileError, time: UInt64)] = [:]
     /// When each rank was last polled.
     private var lastPolls: [Int: UInt64] = [:]
-    /// All ranks that durable rows refer to are below this number.
+    /// An upper bound on the ranks in use. No durable row refers to a rank with this number or a higher one.
     private(set) var usedRanks = FileSystemRecord.rankLimit
 
     init(_ context: ServerContext, removeName: @escaping (Bytes, _ directory: InodeNumber, Operation) throws -> Void) {
@@ -44,7 +45,7 @@ final class RankBalancer: ServerComponent {
         (0..<min(otherRanks.upperBound, fileSystem?.wantedRanks ?? 1)).filter { !failedRanks.contains($0) }
     }
 
-    /// The usable rank with the fewest subvolumes. The root counts as one.
+    /// The usable rank with the fewest subvolumes. The root of the file system counts as a subvolume.
     var leastLoadedRank: Int {
         var counts = [0: tree.subvolumes.count]
         for each in tree.assignments.values { counts[each.move?.to ?? each.rank, default: 0] += 1 }
@@ -175,8 +176,8 @@ final class RankBalancer: ServerComponent {
         }
     }
 
-    /// The rank to drain a subvolume to. Subvolumes with the same name stay together, so a retained one gets nil until
-    /// the newest has migrated.
+    /// The rank to which a subvolume moves when its current rank is drained. Subvolumes with the same name must share a
+    /// rank. So for a retained subvolume, the result is nil until the newest subvolume of that name has migrated.
     private func destination(of id: UInt32) -> Int? {
         guard let assignment = tree.assignments[id] else { return nil }
         guard let newest = tree.assignments(named: assignment.name, in: assignment.group).first, newest.move == nil
@@ -245,7 +246,8 @@ final class RankBalancer: ServerComponent {
         }
     }
 
-    /// The receiver needs only the total usage of all other ranks. That total is sent as rank 0's usage.
+    /// Encodes the group quotas for a call to `rank`. That rank needs only the combined usage of all other ranks, so
+    /// the sum is sent in the entry for rank 0.
     private func quotaArguments(for rank: Int) throws -> [String: String] {
         var quotas = try tree.withCurrentUsage(tree.groupQuotas())
         for index in quotas.indices {

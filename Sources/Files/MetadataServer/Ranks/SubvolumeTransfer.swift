@@ -48,11 +48,12 @@ final class SubvolumeTransfer: ServerComponent {
 
     // MARK: Export
 
-    /// EBUSY and ENOENT are final: this rank also refuses any retry of the same migration.
+    /// Runs the export stage. EBUSY and ENOENT are final errors: this rank also refuses any retry of the same
+    /// migration.
     private func export(_ assignment: RankAssignment, then done: @escaping CommandCompletion) {
         var (exporting, refusal): (Subvolume?, String) = (nil, "the move was refused")
         perform { [self] _ in
-            exporting = try tree.exporting(assignment.id).flatMap { $0.lastMove == assignment.lastMove ? $0 : nil }
+            exporting = try tree.exportingSubvolume(assignment.id).flatMap { $0.lastMove == assignment.lastMove ? $0 : nil }
             guard exporting == nil else { return }
             guard var subvolume = tree.subvolumes[assignment.id] else { throw FileError(ENOENT, "it was removed") }
             guard subvolume.lastMove < assignment.lastMove else { return }
@@ -69,7 +70,8 @@ final class SubvolumeTransfer: ServerComponent {
         }
     }
 
-    /// Writes the rows to objects. A retry writes identical objects. The last one has the subvolume's record and usage.
+    /// Writes the subvolume's rows to objects. The last object holds the subvolume's record and usage. A retry writes
+    /// identical objects.
     private func writeParts(
         of subvolume: Subvolume, _ assignment: RankAssignment, then done: @escaping CommandCompletion
     ) {
@@ -110,7 +112,7 @@ final class SubvolumeTransfer: ServerComponent {
 
     /// Imports the objects from `part` on. The rows stay invisible until the subvolume's record is stored at the end.
     private func importPart(_ part: Int, of assignment: RankAssignment, then done: @escaping Completion) {
-        let known = tree.subvolumes[assignment.id] ?? (try? tree.exporting(assignment.id))
+        let known = tree.subvolumes[assignment.id] ?? (try? tree.exportingSubvolume(assignment.id))
         guard known?.lastMove ?? 0 < assignment.lastMove else { return done(nil) }
         let name = Self.object(part, of: assignment), length = UInt32(limits.migrationPartBytes + (1 << 20))
         environment.perform([.read(offset: 0, length: length)], onMetadata: name) { [self] errno, outputs in
@@ -147,7 +149,7 @@ final class SubvolumeTransfer: ServerComponent {
     // MARK: Release
 
     private func release(_ assignment: RankAssignment, then done: @escaping Completion) {
-        guard let exporting = try? tree.exporting(assignment.id), exporting.lastMove == assignment.lastMove else {
+        guard let exporting = try? tree.exportingSubvolume(assignment.id), exporting.lastMove == assignment.lastMove else {
             return done(nil)
         }
         scheduler.scan(exporting.ranges.map(RowKey.rows(ofRange:))[...]) { [self] rows, next in

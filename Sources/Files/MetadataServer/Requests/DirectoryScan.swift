@@ -8,8 +8,9 @@ import Wire
 
 /// Computes the recursive totals of a directory in the background, and then runs the waiting request again.
 ///
-/// Directories store no totals, because each change would have to update all ancestors. Subvolumes do have counters.
-/// The scan uses these for subvolumes that are large or on another rank. They count subdirectories as files.
+/// Directories store no totals, because each change would have to update all ancestors. Subvolumes do have usage
+/// counters. If a subvolume is large or on another rank, the scan uses its counters instead of walking it. These
+/// counters count subdirectories as files.
 final class DirectoryScan {
     /// A subvolume with more inodes is not scanned.
     private static let inodeLimit: UInt64 = 10_000
@@ -33,7 +34,8 @@ final class DirectoryScan {
     func start(at top: InodeNumber) throws {
         entersSubvolumes = generation == nil && top != .root
         try addDirectory(top)
-        // Clients compare the totals with the quota, and the root's quota does not cover other subvolumes.
+        // Include other subvolumes in the root's totals only if the root has no quota. Clients compare the totals with
+        // the quota, and the root's quota does not cover other subvolumes.
         if generation == nil, top == .root, let root = tree.subvolumes[0], root.quotaBytes == 0, root.quotaFiles == 0 {
             let local = tree.subvolumes.values.filter { !$0.isRemoved }.map(\.root)
             let remote = tree.assignments.values.filter { $0.state == .named }.map(\.root)
@@ -54,7 +56,7 @@ final class DirectoryScan {
         addSubvolume(.init(bytes: usage.bytes, inodes: usage.files))
     }
 
-    /// The root has been counted as a directory.
+    /// Adds a subvolume's counters to the totals. The subvolume's root has already been counted as a directory.
     private func addSubvolume(_ size: SubvolumeSummaries.Size) {
         totals.bytes &+= size.bytes
         totals.files &+= max(size.inodes, 1) - 1
@@ -89,7 +91,8 @@ final class DirectoryScan {
         }
     }
 
-    /// Leaves the queue first, so that a slow rank does not delay other scans.
+    /// Ends the local scan. It frees its slot in the queue before it queries other ranks, so that a slow rank does not
+    /// delay other scans.
     private func endScan(_ error: FileError?) {
         visited = []
         core.directoryScans.scanDidEnd()

@@ -53,8 +53,8 @@ struct LockTable {
         cancellable[inode] = (cancellable[inode] ?? []).suffix(limit) + [(lock, replaced)]
     }
 
-    /// A new request for a range proves that the owner has received its last grant there. That grant and the owner's
-    /// earlier ones can no longer be cancelled.
+    /// Makes the owner's last grant in this range, and all its earlier grants, final: they can no longer be cancelled.
+    /// A new request for the range proves that the owner has received that grant.
     mutating func confirmGrants(overlapping lock: FileLock, on inode: InodeNumber) {
         guard let grants = cancellable[inode], let last = grants.lastIndex(where: { lock.replaces($0.lock) }) else {
             return
@@ -63,8 +63,8 @@ struct LockTable {
         cancellable[inode] = kept.isEmpty ? nil : kept
     }
 
-    /// Cancels a granted lock, and restores the locks that it replaced. Does nothing if these now conflict with another
-    /// owner. Later grants to the same owner stay.
+    /// Cancels a granted lock, and restores the locks that it replaced. Does nothing if the replaced locks would now
+    /// conflict with another owner's locks. Later grants to the same owner stay in effect.
     mutating func undo(_ range: FileLock, on inode: InodeNumber) {
         guard let grants = cancellable[inode],
             let index = grants.lastIndex(where: { $0.lock.hasOwnerAndRange(of: range) }),

@@ -20,7 +20,7 @@ extension Request {
     }
 
     func setattr() throws -> Outcome {
-        let (resolved, number, previous) = try find(message.path)
+        let (resolved, number, previous) = try resolveExisting(message.path)
         try resolved.checkWritable()
         let (fields, size) = (
             Fields(rawValue: message.argument(UInt32.self, at: 44)), message.argument(UInt64.self, at: 28)
@@ -63,7 +63,7 @@ extension Request {
     }
 
     func setxattr() throws -> Outcome {
-        let (resolved, number, previous) = try find(message.path)
+        let (resolved, number, previous) = try resolveExisting(message.path)
         try resolved.checkWritable()
         let (name, flags) = (message.secondPath.text, message.argument(UInt32.self))
         let (mustBeNew, mustExist) = (flags & 1 != 0, flags & 2 != 0 || message.operation == .removexattr)
@@ -98,7 +98,7 @@ extension Request {
         guard number == subvolume.root else {
             if quota == 0 { return Outcome(target: resolved) }
             core.environment.log(
-                "\(session.name) has tried to set a quota on \(try core.describe(number)): only the root of a subvolume has one, see `nacre fs subvolume create`"
+                "\(session.name) has tried to set a quota on \(try core.displayPath(number)): only the root of a subvolume has one, see `nacre fs subvolume create`"
             )
             throw FileError(EPERM)
         }

@@ -28,13 +28,13 @@ extension Request {
     func getLock() throws -> Outcome {
         let free = FileLock(start: 0, length: 0, client: 0, owner: 0, pid: 0, kind: .unlocked)
         return Outcome(
-            extra: (core.locks.conflict(with: try requestedLock(), on: try find(message.path).number) ?? free).encoded)
+            extra: (core.locks.conflict(with: try requestedLock(), on: try resolveExisting(message.path).number) ?? free).encoded)
     }
 
     func setLock() throws -> Outcome {
         let (lock, isCancellation) = (try requestedLock(), rule > 2)
         if !isCancellation { operation.lock = (message.path.base, lock) }
-        let (resolved, number, _) = try find(message.path)
+        let (resolved, number, _) = try resolveExisting(message.path)
         // Snapshots are read-only, so their locks always succeed, and never block the live file.
         guard resolved.snapshot == nil else { return Outcome() }
         if isCancellation { cancel(lock, on: number) } else { try grant(lock, on: number) }

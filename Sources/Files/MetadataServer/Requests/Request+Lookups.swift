@@ -14,7 +14,8 @@ struct Listing {
     var isInHashOrder: Bool
 }
 
-/// The position of a `readdir` across restarts. In a snapshot, it may have to skip more rows than fit in the cache.
+/// Keeps the position of a `readdir` when the operation restarts. A listing of a snapshot might have to skip more rows
+/// than fit in the cache, so it cannot start over each time.
 final class ListingProgress { var start: Bytes? }
 
 extension Request {
@@ -22,7 +23,7 @@ extension Request {
     private static let (listingEntries, listingBytes) = (1024, 512 << 10)
 
     /// Waits until other clients have flushed the fields in `mask`.
-    func refresh(_ resolved: ResolvedPath, mask: UInt32) throws {
+    func awaitFlushedFields(_ resolved: ResolvedPath, mask: UInt32) throws {
         guard resolved.snapshot == nil, let number = resolved.target else { return }
         let asked = Rights(rawValue: mask)
         var requirement = Operation.Requirement(inode: number)
@@ -40,25 +41,26 @@ extension Request {
         let resolved = try resolve(message.path)
         guard resolved.target != nil else { return negativeLookup(resolved) }
         guard resolved.directory == nil || resolved.entry != nil else { throw FileError(EACCES) }
-        _ = try existing(resolved)
-        try refresh(resolved, mask: message.argument(UInt32.self))
+        _ = try requireTarget(resolved)
+        try awaitFlushedFields(resolved, mask: message.argument(UInt32.self))
         return Outcome(entry: resolved.entry, target: resolved)
     }
 
-    /// True if a program reads `ceph.dir.rbytes` or a similar attribute. libcephfs also sets the RSTAT bit for each
-    /// subdirectory that it lists, but with other rights. Those requests must stay cheap.
+    /// True if an application is reading `ceph.dir.rbytes` or a similar attribute. The RSTAT bit alone does not show
+    /// this: libcephfs also sets it for each subdirectory in a listing. Those requests ask for other rights, and must
+    /// not start an expensive scan.
     private var wantsTotals: Bool {
         let rstat = Rights(rawValue: 0x4000), mask = Rights(rawValue: message.argument(UInt32.self))
         return message.operation == .getattr && mask == (session.isLinux ? rstat : [rstat, .cacheAttributes])
     }
 
     func getattr() throws -> Outcome {
-        let (resolved, number, inode) = try find(message.path)
+        let (resolved, number, inode) = try resolveExisting(message.path)
         if wantsTotals, inode.isDirectory, operation.totals == nil {
             try DirectoryScan(core, for: operation, at: resolved.snapshot?.generation).start(at: number)
             throw Operation.Blocked()
         }
-        if message.operation != .lookupSnapshot { try refresh(resolved, mask: message.argument(UInt32.self)) }
+        if message.operation != .lookupSnapshot { try awaitFlushedFields(resolved, mask: message.argument(UInt32.self)) }
         return Outcome(target: resolved)
     }
 
@@ -78,19 +80,20 @@ extension Request {
     }
 
     func lookupParent() throws -> Outcome {
-        let (resolved, _, inode) = try find(message.path)
+        let (resolved, _, inode) = try resolveExisting(message.path)
         guard inode.parent != .none, resolved.snapshot == nil else { throw FileError(ESTALE) }
-        guard message.operation == .lookupName else { return Outcome(target: try find(.init(inode.parent)).resolved) }
+        guard message.operation == .lookupName else { return Outcome(target: try resolveExisting(.init(inode.parent)).resolved) }
         // Linux treats a reply with a different parent as a fatal error.
         guard inode.parent == message.secondPath.base else { throw FileError(ESTALE) }
-        let named = try find(.init(inode.parent, inode.name)).resolved
+        let named = try resolveExisting(.init(inode.parent, inode.name)).resolved
         guard named.entry != nil, named.target == resolved.target else { throw FileError(ESTALE) }
         return Outcome(entry: named, target: named)
     }
 
     // MARK: Listings
 
-    /// The limit shrinks after repeated cache misses, so that the rows of one reply fit in a small cache.
+    /// The maximum number of entries in this reply. It shrinks after repeated cache misses, so that the rows of one
+    /// reply fit in a small cache.
     private var entryLimit: Int {
         let asked = Int(message.argument(UInt32.self, at: 4))
         return max(1, min(asked == 0 ? .max : asked, Self.listingEntries >> max(0, operation.loads - 8)))
@@ -110,7 +113,7 @@ extension Request {
     }
 
     func readdir() throws -> Outcome {
-        let (resolved, directory, inode) = try find(message.path)
+        let (resolved, directory, inode) = try resolveExisting(message.path)
         guard inode.isDirectory else { throw FileError(ENOTDIR) }
         try checkState(of: directory, entering: true)
         if resolved.snapshot == nil { try core.capabilities.prepareListing(of: directory, for: operation, of: session) }
@@ -123,7 +126,7 @@ extension Request {
             let page = try tree.page(
                 from: start, prefix: RowKey.entries(of: directory), limit: entryLimit - entries.count,
                 at: resolved.snapshot?.generation)
-            entries += try views(of: page.rows, in: directory, at: resolved.snapshot)
+            entries += try loadViews(of: page.rows, in: directory, at: resolved.snapshot)
             next = page.next
             if entries.isEmpty, resolved.snapshot != nil { progress.start = next ?? start }
         }
@@ -136,7 +139,7 @@ extension Request {
     }
 
     /// Loads the inodes of directory entries. It skips damaged entries, and nested subvolumes in a snapshot.
-    private func views(of rows: [KeyValue], in directory: InodeNumber, at snapshot: Subvolume.Snapshot?) throws -> [(
+    private func loadViews(of rows: [KeyValue], in directory: InodeNumber, at snapshot: Subvolume.Snapshot?) throws -> [(
         name: Bytes, view: InodeView
     )] {
         let found = rows.compactMap { row in
@@ -153,7 +156,7 @@ extension Request {
     }
 
     func listSnapshots() throws -> Outcome {
-        let (resolved, directory, inode) = try find(message.path)
+        let (resolved, directory, inode) = try resolveExisting(message.path)
         guard inode.isDirectory, resolved.snapshot == nil else { throw FileError(ENOTDIR) }
         let (all, last) = (try tree.subvolume(of: directory).snapshots, message.secondPath.text)
         guard let start = last.isEmpty ? 0 : all.firstIndex(where: { Bytes($0.name.text) == last }).map({ $0 + 1 })

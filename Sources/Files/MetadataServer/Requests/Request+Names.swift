@@ -21,7 +21,7 @@ extension Request {
     func open() throws -> Outcome {
         let resolved = try resolve(message.path)
         guard resolved.target != nil else { return negativeLookup(resolved) }
-        let (number, inode) = try existing(resolved)
+        let (number, inode) = try requireTarget(resolved)
         let truncates = openFlags & OpenFlag.truncate != 0, writes = truncates || openFlags & 3 != 0
         if openFlags & OpenFlag.directory != 0, !inode.isDirectory, inode.type != S_IFLNK { throw FileError(ENOTDIR) }
         if writes, inode.isDirectory { throw FileError(EISDIR) }
@@ -37,7 +37,7 @@ extension Request {
             }
             for holder in core.capabilities[number] { holder.recordResize() }
         } else {
-            try refresh(resolved, mask: message.argument(UInt32.self, at: 24))
+            try awaitFlushedFields(resolved, mask: message.argument(UInt32.self, at: 24))
         }
         return Outcome(
             entry: message.wantsEntry ? resolved.entry : nil, target: resolved, opens: inode.isRegular ? openRights : []
@@ -58,8 +58,8 @@ extension Request {
             }
         }
         guard core.capabilities.mayGetCapability(session) else { throw FileError(EMFILE) }
-        var outcome = try make(newInode(S_IFREG | message.argument(UInt32.self, at: 4) & 0o7777), at: resolved)
-        (outcome.opens, outcome.extra) = (openRights, Self.created(outcome.target?.target ?? .none))
+        var outcome = try createInode(newInode(S_IFREG | message.argument(UInt32.self, at: 4) & 0o7777), at: resolved)
+        (outcome.opens, outcome.extra) = (openRights, Self.encodeCreatedInode(outcome.target?.target ?? .none))
         return outcome
     }
 
@@ -81,14 +81,14 @@ extension Request {
             inode = newInode(type | mode & 0o7777)
             inode.device = message.argument(UInt32.self, at: 4)
         }
-        return try make(inode, at: try resolve(message.path))
+        return try createInode(inode, at: try resolve(message.path))
     }
 
     private func newInode(_ mode: UInt32) -> Inode {
         Inode(mode: mode, uid: message.uid, gid: message.gid, time: message.time)
     }
 
-    private func make(_ new: Inode, at resolved: ResolvedPath) throws -> Outcome {
+    private func createInode(_ new: Inode, at resolved: ResolvedPath) throws -> Outcome {
         guard resolved.target == nil else { throw FileError(EEXIST) }
         let directory = try resolved.writableDirectory(), parent = try tree.existingInode(directory)
         let subvolume = try tree.subvolume(of: directory)
@@ -110,7 +110,7 @@ extension Request {
     }
 
     func link() throws -> Outcome {
-        let (source, number, inode) = try find(message.secondPath)
+        let (source, number, inode) = try resolveExisting(message.secondPath)
         var resolved = try resolve(message.path)
         guard resolved.target == nil else { throw FileError(EEXIST) }
         let directory = try resolved.writableDirectory()
@@ -137,7 +137,7 @@ extension Request {
     }
 
     func unlink() throws -> Outcome {
-        let (resolved, number, inode) = try find(message.path), directory = try resolved.writableDirectory()
+        let (resolved, number, inode) = try resolveExisting(message.path), directory = try resolved.writableDirectory()
         try checkRemovable(number, inode, from: directory, asDirectory: message.operation == .rmdir)
         try core.capabilities.require(.entries(of: directory), .links(of: number), for: operation)
         try core.removeEntry(resolved.name, in: directory, of: number, at: message.time, by: operation)
@@ -145,7 +145,7 @@ extension Request {
     }
 
     func rename() throws -> Outcome {
-        let (source, number, inode) = try find(message.secondPath)
+        let (source, number, inode) = try resolveExisting(message.secondPath)
         var resolved = try resolve(message.path)
         let (from, to) = (try source.writableDirectory(), try resolved.writableDirectory())
         guard resolved.target != number else {
@@ -162,7 +162,7 @@ extension Request {
         if inode.isDirectory { try checkNoRemoteSubvolume(below: number) }
         var hasOtherNames = false
         if resolved.target != nil {
-            let replaced = try existing(resolved)
+            let replaced = try requireTarget(resolved)
             try checkRemovable(replaced.number, replaced.inode, from: to, asDirectory: inode.isDirectory)
             hasOtherNames = replaced.inode.links > 1
         }
@@ -180,20 +180,21 @@ extension Request {
         return Outcome(entry: resolved, target: resolved)
     }
 
-    /// After a rename, libcephfs wrongly treats all hard links to the replaced file as removed.
+    /// Makes the client drop its cached directory entries. After a rename, libcephfs would otherwise treat all hard
+    /// links to the replaced file as removed.
     private func invalidateCachedNames() throws {
         if !session.isLinux { try core.capabilities.revokeCachedNames(of: session) }
     }
 
-    /// Refuses to rename an ancestor of a subvolume on another rank. That rank checks access against its own copy of
-    /// the path.
+    /// Refuses to rename a directory if another rank owns a subvolume below it. That rank checks access against its own
+    /// copy of the subvolume's path, which the rename would make stale.
     private func checkNoRemoteSubvolume(below directory: InodeNumber) throws {
         guard !tree.assignments.isEmpty, tree.subvolumeID(of: directory) == 0,
             let path = try tree.path(of: directory)?.map(\.array),
             let found = tree.assignments.values.first(where: { $0.state == .named && $0.path.starts(with: path) })
         else { return }
         core.environment.log(
-            "\(session.name) has tried to rename \(try core.describe(directory)): first pin subvolume '\(found.name)' to rank 0"
+            "\(session.name) has tried to rename \(try core.displayPath(directory)): first pin subvolume '\(found.name)' to rank 0"
         )
         throw FileError(EBUSY)
     }
@@ -208,12 +209,12 @@ extension Request {
             guard names[0].count <= FileLimits.name else { throw FileError(ENAMETOOLONG) }
             return Name(text)
         }
-        var (resolved, directory, _) = try find(.init(message.path.base))
+        var (resolved, directory, _) = try resolveExisting(.init(message.path.base))
         var subvolume = try tree.subvolume(of: directory)
         guard resolved.access.isSuperset(of: [.write, .snapshots]) else { throw FileError(EPERM) }
         guard directory == subvolume.root else {
             core.environment.log(
-                "\(session.name) has tried to change snapshots in \(try core.describe(directory)): only the root of a subvolume has them, see `nacre fs subvolume create`"
+                "\(session.name) has tried to change snapshots in \(try core.displayPath(directory)): only the root of a subvolume has them, see `nacre fs subvolume create`"
             )
             throw FileError(EPERM)
         }

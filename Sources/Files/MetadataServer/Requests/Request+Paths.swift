@@ -40,7 +40,7 @@ extension Request {
         var (names, inode) = (path.names[...], try tree.existingInode(path.base))
         // The inode is unlinked and closed, so its purge may have started.
         if inode.links == 0, core.capabilities[path.base].isEmpty { throw FileError(ESTALE) }
-        var resolved = try rights(to: names, below: path.base, inode)
+        var resolved = try resolveAccess(to: names, below: path.base, inode)
         guard resolved.access.contains(.read) else { throw FileError(EACCES) }
         try checkState(of: path.base, entering: !names.isEmpty)
         while let name = names.popFirst() {
@@ -71,12 +71,12 @@ extension Request {
     }
 
     /// Like `resolve`, but the target must exist.
-    func find(_ path: FileRequest.Path) throws -> (resolved: ResolvedPath, number: InodeNumber, inode: Inode) {
-        let resolved = try resolve(path), (number, inode) = try existing(resolved)
+    func resolveExisting(_ path: FileRequest.Path) throws -> (resolved: ResolvedPath, number: InodeNumber, inode: Inode) {
+        let resolved = try resolve(path), (number, inode) = try requireTarget(resolved)
         return (resolved, number, inode)
     }
 
-    func existing(_ resolved: ResolvedPath) throws -> (number: InodeNumber, inode: Inode) {
+    func requireTarget(_ resolved: ResolvedPath) throws -> (number: InodeNumber, inode: Inode) {
         guard let number = resolved.target else { throw FileError(ENOENT) }
         guard let inode = try tree.inode(number, at: resolved.snapshot?.generation) ?? core.stub(of: number)?.inode
         else {
@@ -103,7 +103,7 @@ extension Request {
         }
     }
 
-    private func rights(to names: ArraySlice<Bytes>, below base: InodeNumber, _ inode: Inode) throws -> ResolvedPath {
+    private func resolveAccess(to names: ArraySlice<Bytes>, below base: InodeNumber, _ inode: Inode) throws -> ResolvedPath {
         if let uniform = session.uniformAccess {
             return ResolvedPath(target: base, access: uniform, directoryAccess: uniform)
         }

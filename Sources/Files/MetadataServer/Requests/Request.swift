@@ -10,10 +10,10 @@ struct Request {
     let session: Session
     let message: FileRequest
     let operation: Operation
-    /// What a listing has found in earlier attempts.
+    /// The position that a `readdir` has reached in earlier attempts.
     let progress: ListingProgress
 
-    /// What the reply says.
+    /// The result of a request, from which the reply is built.
     struct Outcome {
         var errno: Int32 = 0
         /// The dentry and the inode to include in the reply.
@@ -57,8 +57,8 @@ struct Request {
     private func respond(_ bare: FileReply, _ outcome: Outcome) throws {
         var reply = bare
         for number in operation.changed { core.capabilities[number, session]?.lastChange = core.now }
-        // `Fx` lets a client keep its cached entries while it changes a directory. Readers do not get it, because
-        // snapshots would have to wait for them.
+        // `Fx` lets a client keep its cached entries while it changes a directory. Grant it only for requests that
+        // change something, because a snapshot must wait for every holder of `Fx`.
         let forDirectories: Rights = operation.changed.isEmpty ? [] : .changeSize
         if var entry = reply.entry, let resolved = outcome.entry {
             // A new capability needs its snap realm, but Linux reads only the target's realm from a reply.
@@ -109,7 +109,8 @@ struct Request {
         }
     }
 
-    /// The reply to a request that a previous server has executed. If it has no inode, the client does a lookup.
+    /// The result for a resent request that a previous server has already executed. If the reply contains no inode, the
+    /// client sends a lookup.
     private func replayedOutcome(_ result: InodeNumber) throws -> Outcome {
         guard message.operation == .create || message.operation == .open else { return Outcome() }
         let resolved: ResolvedPath
@@ -117,10 +118,10 @@ struct Request {
         guard resolved.target == result else { return Outcome() }
         return Outcome(
             entry: resolved.entry, target: resolved, opens: openRights,
-            extra: message.operation == .create ? Self.created(result) : .empty)
+            extra: message.operation == .create ? Self.encodeCreatedInode(result) : .empty)
     }
 
-    static func created(_ number: InodeNumber) -> Bytes { .encoding(capacity: 8) { $0.writeU64(number.rawValue) } }
+    static func encodeCreatedInode(_ number: InodeNumber) -> Bytes { .encoding(capacity: 8) { $0.writeU64(number.rawValue) } }
 
     func change(_ number: InodeNumber, _ body: (inout Inode) throws -> Void = { _ in }) throws {
         try core.change(number, at: message.time, by: operation, body)
@@ -128,7 +129,7 @@ struct Request {
 }
 
 extension MetadataCore {
-    func begin(_ message: FileRequest, of session: Session) {
+    func beginRequest(_ message: FileRequest, of session: Session) {
         precondition(state == .active, "a request begins in state \(state)")
         capabilities.apply(message.releases, of: session)
         guard session.requests[message.tid] == nil else { return }

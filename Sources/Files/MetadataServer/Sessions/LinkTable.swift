@@ -6,7 +6,7 @@ import FileWire
 import Glibc
 import Wire
 
-/// A lossless connection to a client. It outlives its sockets, but not the server.
+/// A lossless connection to a client. It survives the loss of a socket, but not a restart of the server.
 final class Link {
     let client: CephClient
     /// The `mds` capability of the client's newest ticket.
@@ -41,7 +41,8 @@ extension CephMessage {
 
 /// Receives the messages of a `LinkTable`.
 protocol LinkDelegate: AnyObject {
-    /// After `RowsNotLoaded`, the table delivers the message again. Any other error abandons the link.
+    /// Handles a message. If this throws `RowsNotLoaded`, the table delivers the message again later. For any other
+    /// error, the table calls `abandon`.
     func handle(_ message: CephMessage, from link: Link) throws
     func abandon(_ link: Link, _ reason: String)
 }
@@ -84,7 +85,7 @@ final class LinkTable: ServerComponent {
             detachSocket(of: link)
             (link.connection, link.capability, link.isPaused) = (connection, capability, false)
             connections[connection] = link
-            acknowledged(resumed, by: connection)
+            handleAcknowledgement(resumed, by: connection)
             for message in link.unacknowledged { environment.send(message, to: connection) }
             return link
         }
@@ -115,7 +116,7 @@ final class LinkTable: ServerComponent {
         environment.close(connection)
     }
 
-    func acknowledged(_ sequence: UInt64, by connection: SessionID) {
+    func handleAcknowledgement(_ sequence: UInt64, by connection: SessionID) {
         guard let link = connections[connection] else { return }
         while let first = link.unacknowledged.first, first.sequence <= sequence {
             link.acknowledged = first.sequence
@@ -140,9 +141,9 @@ final class LinkTable: ServerComponent {
         }
     }
 
-    func received(_ message: CephMessage, from connection: SessionID) {
+    func receive(_ message: CephMessage, from connection: SessionID) {
         guard let link = connections[connection] else { return }
-        acknowledged(message.acknowledged, by: connection)
+        handleAcknowledgement(message.acknowledged, by: connection)
         link.lastHeard = now
         guard message.sequence > link.received else { return }
         link.received = message.sequence

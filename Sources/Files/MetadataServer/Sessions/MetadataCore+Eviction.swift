@@ -24,7 +24,7 @@ extension MetadataCore {
         environment.blocklist(CephAddress(session.record.address) ?? .blank) { [self] epoch in
             capabilities.raiseBarrier(to: epoch)
             scheduler.addTask { [self] in
-                do { try end(session, isClean: false) } catch { environment.fail("it cannot end a session: \(error)") }
+                do { try endSession(session, isClean: false) } catch { environment.fail("it cannot end a session: \(error)") }
             }
         }
     }
@@ -39,18 +39,18 @@ extension MetadataCore {
     }
 
     /// The time since the client's last message. It is 0 while the server does not read from the client.
-    func silence(of session: Session) -> UInt64 { session.link.map { $0.isPaused ? 0 : now - $0.lastHeard } ?? 0 }
+    func silenceDuration(of session: Session) -> UInt64 { session.link.map { $0.isPaused ? 0 : now - $0.lastHeard } ?? 0 }
 
     private func hasTimedOut(_ session: Session) -> Bool {
-        silence(of: session) >= (limits.omittedRule == .awaitSessionTimeout ? sessionTimeout / 3 : sessionTimeout)
+        silenceDuration(of: session) >= (limits.omittedRule == .awaitSessionTimeout ? sessionTimeout / 3 : sessionTimeout)
     }
 
     private func evictSilent(_ session: Session) {
-        evict(session, "it has been silent for \(silence(of: session) / 1000) s")
+        evict(session, "it has been silent for \(silenceDuration(of: session) / 1000) s")
     }
 
     /// Call it once a second.
-    func watchSessions() {
+    func checkSessions() {
         sessions.expireClosedTokens()
         // While the server itself is stalled, silence is not the clients' fault.
         if !store.hasLease || store.stallMilliseconds > 1000 { links.resetSilence() }
@@ -63,7 +63,7 @@ extension MetadataCore {
             let blocksOthers = session.isStale || session.link?.connection == nil || lockHolders.contains(session.id)
             if awaitedClients.contains(session.id) {
                 if now >= reconnectDeadline { evict(session, "it has not reconnected") }
-            } else if silence(of: session) >= (blocksOthers ? staleTimeout : Self.idleTimeout) {
+            } else if silenceDuration(of: session) >= (blocksOthers ? staleTimeout : Self.idleTimeout) {
                 evictSilent(session)
             } else if session.isStale {
                 resumeIfCaughtUp(session)
@@ -76,7 +76,7 @@ extension MetadataCore {
         }
     }
 
-    /// Completes a revocation if its client has been silent for too long.
+    /// Forces a revocation if the client has been silent for too long. The client is either marked as stale or evicted.
     func enforceRevocation(of capability: Capability) {
         let session = capability.session
         guard !capability.revoked.isEmpty, session.afterEviction == nil, hasTimedOut(session) else {
@@ -92,13 +92,13 @@ extension MetadataCore {
         capabilities.wakeWaiters(capability.inode)
     }
 
-    /// A session is stale until its client has received all revocations.
+    /// Clears a session's stale flag once the client responds again and has received all forced revocations.
     private func resumeIfCaughtUp(_ session: Session) {
         guard let link = session.link, link.acknowledged >= session.lastForcedRevocation,
-            silence(of: session) < sessionTimeout
+            silenceDuration(of: session) < sessionTimeout
         else { return }
         setStale(false, session)
-        capabilities.scheduleReview { $0.session === session && !$0.granted.isSuperset(of: $0.wanted) }
+        capabilities.scheduleGrantUpdate { $0.session === session && !$0.granted.isSuperset(of: $0.wanted) }
     }
 
     private func setStale(_ isStale: Bool, _ session: Session) {

@@ -22,11 +22,11 @@ extension MetadataCore: LinkDelegate {
     }
 
     package func acknowledged(_ sequence: UInt64, by connection: SessionID) {
-        links.acknowledged(sequence, by: connection)
+        links.handleAcknowledgement(sequence, by: connection)
     }
 
     package func received(_ message: CephMessage, from connection: SessionID) {
-        links.received(message, from: connection)
+        links.receive(message, from: connection)
     }
 
     func handle(_ message: CephMessage, from link: Link) throws {
@@ -41,7 +41,7 @@ extension MetadataCore: LinkDelegate {
         }
         guard let session = sessions.session(of: link) else { return }
         switch CephMessage.Kind(rawValue: message.kind) {
-        case .fileRequest: begin(try FileRequest(message), of: session)
+        case .fileRequest: beginRequest(try FileRequest(message), of: session)
         case .capability: try capabilities.apply(try CapabilityUpdate(message), of: session)
         default: for release in try CapabilityRelease.list(in: message) { capabilities.apply(release, of: session) }
         }

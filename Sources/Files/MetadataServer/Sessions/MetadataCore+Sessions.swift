@@ -13,24 +13,24 @@ extension MetadataCore {
 
     func handle(_ message: SessionMessage, from link: Link) throws {
         switch message.operation {
-        case .requestOpen: try open(link, message.metadata)
+        case .requestOpen: try openSession(link, message.metadata)
         case .requestRenewal where sessions.session(of: link) != nil:
             links.send(SessionMessage(.renewed, sequence: message.sequence).message, over: link)
         case .requestClose:
-            if let session = sessions.session(of: link) { try end(session, isClean: true) }
+            if let session = sessions.session(of: link) { try endSession(session, isClean: true) }
             links.send(SessionMessage(.close).message, over: link)
         default: break
         }
     }
 
-    private func open(_ link: Link, _ metadata: [String: String]) throws {
+    private func openSession(_ link: Link, _ metadata: [String: String]) throws {
         let client = link.client
         if let previous = sessions[client.number], previous.afterEviction == nil {
             if sessions.session(of: link) != nil { return links.send(SessionMessage(.open).message, over: link) }
             // The client has discarded the state of its old session.
-            try end(previous, isClean: false)
+            try endSession(previous, isClean: false)
         }
-        if let refusal = refusal(of: link, root: metadata["root"] ?? "/") {
+        if let refusal = refusalReason(of: link, root: metadata["root"] ?? "/") {
             environment.log("refused \(client.entity) at \(client.address): \(refusal)")
             var reject = SessionMessage(.reject)
             reject.metadata = ["error_string": refusal]
@@ -48,7 +48,7 @@ extension MetadataCore {
         links.send(SessionMessage(.open).message, over: link)
     }
 
-    private func refusal(of link: Link, root: String) -> String? {
+    private func refusalReason(of link: Link, root: String) -> String? {
         let isBlocklisted =
             environment.isBlocklisted(link.client.address) && limits.omittedRule != .refuseBlocklistedClients
         // Linux applies `recover_session` only if the text contains "blacklisted".
@@ -64,7 +64,7 @@ extension MetadataCore {
     }
 
     /// Ends a session. After an unclean end, the server recovers the sizes of the files that the client was writing.
-    func end(_ session: Session, isClean: Bool) throws {
+    func endSession(_ session: Session, isClean: Bool) throws {
         guard sessions[session.id] === session else { return }
         try sessions.remove(session, isClean: isClean)
         for (_, operation) in session.requests.sorted(by: { $0.key < $1.key }) { scheduler.finish(operation, nil) }
@@ -79,8 +79,8 @@ extension MetadataCore {
 
     // MARK: Takeover
 
-    /// Waits for the stored sessions to reconnect. The previous server may have renewed them until its lease expired,
-    /// so the wait lasts one lease plus one session timeout.
+    /// Starts waiting for the clients of the stored sessions to reconnect. The previous server might have renewed
+    /// sessions until its lease expired. So the wait lasts for the lease duration plus the session timeout.
     func beginReconnectPhase() throws {
         try sessions.load()
         (state, awaitedClients, reconnectDeadline) = (
@@ -96,11 +96,12 @@ extension MetadataCore {
         for session in sessions.sortedByID where session.isStale { evict(session, "it was stale at the former server") }
     }
 
-    /// Clients learn of a takeover from their monitor, and need up to 40 s to notice that it has fallen silent.
+    /// The reconnect timeout if a monitor might have died too. Clients learn of a takeover from their monitor, and need
+    /// up to 40 s to notice that this monitor no longer responds.
     private static let lostMonitorTimeout: UInt64 = 60_000
 
-    /// Handles a takeover from a server whose host may be dead. Clients on a dead host are evicted at once. Other
-    /// clients get more time, because their monitor may have been there too.
+    /// Handles a takeover from a server whose host might be dead. Clients on a dead host are evicted at once. Other
+    /// clients get more time to reconnect, because their monitor might have run on that host too.
     func takeOver(fromSilentServerAt address: CephAddress) {
         reconnectDeadline = max(reconnectDeadline, now + Self.lostMonitorTimeout)
         func missing() -> [Session] {
@@ -142,8 +143,8 @@ extension MetadataCore {
         for id in Set(session.inodes.compactMap(tree.subvolumeID)).sorted() {
             if let subvolume = tree.subvolumes[id] { links.send(subvolume.realmMessage, over: link) }
         }
-        // The previous server may have lost a flush with which the client released rights. Apply resent flushes before
-        // other clients can get those rights.
+        // The client might have released rights in a flush that the previous server never stored. So apply the resent
+        // flushes before other clients can get those rights.
         let isFlush = { (message: CephMessage) in message.kind == CephMessage.Kind.capability.rawValue }
         link.control += link.inbox.filter(isFlush)
         link.inbox.removeAll(where: isFlush)

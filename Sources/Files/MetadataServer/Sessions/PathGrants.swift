@@ -1,6 +1,6 @@
 import Wire
 
-/// What a key may do at a path.
+/// The permissions of a client's key at a path.
 package struct Access: OptionSet, Sendable {
     package let rawValue: UInt8
     package init(rawValue: UInt8) { self.rawValue = rawValue }
@@ -66,7 +66,7 @@ package struct PathGrants {
         grants.reduce([]) { path.starts(with: $1.path) ? $0.union($1.access) : $0 }
     }
 
-    /// The access if it is the same at all paths.
+    /// The permissions that apply at every path; nil if they depend on the path.
     package var uniformAccess: Access? {
         let atRoot = access(to: [])
         return grants.allSatisfy { atRoot.isSuperset(of: $0.access) } ? atRoot : nil

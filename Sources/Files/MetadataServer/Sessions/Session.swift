@@ -10,9 +10,9 @@ final class Session {
     /// Nil after a takeover, until the client has reconnected.
     var link: Link?
     var grants: PathGrants?
-    /// Nil if its access depends on the path.
+    /// The client's permissions at every path; nil if they depend on the path.
     var uniformAccess: Access? = []
-    /// The inodes on which it has a capability, and those among them that may be directories.
+    /// The inodes on which the client has a capability. `directories` is the subset that might be directories.
     var inodes: Set<InodeNumber> = []
     var directories: Set<InodeNumber> = []
     /// The client's pending requests, by tid.
@@ -21,7 +21,8 @@ final class Session {
     var completions = 0
     /// The newest epoch barrier that was sent to the client.
     var barrier: UInt32 = 0
-    /// For a stale session: the sequence number of the message up to which revocations were forced.
+    /// The sequence number of the newest outgoing message at the time of the last forced revocation. The session stays
+    /// stale until the client has acknowledged that message.
     var lastForcedRevocation: UInt64 = 0
     /// The handlers to call when the eviction completes. Nil unless the client is being evicted.
     var afterEviction: [() -> Void]?

@@ -8,7 +8,7 @@ final class SessionTable: ServerComponent {
     let context: ServerContext
     /// By the clients' global IDs.
     private var sessions: [UInt64: Session] = [:]
-    /// The same sessions, by the tokens that inodes list as their writers.
+    /// The same sessions, indexed by token. `Inode.writers` refers to sessions by these tokens.
     private var tokens: [UInt64: Session] = [:]
     /// The tokens of cleanly closed sessions, with the times at which they expire.
     private var closedTokens: [UInt64: UInt64] = [:]

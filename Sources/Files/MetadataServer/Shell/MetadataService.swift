@@ -66,6 +66,6 @@ package struct MetadataService: Sendable {
         try? await loop.submit { [shell] in shell.value.core.oldestWait }.get()
     }
 
-    /// Tells the monitors, so that a standby takes over at once.
+    /// Stops the server and notifies the monitors, so that a standby takes over at once.
     private func stop() async { try? await loop.flatSubmit { [shell] in shell.value.stop() }.get() }
 }

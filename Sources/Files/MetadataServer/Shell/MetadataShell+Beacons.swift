@@ -7,7 +7,7 @@ import RADOS
 import Reports
 import Wire
 
-/// What the server has learnt from the monitors.
+/// The state that the server has received from the monitors.
 struct BeaconState {
     var keys: ServiceKeys?
     var requiresAuth = true
@@ -86,8 +86,8 @@ extension MetadataShell {
         core.evictBlocklisted()
     }
 
-    /// Waits for the map that assigns the rank, and opens the pools. Each OSD that serves this server then rejects the
-    /// previous one.
+    /// Waits for the OSD map from the rank's assignment, and then opens the pools. This fences the previous server: any
+    /// OSD that accepts a request from this server rejects requests from the previous server.
     private func openPools(of record: FileSystemRecord, as rank: Int) {
         guard !beacons.isOpeningPools else { return }
         beacons.isOpeningPools = true

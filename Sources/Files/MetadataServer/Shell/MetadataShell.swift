@@ -21,10 +21,10 @@ final class MetadataShell: @unchecked Sendable {
     private let ended: () -> Void
     private(set) var isStopped = false
 
-    /// Nil until it listens.
+    /// Nil until the server is listening.
     var identity: FileSystemRecord.Server?
     var beacons = BeaconState()
-    /// The pools of the file system, once there is one.
+    /// The pools of the file system; nil while the server is a standby.
     var pools: (metadata: PoolChannel, data: PoolChannel, dataPool: RADOSPool)?
     private var callbacks: [UInt64: (Int32, [Bytes]) -> Void] = [:]
     private var lastToken: UInt64 = 0
@@ -287,7 +287,7 @@ extension MetadataShell: CephAuthenticator {
 }
 
 extension OSDMap {
-    /// Whether the OSDs refuse one of Ceph's clients.
+    /// Whether the OSDs refuse the Ceph client at this address.
     func refuses(_ address: CephAddress) -> Bool {
         CephInstance.number(of: address).map(isBlocklisted) == true
             || address.host.numeric.map { host in blockedAddresses.keys.contains { $0.contains(host) } } == true

@@ -16,8 +16,8 @@ struct HealthTracker {
     /// The maximum time that a line waits for an epoch, in milliseconds.
     private static let longestWait: UInt64 = 60_000
 
-    /// True only for the first call.
-    mutating func hasStarted() -> Bool {
+    /// Marks the tracker as started. Returns true only for the first call.
+    mutating func markStarted() -> Bool {
         defer { isRunning = true }
         return !isRunning
     }
@@ -86,7 +86,7 @@ struct HealthTracker {
     func isLate(now: UInt64) -> Bool { oldestLineTime.map { now - $0 >= Self.longestWait } ?? false }
 
     /// Clears the queue once the lines are in an epoch.
-    mutating func written() {
+    mutating func clearQueuedLines() {
         lines = []
         oldestLineTime = nil
     }
@@ -108,17 +108,17 @@ extension MonitorCore {
     }
 
     /// Logs health changes, and removes mutes that no longer apply.
-    func watchHealth() {
+    func checkHealthChanges() {
         let now = process.nowMilliseconds
-        if health.hasStarted(), !map.monitors.isEmpty {
+        if health.markStarted(), !map.monitors.isEmpty {
             health.enqueue(line("mon.\(identity.name) leads the monitors from epoch \(map.epoch) on", .info), now: now)
         }
         guard health.isDue(now: now, pgs: map.pools.values.reduce(0) { $0 + Int($1.groupCount) }) else { return }
         let report = view.health
         for (level, text) in health.update(to: report) { health.enqueue(line(text, level), now: now) }
-        for code in health.expiredMutes(records.mutes, report, now: process.wallSeconds) { want(.unmute(code)) }
-        if health.isLate(now: now) { want(.lines) }
-        if usage.observe(view), map.supports(.usageHistory) { want(.usage) }
+        for code in health.expiredMutes(records.mutes, report, now: process.wallSeconds) { submitChange(.unmute(code)) }
+        if health.isLate(now: now) { submitChange(.lines) }
+        if usage.observe(view), map.supports(.usageHistory) { submitChange(.usage) }
     }
 
     /// Writes a command to the audit log. Secrets are never logged.

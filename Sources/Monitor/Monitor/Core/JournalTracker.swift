@@ -6,8 +6,8 @@ import Wire
 /// Decides when to store the journal positions of all OSDs.
 struct JournalTracker {
     private var nextDueTime: UInt64
-    /// The earliest time at which another epoch may carry the positions. In every epoch, they could cost more than the
-    /// epochs themselves.
+    /// The earliest time at which another epoch may carry the positions. Storing them with every epoch could cost more
+    /// than the epochs themselves.
     private var nextPiggybackTime: UInt64 = 0
 
     private static let intervalMilliseconds: UInt64 = 3_600_000
@@ -61,7 +61,7 @@ extension MonitorCore {
         let known = max(reported, records.journalEnd(of: incarnation.id) ?? 0)
         guard statistics.journalEnd > 0, statistics.journalEnd < known else { return false }
         // The OSD's process is alive, so its peers must wait until its leases have expired.
-        want(
+        submitChange(
             .down(
                 .init(
                     incarnation: incarnation, reason: "its machine was rolled back to an earlier state", isFromOSD: true

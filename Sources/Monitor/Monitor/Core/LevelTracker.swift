@@ -86,14 +86,14 @@ extension SessionTable {
 
 extension MonitorCore {
     /// Raises the level once the delay has passed.
-    func watchLevel() {
+    func raiseLevelIfDue() {
         let now = process.nowMilliseconds
         guard map.level < .newest, level.isDue(now: now) else { return }
         let view = view, held = view.oldPeers
         let step = level.step(
             isAnyOld: held.contains { $0.hasSuffix(ClusterView.older) }, isAnyAway: !held.isEmpty,
             before: records.levelWait, delay: view.setting(.levelDelay), now: now)
-        if let step { want(.level(step)) }
+        if let step { submitChange(.level(step)) }
     }
 
     func prepareLevel(_ step: LevelTracker.Step, _ draft: inout MapDraft) {
@@ -113,7 +113,7 @@ extension MonitorCore {
     }
 
     /// Refuses peers that cannot read the cluster's level.
-    func refuseOld(_ id: SessionID, _ peer: MonitorPeer) -> Bool {
+    func refuseIfOutdated(_ id: SessionID, _ peer: MonitorPeer) -> Bool {
         guard peer.level < map.level else { return false }
         let reason = "this cluster needs \(map.level.release) or newer: install it"
         process.logNotice("\(peer.name) is refused: \(reason)")

@@ -34,7 +34,7 @@ struct MaintenanceLockTracker {
     }
 
     /// Whether the lock can be released.
-    mutating func isOver(_ lock: MaintenanceLock, _ view: ClusterView, now: UInt64) -> Bool {
+    mutating func canRelease(_ lock: MaintenanceLock, _ view: ClusterView, now: UInt64) -> Bool {
         if !isWatching(lock) {
             self = MaintenanceLockTracker()
             self.trackedLock = (lock.host, lock.since)
@@ -64,7 +64,7 @@ extension MonitorCore {
 
     func watchLock() {
         guard let lock = records.maintenanceLock else { return }
-        if lockTracker.isOver(lock, view, now: process.nowMilliseconds) { want(.releaseLock(lock)) }
+        if lockTracker.canRelease(lock, view, now: process.nowMilliseconds) { submitChange(.releaseLock(lock)) }
     }
 
     func prepareLockRelease(_ lock: MaintenanceLock, _ draft: inout MapDraft) {

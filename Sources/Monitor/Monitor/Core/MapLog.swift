@@ -9,8 +9,8 @@ package struct MonitorWrite: Sendable {
     package var batch: KeyBatch
     /// The newest epoch in the batch, which is also recorded outside the store; nil if it has none.
     package var newest: Epoch?
-    /// True when the store's own log should be emptied afterwards, if there is space for that. A damaged record in that
-    /// log makes all later ones unreadable, so they must not stay in it for months.
+    /// True if the store's write-ahead log should be flushed afterwards, space permitting. A damaged record in that log
+    /// makes all later records unreadable, so records must not stay there for months.
     package var isFlushed = false
 }
 
@@ -81,10 +81,10 @@ package final class MapLog {
         }
         var batch = KeyBatchWriter()
         let version = version(of: map, isAlone: !joins && map.monitors.isEmpty)
-        batch.put(Key.identity, identity(map.cluster, name, version))
-        batch.put(Key.last, newest(map.epoch, lastMove: map.epoch))
-        batch.put(Key.full(map.epoch), sealed(map.encoded))
-        batch.put(Key.changes, number(map.epoch))
+        batch.put(Key.identity, encodeIdentity(map.cluster, name, version))
+        batch.put(Key.last, encodeNewestEpoch(map.epoch, lastMove: map.epoch))
+        batch.put(Key.full(map.epoch), withChecksum(map.encoded))
+        batch.put(Key.changes, encodeEpoch(map.epoch))
         let log = MapLog(
             store: store, cluster: map.cluster, name: name, last: map.epoch, lastMove: map.epoch, version: version)
         try log.write(batch.finish())
@@ -109,7 +109,7 @@ package final class MapLog {
         } catch {
             throw MapLogError("the monitor's store cannot be read: \(error)")
         }
-        try log.markRecordsPresent()
+        try log.relogAllRecordsIfNeeded()
         return log
     }
 
@@ -120,7 +120,7 @@ package final class MapLog {
         map.supports(.levelsInQuorum) ? map.level.rawValue + 1 : isAlone ? 1 : 2
     }
 
-    private static func identity(_ cluster: UniqueID, _ name: String, _ version: UInt8) -> Bytes {
+    private static func encodeIdentity(_ cluster: UniqueID, _ name: String, _ version: UInt8) -> Bytes {
         Bytes.encoding { writer in
             writer.versioned(version, compatible: version) { w in
                 cluster.encode(into: &w)
@@ -146,8 +146,8 @@ package final class MapLog {
 
     /// Earlier releases do not log record changes, and one may have run on this store in between. In that case, logs
     /// all present and all removed records as changes of the newest epoch, so that other monitors learn them.
-    private func markRecordsPresent() throws(MapLogError) {
-        if let noted = try Self.value(Key.changes, in: store), (try? Self.epoch(noted)) == last { return }
+    private func relogAllRecordsIfNeeded() throws(MapLogError) {
+        if let noted = try Self.value(Key.changes, in: store), (try? Self.decodeEpoch(noted)) == last { return }
         var known: Set<Bytes> = [], epochs: [Epoch] = []
         do throws(KeyValueError) {
             try store.scan(from: Key.change(Epoch(0)), to: Key.change(last.next)) { key, _ in
@@ -160,22 +160,22 @@ package final class MapLog {
         let records = try records().all
         let gone = known.subtracting(records.map(\.key)).sorted().map { RecordChange(key: $0, value: nil) }
         var batch = KeyBatchWriter()
-        batch.put(Key.changes, Self.number(last))
+        batch.put(Key.changes, Self.encodeEpoch(last))
         if !records.isEmpty || !gone.isEmpty {
-            batch.put(Key.change(last), Self.sealed(Self.encoded(gone + records)))
+            batch.put(Key.change(last), Self.withChecksum(Self.encoded(gone + records)))
         }
         try write(batch.finish())
     }
 
-    private static func number(_ epoch: Epoch) -> Bytes { Bytes.encoding(capacity: 4) { $0.writeU32(epoch.rawValue) } }
+    private static func encodeEpoch(_ epoch: Epoch) -> Bytes { Bytes.encoding(capacity: 4) { $0.writeU32(epoch.rawValue) } }
 
     /// The newest epoch of the log in a store that is not open; none without a log. `value` looks up keys.
     static func newestEpoch(_ value: (Bytes) throws -> Bytes?) throws -> Epoch {
         guard let bytes = try value(Key.last) else { return .none }
-        return try epoch(bytes)
+        return try decodeEpoch(bytes)
     }
 
-    private static func epoch(_ bytes: Bytes) throws(WireError) -> Epoch {
+    private static func decodeEpoch(_ bytes: Bytes) throws(WireError) -> Epoch {
         var reader = ByteReader(bytes)
         return Epoch(try reader.readU32())
     }
@@ -208,7 +208,7 @@ package final class MapLog {
             throw MapLogError(error.description)
         }
         var values: [Bytes: Bytes] = [:]
-        for key in keys { values[key[Key.records.count..<key.count]] = try unsealed(key, "a record").compacted() }
+        for key in keys { values[key[Key.records.count..<key.count]] = try readVerified(key, "a record").compacted() }
         return MonitorRecords(values)
     }
 
@@ -246,7 +246,7 @@ package final class MapLog {
             let needed = Self.version(of: entry.map, isAlone: entry.map.monitors.isEmpty)
             if needed > version {
                 version = needed
-                batch.put(Key.identity, Self.identity(cluster, name, version))
+                batch.put(Key.identity, Self.encodeIdentity(cluster, name, version))
             }
         }
         let isFlushed = end.rawValue / Self.fullMapInterval > before.rawValue / Self.fullMapInterval
@@ -261,13 +261,14 @@ package final class MapLog {
         last = epoch
     }
 
-    /// Continues after epochs that are permanently lost. `newest` is the newest of them that is known. Empty epochs
-    /// replace them, and also some later ones that peers may know. These show OSDs that anything may have happened in
-    /// the meantime. The last one skips the ids that the lost epochs may have allocated.
+    /// Continues the log after permanently lost epochs. `newest` is the newest epoch known to be lost. Empty epochs
+    /// replace the lost epochs, and some later epochs that peers might know. An empty epoch tells OSDs that anything
+    /// may have happened. The last new epoch skips the IDs that the lost epochs may have allocated.
     ///
-    /// All of it is durable when this returns, and nothing if it throws. A sole voter that has `newest` does not
-    /// change. A monitor that votes with others, or has only followed them, continues alone. In that case `newest` must
-    /// not be older than its own maps, which shows that the caller has checked. `me` is its ID if the store has none.
+    /// All changes are durable when this returns; none is made if it throws. A sole voter that already has `newest`
+    /// does not change. A monitor that votes with others, or has only followed them, continues alone. In that case
+    /// `newest` must not be older than its own maps, which shows that the caller has checked. `me` is the monitor's ID
+    /// if the store has none.
     package func skipLostEpochs(behind newest: Epoch, as me: UInt32? = nil) throws(MapLogError) {
         let monitors = try newestMap().monitors, found = try QuorumRecords.storedIdentity(in: store)
         let me = found?.id.rawValue ?? me
@@ -295,7 +296,7 @@ package final class MapLog {
             if draft.epoch == end {
                 // A lost epoch may have given an image to another site, so a witness must be enrolled again.
                 for key in witnessKeys { draft.setRecord(key, to: nil) }
-                draft.skipNumbers(ofEpochs: end.rawValue - last.rawValue)
+                draft.skipIDs(ofEpochs: end.rawValue - last.rawValue)
                 if !isAlone, !monitors.isEmpty { draft.set(monitors.filter { $0.number == me }) }
             }
             do throws(WireError) { move = Self.put(try draft.finish(), after: move, into: &batch) } catch {
@@ -308,27 +309,27 @@ package final class MapLog {
         (last, self.end, lastMove) = (end, end, move)
     }
 
-    private static func isWhole(_ epoch: Epoch) -> Bool { epoch.rawValue % fullMapInterval == 0 }
+    private static func storesFullMap(_ epoch: Epoch) -> Bool { epoch.rawValue % fullMapInterval == 0 }
 
     /// Returns the last epoch that may have moved PGs, `lastMove` or the entry's.
     private static func put(_ entry: MapLogEntry, after lastMove: Epoch, into batch: inout KeyBatchWriter) -> Epoch {
         let lastMove = entry.mayMoveGroups ? entry.epoch : lastMove
-        batch.put(Key.increment(entry.epoch), sealed(entry.increment))
-        batch.put(Key.last, newest(entry.epoch, lastMove: lastMove))
+        batch.put(Key.increment(entry.epoch), withChecksum(entry.increment))
+        batch.put(Key.last, encodeNewestEpoch(entry.epoch, lastMove: lastMove))
         for change in entry.records {
             let key = Key.record(change.key)
-            if let value = change.value { batch.put(key, sealed(value)) } else { batch.remove(key) }
+            if let value = change.value { batch.put(key, withChecksum(value)) } else { batch.remove(key) }
         }
-        batch.put(Key.changes, number(entry.epoch))
-        if !entry.records.isEmpty { batch.put(Key.change(entry.epoch), sealed(encoded(entry.records))) }
-        if isWhole(entry.epoch) {
-            batch.put(Key.full(entry.epoch), sealed(entry.map.encoded))
-            batch.put(Key.moved(entry.epoch), sealed(Bytes.encoding { $0.writeU32(lastMove.rawValue) }))
+        batch.put(Key.changes, encodeEpoch(entry.epoch))
+        if !entry.records.isEmpty { batch.put(Key.change(entry.epoch), withChecksum(encoded(entry.records))) }
+        if storesFullMap(entry.epoch) {
+            batch.put(Key.full(entry.epoch), withChecksum(entry.map.encoded))
+            batch.put(Key.moved(entry.epoch), withChecksum(Bytes.encoding { $0.writeU32(lastMove.rawValue) }))
         }
         return lastMove
     }
 
-    private static func newest(_ epoch: Epoch, lastMove: Epoch) -> Bytes {
+    private static func encodeNewestEpoch(_ epoch: Epoch, lastMove: Epoch) -> Bytes {
         Bytes.encoding { writer in
             writer.writeU32(epoch.rawValue)
             writer.writeU32(lastMove.rawValue)
@@ -354,8 +355,8 @@ package final class MapLog {
         let whole = Epoch(whole * Self.fullMapInterval), key = Key.moved(whole)
         // Earlier releases did not store the last move.
         guard try Self.value(key, in: store) != nil else { return true }
-        let bytes = try unsealed(key, "last move before epoch \(whole)")
-        guard let lastMove = try? Self.epoch(bytes) else {
+        let bytes = try readVerified(key, "last move before epoch \(whole)")
+        guard let lastMove = try? Self.decodeEpoch(bytes) else {
             throw MapLogError("the last move before epoch \(whole) in the monitor's store is damaged")
         }
         return lastMove > epoch
@@ -363,18 +364,18 @@ package final class MapLog {
 
     /// The encoded map of an epoch that was stored whole.
     package func fullMap(_ epoch: Epoch) throws(MapLogError) -> Bytes {
-        try unsealed(Key.full(epoch), "map of epoch \(epoch)")
+        try readVerified(Key.full(epoch), "map of epoch \(epoch)")
     }
 
     /// The encoded increment that made an epoch from 2 to `last`.
     package func increment(_ epoch: Epoch) throws(MapLogError) -> Bytes {
-        try unsealed(Key.increment(epoch), "increment of epoch \(epoch)")
+        try readVerified(Key.increment(epoch), "increment of epoch \(epoch)")
     }
 
     /// The records that changed with an epoch.
     func changes(of epoch: Epoch) throws(MapLogError) -> [RecordChange] {
         guard try Self.value(Key.change(epoch), in: store) != nil else { return [] }
-        let bytes = try unsealed(Key.change(epoch), "records of epoch \(epoch)")
+        let bytes = try readVerified(Key.change(epoch), "records of epoch \(epoch)")
         do throws(WireError) {
             var reader = ByteReader(bytes)
             return try RecordChange.list(from: &reader)
@@ -402,14 +403,14 @@ package final class MapLog {
 
     // MARK: Store
 
-    private static func sealed(_ bytes: Bytes) -> Bytes {
+    private static func withChecksum(_ bytes: Bytes) -> Bytes {
         Bytes.encoding(capacity: bytes.count + 4) { writer in
             writer.writeU32(Checksum.crc32c(bytes))
             writer.writeRaw(bytes)
         }
     }
 
-    private func unsealed(_ key: Bytes, _ what: String) throws(MapLogError) -> Bytes {
+    private func readVerified(_ key: Bytes, _ what: String) throws(MapLogError) -> Bytes {
         guard let value = try Self.value(key, in: store) else {
             throw MapLogError("the \(what) is missing from the monitor's store: it is damaged")
         }

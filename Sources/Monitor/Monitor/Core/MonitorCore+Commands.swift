@@ -24,7 +24,7 @@ extension MonitorCore {
             if request.words == ScheduleReport.words { recordScheduleReport(request) }
             recordLockReport(request)
             switch CommandTable.find(request.words) {
-            case .change: return wantAfterInspection(request, from: session)
+            case .change: return submitAfterInspection(request, from: session)
             case .read(let read): reply = CommandTable.read(request, read, view)
             case .metadataServer: return relay(request, from: session)
             case nil: reply = CommandTable.unknown(request)

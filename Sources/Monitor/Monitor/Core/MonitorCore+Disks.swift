@@ -12,11 +12,11 @@ extension MonitorCore {
         let incarnation = OSDIncarnation(id: report.id, incarnation: report.incarnation)
         let known = records.repairs(of: incarnation.id)
         if known.adding(report.repairs, inIncarnation: incarnation.incarnation) != known {
-            want(.repairs(incarnation, report.repairs))
+            submitChange(.repairs(incarnation, report.repairs))
         }
         // Only the kinds are compared, because the text of a hang changes with its duration.
         if records.diskFault(of: incarnation.id)?.kind != report.diskFault?.kind {
-            want(.disk(incarnation, report.diskFault))
+            submitChange(.disk(incarnation, report.diskFault))
         }
         guard let fault = report.diskFault, fault.kind == .failed, map.incarnation(of: incarnation.id) == incarnation
         else { return }

@@ -5,12 +5,13 @@ import Protocol
 import SecureTransport
 import Wire
 
-/// The requests that wait at the leader: beacons for changes, and administrators' commands for a metadata server.
+/// The requests that wait at the leader. Beacons wait for changes, and administrators' commands wait for a metadata
+/// server.
 struct MetadataRelay {
     struct Request {
         var request: CommandRequest
         var session: SessionID
-        /// The time at which it is answered anyway.
+        /// The time at which the request is answered even if nothing has happened.
         var deadline: UInt64
     }
 
@@ -19,9 +20,9 @@ struct MetadataRelay {
 
     /// A copy of the records, which are slow to decode.
     var fileSystems: [FileSystemRecord] = []
-    /// By the instance of the server.
+    /// The waiting beacons, by server instance.
     var beacons: [UInt64: Request] = [:]
-    /// By their id.
+    /// The waiting commands, by command ID.
     var commands: [UInt64: Request] = [:]
 }
 
@@ -93,15 +94,15 @@ extension MonitorCore {
                 || fileSystem.ranks.contains(where: isNewlyFormatted)
                 || metadataServers.mayRemoveRank(of: fileSystem)
         }
-        if fileSystems.contains(where: needsChange) { want(.metadataServers) }
+        if fileSystems.contains(where: needsChange) { submitChange(.metadataServers) }
     }
 
     private func isNewlyFormatted(_ rank: FileSystemRecord.Rank) -> Bool {
         !rank.isFormatted && metadataServers.beacon(of: rank)?.state == .active
     }
 
-    /// Standbys go to failed ranks first, and then to new ones. One epoch names a successor and blocklists the former
-    /// server.
+    /// Assigns standbys to failed ranks first, and then to new ranks. The same epoch assigns a successor and blocklists
+    /// the former server.
     func prepareMetadataServers(_ draft: inout MapDraft) {
         let former = draft.records.fileSystems
         var fileSystems = former
@@ -144,7 +145,8 @@ extension MonitorCore {
 
     // MARK: Commands
 
-    /// Passes a command to a server of its file system. The reply follows when that has sent the result.
+    /// Passes a command to a server of its file system. The sender gets its reply once the server has returned the
+    /// result.
     func relay(_ request: CommandRequest, from session: SessionID) {
         let waiting = MetadataRelay.Request(
             request: request, session: session, deadline: process.nowMilliseconds + MetadataRelay.commandTimeout)
@@ -170,7 +172,7 @@ extension MonitorCore {
         }
         // The server has only looked up the paths and their namespaces.
         waiting.request.input = Bytes(result.report?.json ?? "")
-        want(waiting.request, from: waiting.session)
+        submitChange(waiting.request, from: waiting.session)
     }
 
     private func respond(_ waiting: MetadataRelay.Request, errno: Int32, _ message: String, output: Bytes = .empty) {

@@ -40,7 +40,7 @@ extension MonitorCore {
         guard !known.isEmpty else { return }
         let grace = view.setting(.gatewayGrace) * 1000
         for (name, record) in known where record.silentSince == 0 {
-            if let time = gateways.timeSinceReport(of: name), time >= grace { want(.silent(name)) }
+            if let time = gateways.timeSinceReport(of: name), time >= grace { submitChange(.silent(name)) }
         }
     }
 

@@ -4,7 +4,7 @@ import Wire
 
 /// Refuses OSDs with epochs of another history. `HistoryRecords.swift` explains why.
 extension MonitorCore {
-    /// How an epoch that an OSD knows relates to the one with the same number here.
+    /// How an OSD's epoch compares with this monitor's epoch of the same number.
     enum HistoryMatch { case same, lost, other }
 
     func historyMatch(of known: KnownEpoch) -> HistoryMatch {
@@ -12,8 +12,8 @@ extension MonitorCore {
         guard let bytes = process.increment(known.epoch), let own = try? OSDMap.Increment(decoding: bytes) else {
             return .same
         }
-        // This epoch replaces a lost one, which may be the one that the OSD knows. Every PG then asks all its OSDs
-        // before it serves.
+        // Our epoch is a placeholder for a lost epoch, and the OSD may know the original. After a placeholder, every PG
+        // queries all its OSDs before it serves.
         if own.isEmpty { return .lost }
         return own.resultChecksum == known.checksum ? .same : .other
     }

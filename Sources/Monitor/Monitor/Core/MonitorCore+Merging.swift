@@ -41,14 +41,14 @@ extension MonitorCore {
         for pool in map.poolsInOrder {
             guard let quiet = merges.pauseDuration(pool, now: now) else {
                 if merges.mayBegin(pool.id, now: now), nextPGCount(of: pool) != nil {
-                    want(.pausedForMerge(pool.id))
+                    submitChange(.pausedForMerge(pool.id))
                 }
                 continue
             }
             if versions(of: pool) != nil {
-                want(.merge(pool.id))
+                submitChange(.merge(pool.id))
             } else if quiet >= times.mergeGrace {
-                want(.abortMerge(pool.id))
+                submitChange(.abortMerge(pool.id))
             }
         }
     }

@@ -11,7 +11,7 @@ extension MonitorCore {
     ///
     /// If the peer is a daemon or an administrator, the monitor stops serving. The handshake has checked that the peer
     /// belongs to this cluster, and one that lies could just as well delete the pools. Any other peer is refused.
-    func hasLost(_ epoch: Epoch, knownBy peer: MonitorPeer, _ session: SessionID) -> Bool {
+    func detectLostEpoch(_ epoch: Epoch, knownBy peer: MonitorPeer, _ session: SessionID) -> Bool {
         guard epoch > map.epoch, epoch <= MonitorBounds.newestEpoch else { return false }
         if isTrusted(peer) {
             process.recordMissingEpoch(epoch, knownBy: Text.short(peer.osd?.description ?? peer.name))
@@ -31,10 +31,10 @@ extension MonitorCore {
     }
 
     /// Records that this incarnation of the OSD has a session, and queues its boot.
-    func announce(_ boot: OSDBoot, from session: SessionID) {
+    func queueBoot(_ boot: OSDBoot, from session: SessionID) {
         sessions.setIncarnation(session, boot.incarnation)
-        failureDetector.hasSession(OSDIncarnation(id: boot.id, incarnation: boot.incarnation))
-        want(.boot(boot, session))
+        failureDetector.recordSessionOpened(OSDIncarnation(id: boot.id, incarnation: boot.incarnation))
+        submitChange(.boot(boot, session))
     }
 
     /// Marks an OSD up. If another incarnation is up, that one goes down first, and this one comes up in the next
@@ -70,9 +70,9 @@ extension MonitorCore {
         }
         // The OSD will ask again.
         if draft.map.flags.contains(.noUp) { return true }
-        // The OSD has not received all maps yet. Its peers would wait for replies that it can give only after these
-        // maps. It asks again, and every new epoch brings it several maps, so it catches up however fast the map
-        // changes.
+        // The OSD has not received all maps yet. If it came up now, its peers would have to wait until it has caught
+        // up. The OSD repeats its boot request. Every new epoch sends it several maps, so it catches up however fast
+        // the map changes.
         if let lastSent = sessions[session]?.lastSent, lastSent < map.epoch { return true }
         if hasOtherHistory(boot, &draft) {
             refuse(
@@ -140,7 +140,7 @@ extension MonitorCore {
     /// Queues marking an incarnation down if the evidence shows that it is dead.
     func checkFailure(_ incarnation: OSDIncarnation) {
         if let verdict = failureDetector.verdict(on: incarnation, map, now: process.nowMilliseconds) {
-            want(.down(verdict))
+            submitChange(.down(verdict))
         }
     }
 
@@ -162,7 +162,7 @@ extension MonitorCore {
     func record(_ statistics: OSDStatistics, from session: SessionID) {
         recordDiskReport(statistics)
         guard statistics.diskFault == nil else { return }
-        if statistics.takesKey, sessions.canTakeKey(session) { sendKey(to: session) }
+        if statistics.takesKey, sessions.markAcceptsKeys(session) { sendKey(to: session) }
         trackKey(of: statistics.id, in: session, statistics)
         let incarnation = OSDIncarnation(id: statistics.id, incarnation: statistics.incarnation)
         guard map.incarnation(of: incarnation.id) == incarnation else { return }
@@ -180,6 +180,6 @@ extension MonitorCore {
         for pool in Set(statistics.groups.filter { !$0.trimmed.isEmpty }.map(\.group.pool)) { recordTrimmed(pool) }
         guard let machine = statistics.machine else { return }
         let isElsewhere = statistics.storeLocation.map { $0 != records.storeLocation(of: incarnation.id) } ?? false
-        if isElsewhere || machine != map.osds[incarnation.id]?.machine { want(.machine(incarnation, machine)) }
+        if isElsewhere || machine != map.osds[incarnation.id]?.machine { submitChange(.machine(incarnation, machine)) }
     }
 }

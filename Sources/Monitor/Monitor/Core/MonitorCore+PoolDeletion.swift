@@ -16,11 +16,11 @@ package struct PoolInspector {
 extension MonitorCore {
     /// Queues a command that may change the map. A pool deletion first waits for the inspection, regardless of its
     /// sender.
-    func wantAfterInspection(_ request: CommandRequest, from session: SessionID) {
+    func submitAfterInspection(_ request: CommandRequest, from session: SessionID) {
         guard let inspector = process.poolInspector, !map.osds.isEmpty,
             let name = PoolInspection.pool(CommandTable.fullCommand(request.words), request.arguments),
             let pool = map.pool(named: name)
-        else { return want(request, from: session) }
+        else { return submitChange(request, from: session) }
         // Use an OSD's key: unlike the sender, OSDs may read every pool.
         let key = map.osdsInOrder.lazy.compactMap { [records] in records.entity(.osd($0.id.rawValue)) }.first
         // The name may belong to another pool by the end of the inspection.
@@ -28,7 +28,7 @@ extension MonitorCore {
         inspected.arguments["poolid"] = request.arguments["poolid"] ?? "\(pool.id.rawValue)"
         inspector.inspect(name, key) { [weak self] denial in
             guard let self else { return }
-            guard let denial else { return want(inspected, from: session) }
+            guard let denial else { return submitChange(inspected, from: session) }
             let reply = CommandReply(
                 number: request.number, errno: denial.errno, message: Text.truncated(denial.message))
             process.send(.commandReply(reply), to: session)

@@ -14,7 +14,7 @@ extension MonitorCore {
             let isReached = lacksSpace || quota.isReached(by: contents)
             // While some PGs have not reported, it is not certain that there is space.
             guard isReached != quota.isReached, isReached || contents.isWhole else { continue }
-            want(.quota(pool.id, isReached: isReached))
+            submitChange(.quota(pool.id, isReached: isReached))
         }
     }
 
@@ -42,7 +42,7 @@ extension MonitorCore {
             everywhere = everywhere.intersection(reported.trimmed)
             if everywhere.isEmpty { return }
         }
-        want(.trimmed(id, everywhere))
+        submitChange(.trimmed(id, everywhere))
     }
 
     func prepareTrimmedSnaps(_ id: PoolID, _ snaps: SnapIntervals, _ draft: inout MapDraft) {

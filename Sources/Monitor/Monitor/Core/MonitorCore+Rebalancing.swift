@@ -2,7 +2,7 @@ import ClusterMap
 import Protocol
 import Wire
 
-/// Finds the moments for steps of the balancer and of automatic `pg_num`.
+/// Decides when the balancer and automatic `pg_num` take their next step.
 struct RebalanceTracker {
     private var lastCheck: UInt64 = 0
     private var healthySince: UInt64?
@@ -30,7 +30,7 @@ extension MonitorCore {
         let view = view
         let interval = view.setting(.rebalanceInterval) * 1000
         if rebalancing.isStepDue(isHealthy: view.rebalancingObstacle == nil, now: now, interval: interval) {
-            want(.rebalance)
+            submitChange(.rebalance)
         }
     }
 

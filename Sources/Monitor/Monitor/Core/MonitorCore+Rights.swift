@@ -15,7 +15,7 @@ extension MonitorCore {
         return records.capabilities(of: authenticatedPeer).allowsMonitor(.serve)
     }
 
-    /// Why a peer may not use a command; nil when it may.
+    /// The reason to deny a command to a peer; nil if the command is allowed.
     func denial(to request: CommandRequest, by peer: MonitorPeer) -> CommandFailure? {
         guard let authenticatedPeer = peer.authenticatedPeer, let function = CommandTable.find(request.words) else {
             return nil
@@ -31,7 +31,7 @@ extension MonitorCore {
         {
             rights.insert(.execute)
         }
-        // Even the queries show names and paths, which a key for one path must not reach.
+        // Even queries reveal names and paths, so a key that is restricted to one path must not run them.
         let isAboutFiles = if case .metadataServer = function { true } else { command.hasPrefix("fs subvolume ") }
         if isAboutFiles {
             // That option would show any key.
@@ -40,12 +40,13 @@ extension MonitorCore {
         }
         let mirrorCommand = MirrorRequest.Command(rawValue: command)
         if mirrorCommand?.isPrivileged == true { rights.insert(.execute) }
-        // Who can change a backup target or read its secrets can reach all data. A report can raise or hide an alarm.
+        // Changing a backup target or reading its secrets gives access to all data. A report can raise or hide an
+        // alarm.
         if command.hasPrefix("backup ") && !command.hasSuffix(" ls") || request.words == ServiceReport.words {
             rights.insert(.execute)
         }
         let capabilities = records.capabilities(of: authenticatedPeer)
-        // The other site of a mirror may not write, but its key names this command.
+        // A mirror's peer site has no write permission, but its key allows this command explicitly.
         let isNamed = capabilities.allowsCommand(command, request.arguments, needing: .all)
         if request.words == ScheduleReport.words || mirrorCommand == .voters && !isNamed,
             let pool = try? CommandArguments(request).pool(in: map),
@@ -64,7 +65,7 @@ extension MonitorCore {
         )
     }
 
-    /// Ceph's manager executes these commands, so ceph-csi and its like have a `mgr` capability for them.
+    /// In Ceph, the manager executes these commands. So clients such as ceph-csi have a `mgr` capability for them.
     private func mayManageFileSystems(_ peer: AuthenticatedPeer) -> Bool {
         guard let text = EntityName(peer.entity).flatMap({ records.entity($0) })?.capabilities["mgr"] else {
             return false

@@ -9,7 +9,7 @@ extension MonitorCore {
     /// Sends a session its settings, now and after every change.
     func subscribeToSettings(_ request: CommandRequest, from id: SessionID) {
         process.send(.commandReply(CommandReply(number: request.number, errno: 0, message: "")), to: id)
-        sessions.isSubscribedToSettings(id)
+        sessions.markSubscribedToSettings(id)
         sendSettings(to: id)
     }
 
@@ -22,7 +22,7 @@ extension MonitorCore {
         guard let session = sessions[id] else { return }
         let settings = records.settings(for: session.peer.settingTarget)
         guard session.settings != settings else { return }
-        sessions.sentSettings(id, settings)
+        sessions.recordSentSettings(id, settings)
         process.send(.settings(settings), to: id)
     }
 

@@ -13,7 +13,7 @@ extension MonitorCore {
     /// authentication is switched on or off.
     func grantTickets(to id: SessionID) {
         guard let peer = sessions[id]?.peer else { return }
-        sessions.ticketsRequested(id)
+        sessions.markHasKey(id)
         process.send(.tickets(grant(for: peer)), to: id)
     }
 
@@ -94,7 +94,7 @@ extension MonitorCore {
         guard var keys = draft.records.serviceKeys, areServiceKeysDue else { return }
         draft.countRotation()
         // Invitations are valid for one rotation period.
-        draft.forgetForeignClients(at: view.clocks.lowerBound)
+        draft.removeExpiredInvitations(at: view.clocks.lowerBound)
         keys.rotate(view.newSecret(), now: process.wallSeconds)
         draft.setRecord(MonitorRecords.serviceKeys, to: keys.encoded)
     }

@@ -161,7 +161,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
 
     /// Handles a newly opened session.
     package func sessionOpened(_ id: SessionID, peer: MonitorPeer) {
-        if !refuseOld(id, peer) { sessions.open(id, peer: peer) }
+        if !refuseIfOutdated(id, peer) { sessions.open(id, peer: peer) }
     }
 
     /// Handles a broken connection. The session may resume.
@@ -172,8 +172,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         metadataServers.lost(id, now: process.nowMilliseconds)
         guard let osd = session.peer.osd, let number = session.osdIncarnation else { return }
         let incarnation = OSDIncarnation(id: osd, incarnation: number)
-        // The OSD may have opened another session already. This one then ends a minute later.
-        if !sessions.isConnected(incarnation) { failureDetector.lostSession(incarnation, now: process.nowMilliseconds) }
+        // The OSD may already have a newer session. In that case, the old session ends a minute later.
+        if !sessions.isConnected(incarnation) { failureDetector.recordSessionLost(incarnation, now: process.nowMilliseconds) }
     }
 
     /// Handles a resumed session. `peer` is the identity that the new connection has authenticated; nil if it has not
@@ -184,7 +184,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         guard let session = sessions[id], let osd = session.peer.osd, let incarnation = session.osdIncarnation else {
             return
         }
-        failureDetector.hasSession(OSDIncarnation(id: osd, incarnation: incarnation))
+        failureDetector.recordSessionOpened(OSDIncarnation(id: osd, incarnation: incarnation))
     }
 
     /// Forgets a session that has ended.
@@ -195,7 +195,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
 
     // MARK: Events
 
-    /// Handles a message of a session. A message that its sender may not send is logged and dropped.
+    /// Handles a message of a session. If the sender is not allowed to send it, the message is logged and dropped.
     package func receive(_ message: MonitorMessage, from id: SessionID) {
         guard let session = sessions[id] else { return }
         guard !message.isOfOSD || mayActAsOSD(session.peer) else {
@@ -204,11 +204,11 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         switch message {
         case .subscribe(let have): subscribe(id, have: have)
         case .wantTickets:
-            sessions.wantsTickets(id)
+            sessions.confirmKeyHandover(id)
             grantTickets(to: id)
         case .boot(let boot):
             guard session.peer.osd == boot.id else { return refuse(session, "a boot of \(boot.id)") }
-            announce(boot, from: id)
+            queueBoot(boot, from: id)
         case .failure(let failure):
             guard session.peer.osd == failure.reporter else {
                 return refuse(session, "a report of \(failure.reporter)")
@@ -227,14 +227,14 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
                 OSDIncarnation(id: failure.target, incarnation: failure.incarnation), by: failure.reporter)
         case .alive(let osd, let incarnation, let epoch):
             guard session.peer.osd == osd else { return refuse(session, "a liveness report for \(osd)") }
-            guard !hasLost(epoch, knownBy: session.peer, id) else { return }
-            want(.alive(OSDIncarnation(id: osd, incarnation: incarnation), min(epoch, map.epoch)))
+            guard !detectLostEpoch(epoch, knownBy: session.peer, id) else { return }
+            submitChange(.alive(OSDIncarnation(id: osd, incarnation: incarnation), min(epoch, map.epoch)))
         case .acting(let osd, let incarnation, let requests):
             guard session.peer.osd == osd else { return refuse(session, "an acting set request for \(osd)") }
             for request in requests where waiting.count < MonitorBounds.waitingChanges {
                 enqueue(.acting(OSDIncarnation(id: osd, incarnation: incarnation), request))
             }
-            proposeWaiting()
+            proposeQueuedChanges()
         case .leaving(let osd, let incarnation):
             guard session.peer.osd == osd else { return refuse(session, "a shutdown notice for \(osd)") }
             let incarnation = OSDIncarnation(id: osd, incarnation: incarnation)
@@ -277,8 +277,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         watchQuotas()
         if view.widerDomains != nil || map.crush.lacksDisks { enqueue(.widenDomains) }
         if view.areMonitorsToChange { enqueue(.joiningMonitors) }
-        watchHealth()
-        watchLevel()
+        checkHealthChanges()
+        raiseLevelIfDue()
         watchConversion()
         watchGateways()
         watchServices()
@@ -286,9 +286,9 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         watchLock()
         watchMonitorKeys()
         watchRebalancing()
-        proposeWaiting()
+        proposeQueuedChanges()
         continueMerging()
-        for id in sessions.behind(map.epoch) { sendUpdates(id) }
+        for id in sessions.subscribersBehind(map.epoch) { sendUpdates(id) }
     }
 
     /// Pools whose PGs were split and are clean on their old OSDs. Now each PG can get its own placement (`pgp_num`).
@@ -315,8 +315,8 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         pgs.handleMapChange(map, after: before, proposal.increment)
         for pool in proposal.increment.removedPools { merges.forget(pool) }
         if map.level > before.level {
-            for id in sessions.below(map.level) {
-                guard let peer = sessions[id]?.peer, refuseOld(id, peer) else { continue }
+            for id in sessions.sessionsBelowLevel(map.level) {
+                guard let peer = sessions[id]?.peer, refuseIfOutdated(id, peer) else { continue }
                 sessionClosed(id)
             }
         }
@@ -329,27 +329,27 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         if proposal.entry.records.contains(where: { MonitorRecords.isSetting($0.key) }) { sendSettings() }
         if proposal.entry.records.contains(where: { MonitorRecords.isFileSystem($0.key) }) { handleFileSystemChanges() }
         for reply in proposal.replies { send(reply) }
-        endSessionsOfRemoved(recordsBefore)
-        proposeWaiting()
+        closeSessionsWithRevokedKeys(recordsBefore)
+        proposeQueuedChanges()
     }
 
     // MARK: Changes
 
     /// Queues a change. It is evaluated now, or after the epoch that is being stored.
-    func want(_ change: Change) {
+    func submitChange(_ change: Change) {
         enqueue(change)
-        proposeWaiting()
+        proposeQueuedChanges()
     }
 
-    /// Queues a change unless an equal one is queued. One that is already being stored does not count, because its
-    /// opposite may have arrived since.
+    /// Queues a change unless an equal change is queued. A change that is already being stored is not treated as a
+    /// duplicate, because the opposite change may have arrived since.
     private func enqueue(_ change: Change) {
         if !waiting.contains(change) { waiting.append(change) }
     }
 
     /// Queues a command that may change the map. If the same command is waiting already, the reply goes to the session
     /// that sent it last.
-    func want(_ request: CommandRequest, from session: SessionID) {
+    func submitChange(_ request: CommandRequest, from session: SessionID) {
         guard let key = sessions.key(of: request.number, from: session) else { return }
         for (index, change) in waiting.enumerated() {
             guard case .command(_, _, key) = change else { continue }
@@ -364,10 +364,10 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             let reply = CommandReply(number: request.number, errno: EAGAIN, message: message)
             return process.send(.commandReply(reply), to: session)
         }
-        want(.command(request, session, key))
+        submitChange(.command(request, session, key))
     }
 
-    private func proposeWaiting() {
+    private func proposeQueuedChanges() {
         while proposed == nil, !waiting.isEmpty {
             var count = waiting.count
             while let fault = propose(first: count) {
@@ -401,7 +401,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         draft.recordTime(changesSince: map, at: process.wallSeconds)
         let entry: MapLogEntry
         do throws(WireError) { entry = try draft.finish() } catch { return error }
-        health.written()
+        health.clearQueuedLines()
         waiting.replaceSubrange(..<count, with: later)
         proposed = Proposal(
             map: draft.map, records: draft.records, increment: draft.increment, entry: entry, replies: replies)
@@ -544,19 +544,19 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
 
     private func subscribe(_ id: SessionID, have: Epoch) {
         guard let peer = sessions[id]?.peer else { return }
-        guard !hasLost(have, knownBy: peer, id) else { return }
+        guard !detectLostEpoch(have, knownBy: peer, id) else { return }
         let isBehind = map.epoch.rawValue - min(have.rawValue, map.epoch.rawValue) > UInt32(MonitorLimits.increments)
         switch peer.osd {
         case _? where have == .none:
             let first = process.increments(after: Epoch(1))
             sendMaps(full: process.firstMap(), increments: first, to: id)
-            sessions.lastSent(id, Epoch(1 + UInt32(first.count)))
+            sessions.setLastSentEpoch(id, Epoch(1 + UInt32(first.count)))
         // An epoch newer than the map is treated as no epoch.
         case nil where have == .none || isBehind, _ where have > map.epoch:
             sendMaps(full: map.encoded, increments: [], to: id)
-            sessions.lastSent(id, map.epoch)
+            sessions.setLastSentEpoch(id, map.epoch)
         default:
-            sessions.lastSent(id, have)
+            sessions.setLastSentEpoch(id, have)
         }
         sendUpdates(id)
     }
@@ -584,7 +584,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             lastSent = Epoch(lastSent.rawValue + UInt32(increments.count))
         }
         precondition(lastSent <= map.epoch, "epoch \(lastSent) is told, stored is \(map.epoch)")
-        sessions.lastSent(id, lastSent)
+        sessions.setLastSentEpoch(id, lastSent)
     }
 
     private func sendMaps(full: Bytes?, increments: [Bytes], to id: SessionID) {

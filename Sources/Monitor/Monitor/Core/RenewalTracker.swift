@@ -35,9 +35,9 @@ extension MonitorCore {
         // An OSD that has reached later epochs has read the key. If it did not ask for tickets, it had this key before.
         case .sent(let epoch, let time):
             if statistics.epoch > epoch, process.nowMilliseconds >= time + RenewalTracker.writing {
-                want(.hasNewKey(name))
+                submitChange(.hasNewKey(name))
             }
-        case .kept: want(.hasNewKey(name))
+        case .kept: submitChange(.hasNewKey(name))
         }
     }
 
@@ -63,7 +63,7 @@ extension MonitorCore {
                 }),
                 member.isReady, process.isKnown(epoch, by: member.monitor)
             else { continue }
-            want(.hasNewKey(name))
+            submitChange(.hasNewKey(name))
         }
     }
 
@@ -76,7 +76,7 @@ extension MonitorCore {
 
     /// Closes the connections of entities whose keys were removed with a host, and connections that were opened with an
     /// administrator's key that the host had.
-    func endSessionsOfRemoved(_ before: MonitorRecords) {
+    func closeSessionsWithRevokedKeys(_ before: MonitorRecords) {
         guard let removal = records.removal, removal.isRenewed != before.removal?.isRenewed else { return }
         let secret = records.entity(.administrator)?.secret, isChanged = before.entity(.administrator)?.secret != secret
         for id in sessions.clients {

@@ -50,7 +50,7 @@ struct SessionTable {
     var all: some Collection<Session> { sessions.values }
 
     /// The sessions whose peers can read only levels below this one, in order.
-    func below(_ level: FormatLevel) -> [SessionID] {
+    func sessionsBelowLevel(_ level: FormatLevel) -> [SessionID] {
         sessions.filter { $0.value.peer.level < level }.keys.sorted()
     }
 
@@ -58,7 +58,7 @@ struct SessionTable {
     var subscribers: [SessionID] { sessions.filter { $0.value.lastSent != nil }.keys.sorted() }
 
     /// The sessions with a subscription that were not sent `epoch` yet, in order.
-    func behind(_ epoch: Epoch) -> [SessionID] {
+    func subscribersBehind(_ epoch: Epoch) -> [SessionID] {
         sessions.filter { $0.value.lastSent.map { $0 < epoch } ?? false }.keys.sorted()
     }
 
@@ -85,7 +85,7 @@ struct SessionTable {
         sessions[id] = nil
     }
 
-    mutating func lastSent(_ id: SessionID, _ epoch: Epoch) { sessions[id]?.lastSent = epoch }
+    mutating func setLastSentEpoch(_ id: SessionID, _ epoch: Epoch) { sessions[id]?.lastSent = epoch }
 
     mutating func setIncarnation(_ id: SessionID, _ incarnation: UInt64) { sessions[id]?.osdIncarnation = incarnation }
 
@@ -113,7 +113,7 @@ struct SessionTable {
     var osds: [SessionID] { sessions.filter { $0.value.peer.osd != nil }.keys.sorted() }
 
     /// Records that the peer can receive a key. Returns true the first time.
-    mutating func canTakeKey(_ id: SessionID) -> Bool {
+    mutating func markAcceptsKeys(_ id: SessionID) -> Bool {
         guard sessions[id]?.takesKey == false else { return false }
         sessions[id]?.takesKey = true
         return true
@@ -122,17 +122,17 @@ struct SessionTable {
     /// The sessions that subscribe to their settings, in order.
     var settingsSubscribers: [SessionID] { sessions.filter(\.value.isSubscribedToSettings).keys.sorted() }
 
-    mutating func isSubscribedToSettings(_ id: SessionID) {
+    mutating func markSubscribedToSettings(_ id: SessionID) {
         sessions[id]?.isSubscribedToSettings = true
         sessions[id]?.settings = nil
     }
 
-    mutating func sentSettings(_ id: SessionID, _ settings: DaemonSettings) { sessions[id]?.settings = settings }
+    mutating func recordSentSettings(_ id: SessionID, _ settings: DaemonSettings) { sessions[id]?.settings = settings }
 
     mutating func setHandover(_ id: SessionID, _ handover: KeyHandover) { sessions[id]?.handover = handover }
 
     /// Records a request for tickets, which a peer sends once it has stored a new key.
-    mutating func wantsTickets(_ id: SessionID) {
+    mutating func confirmKeyHandover(_ id: SessionID) {
         if case .sent = sessions[id]?.handover { sessions[id]?.handover = .kept }
     }
 
@@ -144,7 +144,7 @@ struct SessionTable {
         Set(sessions.values.filter(\.isConnected).compactMap(\.peer.authenticatedPeer?.entity))
     }
 
-    mutating func ticketsRequested(_ id: SessionID) { sessions[id]?.hasKey = true }
+    mutating func markHasKey(_ id: SessionID) { sessions[id]?.hasKey = true }
 
     mutating func setConnected(_ id: SessionID, _ isConnected: Bool) { sessions[id]?.isConnected = isConnected }
 

@@ -41,7 +41,7 @@ extension Entry {
 }
 
 extension Members {
-    /// The monitors of a map; nil if there has only ever been one.
+    /// The monitors of a map; nil if the cluster has only ever had one monitor.
     init?(_ monitors: [MonitorRecord]) { self.init(monitors.map { MemberID($0.number) }) }
 }
 

@@ -14,8 +14,8 @@ struct ClientSessions {
         case leader(SessionID)
     }
 
-    /// A client's session with another monitor, which has forwarded it to this one, the leader.
-    struct Foreign: Hashable {
+    /// A client session that another monitor has forwarded to this monitor, the leader.
+    struct ForwardedSession: Hashable {
         /// The session with the other monitor.
         var peerSession: SessionID
         /// The client's session with that monitor.
@@ -26,8 +26,8 @@ struct ClientSessions {
     private var sessionsKnownToDestination: Set<SessionID> = []
     private var waiting: [(session: SessionID, event: ClientEvent)] = []
     private var waitingInput = 0
-    private var numbers: [Foreign: SessionID] = [:]
-    private var origins: [SessionID: Foreign] = [:]
+    private var numbers: [ForwardedSession: SessionID] = [:]
+    private var origins: [SessionID: ForwardedSession] = [:]
     private var lastNumber: UInt64 = 0
     /// Monitors that have not yet confirmed that their forwarded clients were dropped here. Until they do, the events
     /// that they forward belong to the dropped clients.
@@ -38,7 +38,7 @@ struct ClientSessions {
 
     /// Switches to another route. Returns the client sessions that must end, and in `ways` the sessions with monitors
     /// whose forwarded clients are dropped.
-    mutating func lead(to new: Route) -> (clients: [SessionID], ways: [SessionID]) {
+    mutating func switchRoute(to new: Route) -> (clients: [SessionID], ways: [SessionID]) {
         guard new != route else { return ([], []) }
         // Events that arrived before this monitor could serve are handled now.
         let isBeginning = route == .nowhere && new == .here
@@ -56,7 +56,7 @@ struct ClientSessions {
     // MARK: Waiting events
 
     /// Queues an event; false when too many are waiting.
-    mutating func keep(_ event: ClientEvent, of session: SessionID) -> Bool {
+    mutating func enqueue(_ event: ClientEvent, of session: SessionID) -> Bool {
         if case .closed = event {
             if sessionsKnownToDestination.contains(session) {
                 waiting.append((session, event))
@@ -66,7 +66,7 @@ struct ClientSessions {
             return true
         }
         if case .message(.statistics(let statistics)) = event {
-            keep(statistics, of: session)
+            enqueue(statistics, of: session)
             return true
         }
         guard waiting.count < MonitorBounds.waitingEvents, waitingInput + event.input <= MonitorBounds.waitingInput
@@ -78,10 +78,10 @@ struct ClientSessions {
 
     /// An OSD does not soon repeat its report on all its PGs, so the report is kept: one for each session, combined
     /// with later changes. If too many events are waiting, it is dropped, and the OSD reports again later.
-    private mutating func keep(_ statistics: OSDStatistics, of session: SessionID) {
+    private mutating func enqueue(_ statistics: OSDStatistics, of session: SessionID) {
         var statistics = statistics
         let before = waiting.lastIndex { $0.session == session && $0.event.statistics != nil }
-        if let before, let old = waiting.remove(at: before).event.statistics { statistics.takeOver(old) }
+        if let before, let old = waiting.remove(at: before).event.statistics { statistics.mergeEarlierReport(old) }
         guard waiting.count < MonitorBounds.waitingEvents else { return }
         waiting.append((session, .message(.statistics(statistics))))
     }
@@ -118,7 +118,7 @@ struct ClientSessions {
     }
 
     /// Records that the destination has received an event of the session.
-    mutating func delivered(_ event: ClientEvent, of session: SessionID) {
+    mutating func recordDelivery(_ event: ClientEvent, of session: SessionID) {
         if case .closed = event {
             sessionsKnownToDestination.remove(session)
         } else {
@@ -130,7 +130,7 @@ struct ClientSessions {
 
     /// The session ID under which this monitor's core knows a forwarded session; nil if its open event was not
     /// forwarded.
-    mutating func number(of session: Foreign, after event: ClientEvent) -> SessionID? {
+    mutating func localSessionID(of session: ForwardedSession, after event: ClientEvent) -> SessionID? {
         if case .opened = event, numbers[session] == nil {
             lastNumber += 1
             let number = SessionID(Self.firstNumber | lastNumber)
@@ -148,17 +148,17 @@ struct ClientSessions {
     /// True for a session that the current destination knows.
     func isKnown(_ session: SessionID) -> Bool { sessionsKnownToDestination.contains(session) }
 
-    func foreign(_ number: SessionID) -> Foreign? { origins[number] }
+    func foreign(_ number: SessionID) -> ForwardedSession? { origins[number] }
 
     /// The client sessions that were forwarded on a session with a monitor.
-    func foreign(on peerSession: SessionID) -> [Foreign] {
+    func foreign(on peerSession: SessionID) -> [ForwardedSession] {
         numbers.keys.filter { $0.peerSession == peerSession }.sorted { $0.client < $1.client }
     }
 
-    /// True while a monitor may not know yet that its clients were dropped.
+    /// True until the peer monitor confirms that its forwarded clients were dropped.
     func isDropUnconfirmed(_ peerSession: SessionID) -> Bool { unconfirmedDrops.contains(peerSession) }
 
-    mutating func part(from peerSession: SessionID) { unconfirmedDrops.insert(peerSession) }
+    mutating func markDropUnconfirmed(from peerSession: SessionID) { unconfirmedDrops.insert(peerSession) }
     mutating func dropConfirmed(from peerSession: SessionID) { unconfirmedDrops.remove(peerSession) }
 }
 
@@ -176,7 +176,7 @@ extension ClientEvent {
 
 extension OSDStatistics {
     /// Merges in the parts of an earlier report of the same OSD that this one lacks.
-    fileprivate mutating func takeOver(_ old: OSDStatistics) {
+    fileprivate mutating func mergeEarlierReport(_ old: OSDStatistics) {
         guard old.id == id, old.incarnation == incarnation else { return }
         // The first report carries the position that the OSD had reported before: see `OSDCore.reportedJournalEnd`.
         journalEnd = min(journalEnd, old.journalEnd)

@@ -15,7 +15,7 @@ final class MonitorQuorum {
     private var joiningMonitors: [Endpoint]
     private var core: ConsensusCore
     private var sessions: QuorumSessions
-    private var decodedEpochs = ReadEpochs()
+    private var decodedEpochs = DecodedEpochCache()
     /// Sessions with monitors that have lost their promises, until their watermarks are current again.
     private var rolledBackSessions: Set<SessionID> = []
     private let log: MapLog
@@ -47,7 +47,7 @@ final class MonitorQuorum {
     private static let maxStartupWait: UInt64 = 10_000
 
     /// The monitor's stored state and startup options.
-    struct Start {
+    struct StartupState {
         var log: MapLog
         var map: OSDMap
         var records: MonitorRecords
@@ -61,7 +61,7 @@ final class MonitorQuorum {
     }
 
     init(
-        _ start: Start, endpoint: Endpoint, process: any MonitorProcess, decided: @escaping ([MapLogEntry]) -> Void
+        _ start: StartupState, endpoint: Endpoint, process: any MonitorProcess, decided: @escaping ([MapLogEntry]) -> Void
     ) throws(MapLogError) {
         let isJoining = !start.contacts.isEmpty && start.log.last == Epoch(1)
         let found = try QuorumRecords(start.log, start.map, number: start.number, isJoining: isJoining)
@@ -112,8 +112,8 @@ final class MonitorQuorum {
     /// any peer.
     private(set) var isCurrent: Bool
 
-    /// The session on which clients are forwarded to the leader. It stays `present` as long as that session reaches the
-    /// leader.
+    /// The session on which clients are forwarded to the leader. Returns the current session, `present`, as long as it
+    /// reaches the leader.
     func sessionToLeader(_ present: SessionID?) -> SessionID? {
         guard let leader = core.leader, leader != core.me else { return nil }
         return sessions.session(with: leader, present)
@@ -159,9 +159,9 @@ final class MonitorQuorum {
     /// Closes the sessions with monitors whose keys were removed, once this monitor knows all keys. Also closes those
     /// with monitors that can use their own key by now. Returns these sessions.
     func closeRemovedSessions() -> [SessionID] {
-        let borrowed = isSoleVoter ? [] : sessions.endBorrowed(isUpToDate: core.isUpToDate, process)
+        let borrowed = isSoleVoter ? [] : sessions.closeSessionsUsingOurKey(isUpToDate: core.isUpToDate, process)
         guard core.isUpToDate else { return borrowed }
-        return borrowed + sessions.closeRemovedSessions(process) { [records] in !records.mayDecide($0) }
+        return borrowed + sessions.closeRemovedSessions(process) { [records] in !records.mayVote($0) }
     }
 
     /// True for a monitor that is the only voter, or was at the time to which its disk was rolled back.
@@ -172,7 +172,7 @@ final class MonitorQuorum {
     /// Connects to the other monitors, and advances the time. Returns the sessions that end because of this.
     func tick() -> [SessionID] {
         let ended = sessions.dial(map.monitors, others: joiningMonitors, process)
-        sessions.greet(process)
+        sessions.resendHelloIfDue(process)
         // A sole voter has no other monitor to hand over to. A leader that must not serve would block the others too.
         let isWriting = writes.first.map { process.nowMilliseconds < $0 + Self.diskHangTimeout } ?? true
         core.isFit = denial == nil && (isWriting || core.state.members?.ids.count == 1)
@@ -231,12 +231,12 @@ final class MonitorQuorum {
         if case .beat(let beat) = message, core.state.members == Members(alone: core.me) {
             recordMissingEpoch(beat.committed, knownBy: "mon.\(sessions.name(of: session) ?? "")")
         }
-        guard try decodedEpochs.takes(message, after: map) else { return }
+        guard try decodedEpochs.canHandle(message, after: map) else { return }
         perform(try core.receive(message, from: member, now: process.nowMilliseconds))
     }
 
     /// Delays serving, because other monitors may be about to report newer epochs.
-    func expectMonitors() {
+    func delayServing() {
         guard process.nowMilliseconds < servesFrom else { return }
         servesFrom = min(process.nowMilliseconds + Self.startupWait, startTime + Self.maxStartupWait)
     }
@@ -275,7 +275,7 @@ final class MonitorQuorum {
             let state = ConsensusState(committed: map.epoch, members: Members(map.monitors))
             core = ConsensusCore(
                 me: other, incarnation: incarnation, state: state, times: times, now: process.nowMilliseconds)
-            sessions.rename(me, process)
+            sessions.announceNewID(me, process)
         }
     }
 
@@ -315,7 +315,7 @@ final class MonitorQuorum {
                         }
                     }
                 // A monitor that was removed must not learn new keys.
-                case .sendEntries(_, let to) where !records.mayDecide(sessions.known[to.rawValue]?.name ?? ""): continue
+                case .sendEntries(_, let to) where !records.mayVote(sessions.known[to.rawValue]?.name ?? ""): continue
                 case .sendEntries(let epoch, let to):
                     let message = try ConsensusMessage.entries(after: epoch, until: log.last) { try log.agreed($0) }
                     sessions.send(.agree(core.me, message), to: to, process)
@@ -326,8 +326,8 @@ final class MonitorQuorum {
         } catch { process.stop(because: "\(error)") }
     }
 
-    /// A monitor that votes alone needs no record of what it accepts, because everything in its log is agreed on. An
-    /// epoch that gives others a vote does need one: they could learn it and continue from it before it is in the log.
+    /// A sole voter need not record the entries that it accepts, because everything in its log is agreed on. The
+    /// exception is an epoch that adds voters: they could learn that epoch and build on it before it is in this log.
     private func isImpliedByLog(_ record: ConsensusWrite.Record) -> Bool {
         guard case .accept(let accepted) = record, recordWritesInFlight == 0 else { return false }
         return core.state.members == Members(alone: core.me) && accepted.entry.members == nil

@@ -60,7 +60,7 @@ package final class QuorumMonitor {
         self.process = process
         log = start.log
         times = start.times
-        let found = MonitorQuorum.Start(
+        let found = MonitorQuorum.StartupState(
             log: log, map: try log.newestMap(), records: try log.records(), contacts: start.contacts,
             incarnation: start.incarnation,
             number: start.number)
@@ -81,7 +81,7 @@ package final class QuorumMonitor {
         map.monitors.first { "\($0.endpoint)" == address }.flatMap { .monitor($0.name) }
     }
     /// Delays serving after a monitor with an unknown key has connected, because it may retry with another key.
-    func expectMonitors() { quorum.expectMonitors() }
+    func delayServing() { quorum.delayServing() }
     /// The Prometheus metrics while this monitor leads. Otherwise only a comment that says why there are none.
     package var metrics: Bytes {
         if isServing, let core { return core.metrics }
@@ -108,10 +108,10 @@ package final class QuorumMonitor {
             do throws(ConsensusRefusal) { try quorum.propose(proposed) } catch {
                 // This epoch can never be accepted as it is. All its changes are evaluated again.
                 process.logNotice("epoch \(proposed.epoch) is given up: \(error)")
-                lead(to: .nowhere)
+                switchRoute(to: .nowhere)
             }
         }
-        settle()
+        updateClientRoute()
     }
 
     /// Handles epochs that are committed and on this monitor's disk.
@@ -119,30 +119,30 @@ package final class QuorumMonitor {
         defer { advance() }
         process.decided(entries)
         guard core != nil else { return }
-        // Another monitor has led in the meantime, or may have while the disk was slow. Waiting requests would be
-        // answered from an old map. After a change of the monitors, no monitor may read at first, but the client that
-        // requested the change still gets its reply.
+        // Another monitor has led in the meantime, or might have while the disk was slow. Waiting requests would be
+        // answered from an old map. Right after a change of the monitors, no monitor is allowed to serve reads, but the
+        // client that requested the change still gets its reply.
         guard let own = proposed, entries.count == 1, entries[0].agreed == own.agreed,
             quorum.mayRead || own.monitors != nil
-        else { return lead(to: .nowhere) }
+        else { return switchRoute(to: .nowhere) }
         proposed = nil
         core?.committed(own.epoch)
     }
 
     // MARK: Clients
 
-    private func lead(to route: ClientSessions.Route) {
+    private func switchRoute(to route: ClientSessions.Route) {
         if case .leader(let peerSession) = clients.route, route != clients.route {
             process.send(.takenBack, to: peerSession)
         }
-        let ended = clients.lead(to: route)
+        let ended = clients.switchRoute(to: route)
         for session in ended.clients { process.close(session) }
         for peerSession in ended.ways { process.send(.forgotten, to: peerSession) }
         core = nil
         proposed = nil
     }
 
-    private func settle() {
+    private func updateClientRoute() {
         var present: SessionID?
         if case .leader(let session) = clients.route { present = session }
         // A leader that has just lost its own vote still answers the request that caused it.
@@ -152,7 +152,7 @@ package final class QuorumMonitor {
         let route: ClientSessions.Route =
             isDeciding ? .here : quorum.sessionToLeader(present).map { .leader($0) } ?? .nowhere
         if route != clients.route {
-            lead(to: route)
+            switchRoute(to: route)
             if route == .here {
                 core = MonitorCore(
                     identity: identity, map: quorum.map, records: quorum.records, times: times, environment: self)
@@ -176,7 +176,7 @@ package final class QuorumMonitor {
 
     private func handleClientEvent(_ event: ClientEvent, to session: SessionID) {
         if isServing, !clients.isAnyWaiting { return dispatch(event, of: session) }
-        if !clients.keep(event, of: session) { refuse(session, "mon.\(identity.name) is overloaded: try again") }
+        if !clients.enqueue(event, of: session) { refuse(session, "mon.\(identity.name) is overloaded: try again") }
     }
 
     /// Disconnects a client.
@@ -190,7 +190,7 @@ package final class QuorumMonitor {
     }
 
     private func dispatch(_ event: ClientEvent, of session: SessionID) {
-        clients.delivered(event, of: session)
+        clients.recordDelivery(event, of: session)
         if case .leader(let peerSession) = clients.route {
             return process.send(.client(session, event), to: peerSession, quorum.level(of: peerSession))
         }
@@ -247,12 +247,12 @@ package final class QuorumMonitor {
             try quorum.handleGreeting(monitor, at: wallSeconds, release, diskFree: diskFree, on: session)
         case .agree(let member, let message): try quorum.received(message, from: member, on: session)
         case .client(let client, let event):
-            return handleClientEvent(event, to: ClientSessions.Foreign(peerSession: session, client: client))
+            return handleClientEvent(event, to: ClientSessions.ForwardedSession(peerSession: session, client: client))
         case .reply(let client, let message):
             if clients.route == .leader(session), clients.isKnown(client) { process.send(message, to: client) }
             return
         case .forgotten:
-            if clients.route == .leader(session) { lead(to: .nowhere) } else { process.send(.takenBack, to: session) }
+            if clients.route == .leader(session) { switchRoute(to: .nowhere) } else { process.send(.takenBack, to: session) }
         case .takenBack:
             clients.dropConfirmed(from: session)
             forgetClients(of: session)
@@ -260,32 +260,32 @@ package final class QuorumMonitor {
         advance()
     }
 
-    private func handleClientEvent(_ event: ClientEvent, to client: ClientSessions.Foreign) {
+    private func handleClientEvent(_ event: ClientEvent, to client: ClientSessions.ForwardedSession) {
         // This was sent before the other monitor learnt that its clients were dropped.
         guard !clients.isDropUnconfirmed(client.peerSession) else { return }
-        if case .leader = clients.route { return part(from: client.peerSession) }
-        if case .opened = event, let old = clients.number(of: client, after: .closed) {
+        if case .leader = clients.route { return dropForwardedClients(from: client.peerSession) }
+        if case .opened = event, let old = clients.localSessionID(of: client, after: .closed) {
             handleClientEvent(.closed, to: old)
         }
         if case .opened(let peer) = event, peer.authenticatedPeer == nil, quorum.records.requiresAuth {
             // The other monitor did not know yet that keys are required.
             return process.send(.reply(client.client, .noQuorum("not admitted")), to: client.peerSession)
         }
-        if let number = clients.number(of: client, after: event) { return handleClientEvent(event, to: number) }
+        if let number = clients.localSessionID(of: client, after: event) { return handleClientEvent(event, to: number) }
         if case .closed = event { return }
-        part(from: client.peerSession)
+        dropForwardedClients(from: client.peerSession)
     }
 
     /// Drops the clients that another monitor has forwarded, so that it forwards them anew.
-    private func part(from peerSession: SessionID) {
+    private func dropForwardedClients(from peerSession: SessionID) {
         forgetClients(of: peerSession)
-        clients.part(from: peerSession)
+        clients.markDropUnconfirmed(from: peerSession)
         process.send(.forgotten, to: peerSession)
     }
 
     private func forgetClients(of peerSession: SessionID) {
         for foreign in clients.foreign(on: peerSession) {
-            if let number = clients.number(of: foreign, after: .closed) { handleClientEvent(.closed, to: number) }
+            if let number = clients.localSessionID(of: foreign, after: .closed) { handleClientEvent(.closed, to: number) }
         }
     }
 
@@ -293,7 +293,7 @@ package final class QuorumMonitor {
     private func handlePeerSessionLoss(_ peerSession: SessionID) {
         clients.dropConfirmed(from: peerSession)
         forgetClients(of: peerSession)
-        if clients.route == .leader(peerSession) { lead(to: .nowhere) }
+        if clients.route == .leader(peerSession) { switchRoute(to: .nowhere) }
     }
 }
 

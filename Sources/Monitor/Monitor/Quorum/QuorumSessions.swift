@@ -83,13 +83,13 @@ struct QuorumSessions {
     }
 
     /// Announces this monitor's new ID.
-    mutating func rename(_ me: MonitorRecord, _ process: any MonitorProcess) {
+    mutating func announceNewID(_ me: MonitorRecord, _ process: any MonitorProcess) {
         (self.me, lastHelloTime) = (me, 0)
-        greet(process)
+        resendHelloIfDue(process)
     }
 
     /// Resends `hello` with the time of day at regular intervals.
-    mutating func greet(_ process: any MonitorProcess) {
+    mutating func resendHelloIfDue(_ process: any MonitorProcess) {
         guard process.nowMilliseconds >= lastHelloTime + Self.helloInterval else { return }
         lastHelloTime = process.nowMilliseconds
         dialed = dialed.filter { !removedSessions.contains($0.value) }
@@ -129,8 +129,8 @@ struct QuorumSessions {
         if hasOwnKey {
             reconnectRequested.remove(owner)
         } else {
-            // Peers authenticate with this monitor's own key while it does not know theirs, as after a rollback to when
-            // it was the only voter. See `endBorrowed`.
+            // Peers authenticate with this monitor's own key while this monitor does not know their keys. This happens
+            // after a rollback to a time when it was the only voter. See `closeSessionsUsingOurKey`.
             let hasBorrowed = owner == monitor.name && entity == "mon.\(me.name)"
             incarnations[session]?.borrower = hasBorrowed ? owner : nil
             if hasBorrowed, monitors.count > 1, !reconnectRequested.contains(owner) { return false }
@@ -159,8 +159,8 @@ struct QuorumSessions {
 
     func isConnected(_ session: SessionID) -> Bool { connected.contains(session) }
 
-    /// True for a monitor whose address now belongs to another one, as after a disk replacement. It is gone, however
-    /// recently it was heard.
+    /// True if another monitor now has this monitor's address, as after a disk replacement. The replaced monitor counts
+    /// as gone, however recently it was heard.
     func isReplaced(_ monitor: MonitorRecord) -> Bool {
         let present = connected.compactMap { peers[$0]?.rawValue }
         return !present.contains(monitor.number)
@@ -182,7 +182,7 @@ struct QuorumSessions {
     /// Closes the sessions with monitors that have authenticated with this monitor's key, so that they reconnect with
     /// their own. Sessions that this monitor catches up from are kept until it is up to date. A peer that uses this
     /// monitor's key again has no key of its own.
-    mutating func endBorrowed(isUpToDate: Bool, _ process: any MonitorProcess) -> [SessionID] {
+    mutating func closeSessionsUsingOurKey(isUpToDate: Bool, _ process: any MonitorProcess) -> [SessionID] {
         let borrowed = incarnations.filter { session, incarnation in
             guard let name = incarnation.borrower else { return false }
             return peers[session] == nil ? reconnectRequested.insert(name).inserted : isUpToDate
@@ -207,18 +207,18 @@ struct QuorumSessions {
 
     /// The addresses of monitors that run with the same ID at the same time; empty if there is only one.
     func endpoints(of member: MemberID, now: UInt64) -> [Endpoint] {
-        let present = present(member, now: now)
+        let present = liveIncarnations(member, now: now)
         guard Set(present.map(\.incarnation)).count > 1 else { return [] }
         return Set(present.compactMap(\.endpoint)).sorted { "\($0)" < "\($1)" }
     }
 
     /// The address of a member that is heard; nil if there are several.
     func endpoint(of member: MemberID, now: UInt64) -> Endpoint? {
-        let addresses = Set(present(member, now: now).compactMap(\.endpoint))
+        let addresses = Set(liveIncarnations(member, now: now).compactMap(\.endpoint))
         return addresses.count == 1 ? addresses.first : nil
     }
 
-    private func present(_ member: MemberID, now: UInt64) -> [Incarnation] {
+    private func liveIncarnations(_ member: MemberID, now: UInt64) -> [Incarnation] {
         incarnations.filter {
             peers[$0.key] == member && connected.contains($0.key) && now < $0.value.lastHeard + Self.heartbeatTimeout
         }

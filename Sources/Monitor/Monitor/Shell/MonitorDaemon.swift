@@ -65,7 +65,7 @@ package final class MonitorDaemon: Sendable {
     }
 
     /// Information about a monitor that serves.
-    package struct Serving: Hashable, Sendable {
+    package struct ServingInfo: Hashable, Sendable {
         /// The address where the monitor listens.
         package var endpoint: Endpoint
         package var cluster: UniqueID
@@ -88,13 +88,13 @@ package final class MonitorDaemon: Sendable {
 
     /// Opens the directory, creating a cluster in one that is empty, and serves. Throws `MonitorError` when the
     /// directory is in use or not a monitor's, when the stored maps are damaged, and when it cannot listen.
-    package func start() async throws -> Serving {
+    package func start() async throws -> ServingInfo {
         let configuration = configuration
         let running = running
         let failure = failure
         let loop = group.next()
         do {
-            return try await loop.flatSubmit { () -> EventLoopFuture<Serving> in
+            return try await loop.flatSubmit { () -> EventLoopFuture<ServingInfo> in
                 do {
                     let directory = try MonitorDirectory(configuration.directory)
                     var random = SystemRandomNumberGenerator()
@@ -111,7 +111,7 @@ package final class MonitorDaemon: Sendable {
                     }
                     let cluster = found.log.cluster
                     running.value = Running(directory: directory, shell: shell)
-                    return shell.start().map { Serving(endpoint: $0, cluster: cluster) }
+                    return shell.start().map { ServingInfo(endpoint: $0, cluster: cluster) }
                 } catch {
                     return loop.makeFailedFuture(error)
                 }

@@ -64,12 +64,12 @@ final class MonitorDirectory {
     private var markerPath: String { path + "/creating" }
 
     /// The contents of a monitor's directory.
-    struct Found {
+    struct Contents {
         /// The log of maps, and the store that it is in.
         var log: MapLog
         var store: RocksDBStore
         /// The file that must record each new epoch before the epoch is announced to anyone.
-        var newest: NewestEpoch
+        var newest: NewestEpochFile
         /// The records that belong to the newest map.
         var records: MonitorRecords
     }
@@ -78,7 +78,7 @@ final class MonitorDirectory {
     /// the log continues after them, and this monitor votes alone.
     func openLog(
         name: String, lost: Epoch?, joins: Bool = false, firstMap: () -> OSDMap
-    ) throws(MonitorError) -> Found {
+    ) throws(MonitorError) -> Contents {
         do {
             let isCreated = try isCreated()
             guard isCreated || lost == nil else {
@@ -91,9 +91,9 @@ final class MonitorDirectory {
             // readable by everyone.
             chmod(storePath, 0o700)
             if let lost { try log.skipLostEpochs(behind: lost) }
-            let newest = try NewestEpoch(newestPath, log.last)
+            let newest = try NewestEpochFile(newestPath, log.last)
             try Self.sync(storePath)
-            return Found(log: log, store: store, newest: newest, records: try log.records())
+            return Contents(log: log, store: store, newest: newest, records: try log.records())
         } catch let error as MonitorError {
             throw error
         } catch {
@@ -102,7 +102,7 @@ final class MonitorDirectory {
     }
 
     private func existingLog(name: String, lost: Epoch?) throws -> (MapLog, RocksDBStore) {
-        try checkEnd(lost: lost ?? .none)
+        try checkLogIsComplete(lost: lost ?? .none)
         let store = try RocksDBStore(directory: storePath, create: false)
         guard let log = try MapLog.open(store) else {
             throw MonitorError(errno: EIO, "the monitor's directory \(path) holds no map: it is damaged")
@@ -116,9 +116,9 @@ final class MonitorDirectory {
 
     /// Throws when the log ends before an epoch that others may know and that was not declared as lost. Must be called
     /// before the store is opened, because opening it would remove unreadable records and everything after them.
-    private func checkEnd(lost: Epoch) throws {
+    private func checkLogIsComplete(lost: Epoch) throws {
         // Monitors of earlier versions have no such file, so it is created.
-        guard let newest = NewestEpoch.remembered(newestPath) else { return }
+        guard let newest = NewestEpochFile.readEpoch(newestPath) else { return }
         let last = try MapLog.newestEpoch { try RocksDBStore.value($0, inClosed: storePath) }
         guard last < newest, lost < newest else { return }
         throw MonitorError(

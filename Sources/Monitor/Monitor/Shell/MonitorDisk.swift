@@ -10,7 +10,7 @@ import Wire
 /// Sendable: only the queue writes to the store. The loop reads it, which RocksDB allows at the same time.
 final class MonitorDisk: @unchecked Sendable {
     private let store: RocksDBStore
-    private let newest: NewestEpoch
+    private let newest: NewestEpochFile
     private let queue = DispatchQueue(label: "monitor's disk")
     private let waiting = Mutex<[MonitorWrite]>([])
     private let loop: any EventLoop
@@ -19,7 +19,7 @@ final class MonitorDisk: @unchecked Sendable {
     private let ended: @Sendable (Result<Int, MonitorError>) -> Void
 
     init(
-        _ store: RocksDBStore, _ newest: NewestEpoch, _ loop: any EventLoop,
+        _ store: RocksDBStore, _ newest: NewestEpochFile, _ loop: any EventLoop,
         ended: @escaping @Sendable (Result<Int, MonitorError>) -> Void
     ) {
         self.store = store
@@ -47,7 +47,7 @@ final class MonitorDisk: @unchecked Sendable {
         let result: Result<Int, MonitorError>
         do {
             try store.write(writes.map(\.batch), .durable)
-            if let epoch = writes.compactMap(\.newest).max() { try newest.remember(epoch) }
+            if let epoch = writes.compactMap(\.newest).max() { try newest.writeEpoch(epoch) }
             result = .success(writes.count)
         } catch {
             result = .failure(MonitorError(errno: 5, "the monitor's changes cannot be stored: \(error)"))

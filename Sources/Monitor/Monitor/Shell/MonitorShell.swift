@@ -16,7 +16,7 @@ import Wire
 /// monitor's effects into messages and durable commits. Confined to one event loop; makes no decisions.
 final class MonitorShell {
     private let loop: any EventLoop
-    private let found: MonitorDirectory.Found
+    private let found: MonitorDirectory.Contents
     private let configuration: MonitorConfiguration
     private let logger: Logger
     /// Called once, when the monitor cannot continue.
@@ -39,7 +39,7 @@ final class MonitorShell {
     private var isStopped = false
 
     init(
-        loop: any EventLoop, found: MonitorDirectory.Found, configuration: MonitorConfiguration,
+        loop: any EventLoop, found: MonitorDirectory.Contents, configuration: MonitorConfiguration,
         onFailure: @escaping (MonitorError) -> Void
     ) {
         self.loop = loop
@@ -114,9 +114,9 @@ final class MonitorShell {
 
     private func tick(every period: TimeAmount) {
         guard !isStopped else { return }
-        if authenticator?.takeRefusedMonitor() == true { monitor?.expectMonitors() }
+        if authenticator?.takeRefusedMonitor() == true { monitor?.delayServing() }
         monitor?.tick()
-        keepKey()
+        updateKeyFile()
         updateCephListener()
         messenger?.requestTurnEnd()
         ticks = loop.assumeIsolated().scheduleTask(in: period) { [weak self] in self?.tick(every: period) }
@@ -138,7 +138,7 @@ final class MonitorShell {
     }
 
     /// Updates the key file to match the records.
-    private func keepKey() {
+    private func updateKeyFile() {
         guard let own = monitor?.ownKey, own != keptKey else { return }
         keptKey = own
         let file = MonitorKeyFile(directory: configuration.directory)
@@ -147,8 +147,8 @@ final class MonitorShell {
         }
     }
 
-    /// Handles completed writes. After a failed write, the monitor does not retry and trust the result: it restarts and
-    /// reads what is on disk.
+    /// Handles completed writes. A failed write is not retried, because the result could not be trusted. The monitor
+    /// restarts and reads its state from disk.
     private func handleWriteResult(_ result: Result<Int, MonitorError>) {
         guard !isStopped else { return }
         switch result {

@@ -68,7 +68,7 @@ package struct CephCommand {
             throw CephCommandError(description: signature.command.message(for: error))
         }
         words = entry.wireCommand.split(separator: " ").map(String.init)
-        if entry.group == "osd blocklist" { nameClient() }
+        if entry.group == "osd blocklist" { identifyClientByID() }
         hasFormats = Self.hasFormats(signature.command)
         arguments["form"] = entry.outputFormat(for: "ceph", isOfCeph: true, isForPeople: format == "plain")
     }
@@ -108,8 +108,9 @@ package struct CephCommand {
         hasFormats = true
     }
 
-    /// Whether the manager serves this command. Clients authenticate to it with a ticket that any OSD could forge.
-    /// So it changes only the contents of file systems, which OSDs can change anyway, and shows only keys for those.
+    /// Whether the manager serves this command. Clients authenticate to the manager with a ticket that any OSD could
+    /// forge. So the manager changes only the contents of file systems, which OSDs can change anyway, and reveals only
+    /// file system keys.
     package static func isForManager(_ json: String) -> Bool {
         let words = words(of: json).split(separator: " ").map(String.init)
         if words == SubvolumeKeyCommands.authorizeCommand || words == SubvolumeKeyCommands.deauthorizeCommand {
@@ -186,7 +187,7 @@ package struct CephCommand {
     }
 
     /// Names the client by its ID, which monitors of all releases understand.
-    private mutating func nameClient() {
+    private mutating func identifyClientByID() {
         guard let text = arguments["client"], let entry = try? BlocklistEntry.at(text), case .client = entry else {
             return
         }

@@ -138,7 +138,7 @@ package struct CephSignature: Sendable {
 
     /// Moves the values of `--pool`, `--var` and `--val` to their positions: directly after the command's words if all
     /// earlier arguments are named too, and to the end otherwise.
-    package static func positional(_ arguments: [String]) -> [String] {
+    package static func convertOptionsToPositional(_ arguments: [String]) -> [String] {
         func name(_ word: String) -> String {
             word.hasPrefix("--") ? String(word.dropFirst(2).prefix { $0 != "=" }) : ""
         }

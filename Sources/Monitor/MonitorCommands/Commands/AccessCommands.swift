@@ -16,7 +16,7 @@ enum AccessCommands {
         func make(_ name: EntityName, _ capabilities: [String: String]) throws(CommandFailure) -> Keyring.Entry {
             if let there = draft.records.entity(name) { return there }
             let entry = Keyring.Entry(name: name, secret: view.newSecret(for: name), capabilities: capabilities)
-            try draft.make(entry)
+            try draft.createEntity(entry)
             return entry
         }
         let everything = ["mon": "allow *", "osd": "allow *"]
@@ -44,7 +44,7 @@ enum AccessCommands {
     }
 
     /// Requires every connection to authenticate from now on.
-    static func require(
+    static func enableAuthentication(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         guard draft.records.serviceKeys != nil, draft.records.entity(.administrator) != nil else {
@@ -56,7 +56,7 @@ enum AccessCommands {
 
     /// Allows unauthenticated connections again, but only if all daemons listen on this host's loopback interface.
     /// Entities are kept.
-    static func release(
+    static func disableAuthentication(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         var addresses = [view.identity.endpoint]
@@ -90,7 +90,7 @@ enum AccessCommands {
                 "\(osd) has another key: if this disk belongs to it, `auth get \(osd)` shows the key for its keyring"
             )
         }
-        try draft.make(Keyring.Entry(name: name, secret: secret, capabilities: osdCapabilities))
+        try draft.createEntity(Keyring.Entry(name: name, secret: secret, capabilities: osdCapabilities))
     }
 }
 

@@ -91,11 +91,11 @@ enum AuthCommands {
             if let secret = wanted.secret, secret != there.secret {
                 throw CommandFailure(EINVAL, "entity \(name) exists but key does not match")
             }
-            try compare(there, wanted.capabilities, "entity \(name)")
+            try requireSameCapabilities(there, wanted.capabilities, "entity \(name)")
             return CommandResult("added key for \(name)")
         }
         wanted.secret = wanted.secret ?? view.newSecret(for: name, cipher: cipher)
-        try draft.make(wanted)
+        try draft.createEntity(wanted)
         return CommandResult("added key for \(name)")
     }
 
@@ -145,17 +145,17 @@ enum AuthCommands {
         let name = try arguments.entity(), cipher = try arguments.cipher()
         let capabilities = try arguments.capabilities()
         if let there = draft.records.entity(name) {
-            if !capabilities.isEmpty { try compare(there, capabilities, "key for \(name)") }
+            if !capabilities.isEmpty { try requireSameCapabilities(there, capabilities, "key for \(name)") }
             return there
         }
         let secret = view.newSecret(for: name, cipher: cipher)
         let made = Keyring.Entry(name: name, secret: secret, capabilities: capabilities)
-        try draft.make(made)
+        try draft.createEntity(made)
         return made
     }
 
     /// Refuses an existing entity whose capabilities differ from the requested ones.
-    private static func compare(
+    private static func requireSameCapabilities(
         _ there: Keyring.Entry, _ wanted: [String: String], _ what: String
     ) throws(CommandFailure) {
         let services = Set(there.capabilities.keys).union(wanted.keys).sorted()
@@ -225,7 +225,7 @@ enum AuthCommands {
         let secret = view.newSecret(for: entry.name, cipher: try arguments.cipher())
         try draft.checkKeyType(of: secret)
         // OSDs, monitors and connected gateways are sent their new key.
-        let isGateway = draft.records.takesKeys(entry.name) && view.connectedEntities().contains(entry.name.text)
+        let isGateway = draft.records.acceptsRotatedKeys(entry.name) && view.connectedEntities().contains(entry.name.text)
         if entry.name.isOfDaemon || isGateway { draft.renew(entry, secret) }
         entry.secret = secret
         draft.set(entry)
@@ -274,7 +274,7 @@ enum AuthCommands {
             try CommandArguments.check(entry.capabilities)
             try draft.checkKeyType(of: entry.secret)
             try draft.checkProfiles(of: entry)
-            if draft.records.entity(entry.name) == nil { try draft.make(entry) } else { draft.set(entry) }
+            if draft.records.entity(entry.name) == nil { try draft.createEntity(entry) } else { draft.set(entry) }
         }
         try draft.records.checkAdministrators(before)
         return CommandResult("imported keyring")
@@ -308,7 +308,7 @@ extension MonitorRecords {
 
 extension MapDraft {
     /// Makes a new entity.
-    mutating func make(_ entry: Keyring.Entry) throws(CommandFailure) {
+    mutating func createEntity(_ entry: Keyring.Entry) throws(CommandFailure) {
         guard records.count < MonitorBounds.records else {
             throw CommandFailure(
                 ENOSPC, "there are \(MonitorBounds.records) entities, which is the limit: remove some with `auth rm`")

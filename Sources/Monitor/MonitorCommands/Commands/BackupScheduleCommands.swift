@@ -2,14 +2,14 @@ import ClusterMap
 import Glibc
 import Wire
 
-/// `backup schedule …`. The monitors keep what is to be done. The services keep their progress in the pools.
+/// `backup schedule …`. The monitors store the schedules. The backup services store their progress in the pools.
 enum BackupScheduleCommands {
     /// Returns the schedule as it is stored.
     static func add(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         try draft.require(.backups, for: "a backup schedule")
-        var schedule = try arguments.record(BackupScheduleRecord.self)
+        var schedule = try arguments.decodeInput(BackupScheduleRecord.self)
         guard arguments.input.count <= MonitorBounds.backupSchedule else {
             throw CommandFailure(EINVAL, "a schedule with its names has at most \(MonitorBounds.backupSchedule) bytes")
         }
@@ -21,7 +21,7 @@ enum BackupScheduleCommands {
             throw CommandFailure(ENOENT, "pool '\(Text.short(schedule.pool))' does not exist")
         }
         let all = draft.records.backupSchedules
-        if let known = all.first(where: schedule.competes) {
+        if let known = all.first(where: schedule.hasSameSubjectAndTarget) {
             guard
                 (known.interval, known.startTime, known.keep) == (schedule.interval, schedule.startTime, schedule.keep),
                 (known.keepRemovedSeconds, known.verifySeconds) == (schedule.keepRemovedSeconds, schedule.verifySeconds)

@@ -83,7 +83,7 @@ enum BackupTargetCommands {
             throw CommandFailure(
                 EFBIG, "a target with its certificates has at most \(MonitorBounds.backupTarget >> 10) KiB")
         }
-        let target = try arguments.record(BackupTargetRecord.self)
+        let target = try arguments.decodeInput(BackupTargetRecord.self)
         // Commands take a name, a URL or a path in the same position.
         guard (1...64).contains(target.name.utf8.count), target.name.first.map({ $0.isLetter || $0.isNumber }) == true,
             target.name.allSatisfy({ $0.isLetter || $0.isNumber || "-_.".contains($0) })
@@ -98,7 +98,8 @@ enum BackupTargetCommands {
 }
 
 extension BackupTargetRecord {
-    /// True if `other` is this target as the command sends it before it has looked at the bucket.
+    /// True if `other` repeats the request that added this target. The command sends `other` before it has inspected
+    /// the bucket.
     fileprivate func isRepeated(by other: Self) -> Bool {
         var other = other
         (other.isVersioned, other.retentionSeconds) = (isVersioned, retentionSeconds)

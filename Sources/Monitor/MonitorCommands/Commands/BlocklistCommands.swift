@@ -27,9 +27,9 @@ enum BlocklistCommands {
     static func add(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let (entry, address) = try named(arguments, view)
+        let (entry, address) = try entryFromArguments(arguments, view)
         let result = try insert(entry, &draft, view, arguments)
-        if case .client(let client) = entry, let address { keep(address, of: client, &draft) }
+        if case .client(let client) = entry, let address { storeAddress(address, of: client, &draft) }
         return result
     }
 
@@ -66,13 +66,13 @@ enum BlocklistCommands {
                 ENOSPC, "the blocklist is at its limit of \(limit) entries: remove some with `osd blocklist rm`")
         }
         let end = view.clocks.upperBound + seconds
-        draft.setEnd(of: entry, to: end)
+        draft.setExpiry(of: entry, to: end)
         return CommandResult(
             "blocklisting \(entry.name) until \(Text.time(end)) (\(seconds) sec) from epoch \(draft.epoch) on")
     }
 
     /// Stores a blocklisted client's address, unless it can be derived from the client's ID.
-    private static func keep(_ address: CephAddress, of client: UInt64, _ draft: inout MapDraft) {
+    private static func storeAddress(_ address: CephAddress, of client: UInt64, _ draft: inout MapDraft) {
         guard draft.map.supports(.addressBlocklist), draft.map.blocklist.count <= MonitorBounds.blocklistedAddresses,
             address.description != CephInstance.likelyAddress(of: client).description
         else { return }
@@ -91,7 +91,7 @@ enum BlocklistCommands {
     static func remove(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        try removeEntry(try named(arguments, view).entry, &draft, arguments)
+        try removeEntry(try entryFromArguments(arguments, view).entry, &draft, arguments)
     }
 
     struct RemoveRange: ClusterCommand {
@@ -115,7 +115,7 @@ enum BlocklistCommands {
             if arguments.isOfCeph { return CommandResult("\(entry.name) isn't blocklisted") }
             throw CommandFailure(ENOENT, "\(entry.name) isn't blocklisted")
         }
-        draft.setEnd(of: entry, to: 0)
+        draft.setExpiry(of: entry, to: 0)
         return CommandResult("un-blocklisting \(entry.name)")
     }
 
@@ -127,7 +127,7 @@ enum BlocklistCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let all = BlocklistEntry.all(in: draft.map)
-        for (entry, _) in all { draft.setEnd(of: entry, to: 0) }
+        for (entry, _) in all { draft.setExpiry(of: entry, to: 0) }
         return CommandResult("removed \(all.count) blocklist entries")
     }
 
@@ -163,7 +163,7 @@ enum BlocklistCommands {
 
     /// The entry in the argument `client`: an address, or `client.` and a hexadecimal number. For a Ceph client, also
     /// returns its address, which may be in the argument `addr`.
-    private static func named(
+    private static func entryFromArguments(
         _ arguments: CommandArguments, _ view: ClusterView
     ) throws(CommandFailure) -> (entry: BlocklistEntry, address: CephAddress?) {
         let text = try arguments.required("client"), typed = arguments.optional("addr") ?? text

@@ -90,7 +90,7 @@ enum BlocklistEntry: Hashable {
 
 extension MapDraft {
     /// Adds an entry until a time of the monitors' clock, in seconds; 0 removes it.
-    mutating func setEnd(of entry: BlocklistEntry, to end: UInt64) {
+    mutating func setExpiry(of entry: BlocklistEntry, to end: UInt64) {
         switch entry {
         case .client(let client): blocklist(client, until: end)
         case .addresses(let blocked): block(blocked, until: end)

@@ -44,7 +44,7 @@ enum CRUSHCommands {
     struct Add: ClusterCommand {
         static let entry = CommandEntry(
             "osd crush add", "Add an OSD to the hierarchy.", .change(add))
-        @OptionGroup var placed: PlacedOSD
+        @OptionGroup var placed: OSDWithLocation
         var arguments: [String: String] { placed.arguments }
     }
 
@@ -62,7 +62,7 @@ enum CRUSHCommands {
 
     struct SetLocation: ClusterCommand {
         static let entry = CommandEntry("osd crush set", "Give an OSD a weight and a location.", .change(set))
-        @OptionGroup var placed: PlacedOSD
+        @OptionGroup var placed: OSDWithLocation
         var arguments: [String: String] { placed.arguments }
     }
 
@@ -185,7 +185,7 @@ enum CRUSHCommands {
         var crush = draft.map.crush
         for osd in osds {
             let old = try crush.existingDevice(osd).deviceClass, detected = MonitorRecords.detectedClassKey(osd)
-            // A class that was only detected yields to the administrator's.
+            // An administrator's choice overrides an automatically detected class.
             if let old, old != name, draft.records[detected] != Bytes(old) {
                 throw CommandFailure(
                     EBUSY, "\(osd) has class '\(old)' already: `osd crush rm-device-class \(osd)` removes it")

@@ -29,7 +29,7 @@ enum CephMapReports {
             ("blocklist", blocklist(view, ofRanges: false, forCeph: isForCeph)),
             ("range_blocklist", blocklist(view, ofRanges: true, forCeph: isForCeph)),
             ("pools", map.poolsInOrder.map { view.fields(of: $0, numberedAs: "pool") }),
-            ("osds", osds), ("osd_xinfo", map.osdsInOrder.map { history(of: $0.id, $0.record) }),
+            ("osds", osds), ("osd_xinfo", map.osdsInOrder.map { extendedInfo(of: $0.id, $0.record) }),
             ("last_up_change", CephFields.time(view.records.time(of: .up))),
             ("last_in_change", CephFields.time(view.records.time(of: .in))),
         ]
@@ -62,7 +62,7 @@ enum CephMapReports {
     }
 
     /// The extended information that Ceph reports for an OSD (`osd_xinfo`).
-    private static func history(of id: OSDID, _ record: OSDRecord) -> JSONFields {
+    private static func extendedInfo(of id: OSDID, _ record: OSDRecord) -> JSONFields {
         [
             "osd": id.rawValue, "down_stamp": CephFields.never, "laggy_probability": 0, "laggy_interval": 0,
             "features": CephFields.features, "old_weight": record.keptReweight ?? 0,
@@ -157,7 +157,7 @@ enum CephMapReports {
     }
 
     static func find(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let address = try InventoryCommands.place(view, arguments)
+        let address = try InventoryCommands.osdLocation(view, arguments)
         var fields = JSONFields(address)
         let nonce = view.map.osds[OSDID(address.osd)]?.nonce ?? 0
         fields["addrs"] = CephStatusReports.addresses(address.addr, nonce: nonce)

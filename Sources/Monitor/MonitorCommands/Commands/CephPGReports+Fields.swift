@@ -81,7 +81,7 @@ extension CephPGReports {
                 "poolid": pool.id.rawValue, "num_pg": pool.groupCount,
                 "stat_sum": sum(data.counts).with(requests(view.traffic(of: pool.id))).with(errors)
                     .with(CephFields.contentsOfOne),
-                "store_stats": CephFields.poolSpace.with(stored(data.counts, in: pool)), "log_size": 0,
+                "store_stats": CephFields.poolSpace.with(rawSpaceFields(data.counts, in: pool)), "log_size": 0,
                 "ondisk_log_size": 0, "up": states.reduce(0) { $0 + $1.pg.placement.up.count },
                 "acting": states.reduce(0) { $0 + $1.pg.placement.acting.count }, "num_store_stats": 0,
             ]
@@ -89,7 +89,7 @@ extension CephPGReports {
     }
 
     /// The space that all copies take.
-    private static func stored(_ counts: PGStatistics.Counts, in pool: Pool) -> JSONFields {
+    private static func rawSpaceFields(_ counts: PGStatistics.Counts, in pool: Pool) -> JSONFields {
         let bytes = pool.rawBytes(of: counts)
         return ["allocated": bytes, "data_stored": bytes]
     }

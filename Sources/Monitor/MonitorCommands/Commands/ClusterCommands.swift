@@ -115,7 +115,7 @@ package enum ClusterCommands {
     /// Commands that only programs send, or that take several requests. They have no text output here.
     static let others: [String: CommandTable.Function] = [
         "tell": .read(CephTellReports.query),
-        "osd new": .change(OSDCommands.new),
+        "osd new": .change(OSDCommands.registerOSD),
         "log": .change(LogCommands.write),
         "auth monitor": .change(MonCommands.bootstrapState),
         "gateway report": .change(GatewayCommands.report),
@@ -148,8 +148,8 @@ package enum ClusterCommands {
         "auth prepare": .change(AccessCommands.prepare),
         "auth join": .read(InvitationCommands.join),
         "auth volunteer": .change(InvitationCommands.joinMonitor),
-        "auth require": .change(AccessCommands.require),
-        "auth release": .change(AccessCommands.release),
+        "auth require": .change(AccessCommands.enableAuthentication),
+        "auth release": .change(AccessCommands.disableAuthentication),
         "osd pool selfmanaged-snap create": .change(SnapshotCommands.create),
         "osd pool selfmanaged-snap rm": .change(SnapshotCommands.remove),
     ]

@@ -11,7 +11,7 @@ struct OSDSelector: ParsableArguments {
 }
 
 /// An OSD and a fraction from 0 to 1.
-struct SharedOSD: ParsableArguments {
+struct OSDWithFraction: ParsableArguments {
     @Argument(help: "A number, or osd.N.") var osd: String
     @Argument(help: "From 0.0 to 1.0.") var weight: String
 
@@ -19,7 +19,7 @@ struct SharedOSD: ParsableArguments {
 }
 
 /// An OSD with a weight and a CRUSH location.
-struct PlacedOSD: ParsableArguments {
+struct OSDWithLocation: ParsableArguments {
     @Argument(help: "A number, or osd.N.") var osd: String
     @Argument(help: "Its weight, by convention its size in TiB.") var weight: String
     @Argument(help: ArgumentHelp("Its location.", valueName: "type=name")) var place: [String]

@@ -23,7 +23,7 @@ enum DiskCommands {
         return CommandResult(osds.compactMap(view.diskLine).sorted { ($0.host, $0.osd) < ($1.host, $1.osd) })
     }
 
-    /// Stores what a host has found out about the drive of an OSD. The input is a `DriveReport`.
+    /// Stores a host's report on the drive of an OSD. The input is a `DriveReport`.
     static func report(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
@@ -37,7 +37,7 @@ enum DiskCommands {
             throw CommandFailure(EINVAL, "the report of the disk cannot be read")
         }
         (drive.model, drive.serial) = (drive.model.map { Text.short($0) }, drive.serial.map { Text.short($0) })
-        // A dying drive may no longer answer. What it said before is then still needed.
+        // A failing drive may stop answering queries, so keep the values that it reported earlier.
         let known = draft.records.drive(of: osd)
         if drive != known, drive.serial != nil || known?.serial == nil {
             draft.setRecord(MonitorRecords.driveKey(osd), to: drive.json())

@@ -35,15 +35,15 @@ enum ErasurePools {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let name = try arguments.required("name"), isNew = draft.map.crush.rule(named: name) == nil
-        _ = try rule(named: name, for: arguments.required("profile"), &draft)
+        _ = try ensureRule(named: name, for: arguments.required("profile"), &draft)
         return CommandResult("rule '\(name)' \(isNew ? "created" : "already exists")")
     }
 
     /// Adds the rule of a new pool, which gets the pool's name.
-    static func rule(ofPool name: Name, _ erasure: ErasureScheme, _ draft: inout MapDraft) throws(CommandFailure)
+    static func ensureRule(ofPool name: Name, _ erasure: ErasureScheme, _ draft: inout MapDraft) throws(CommandFailure)
         -> RuleID
     {
-        do throws(CommandFailure) { return try rule(named: name.text, for: erasure.profile.text, &draft) } catch {
+        do throws(CommandFailure) { return try ensureRule(named: name.text, for: erasure.profile.text, &draft) } catch {
             throw CommandFailure(
                 error.errno,
                 "the pool's rule cannot be made from profile '\(erasure.profile)': \(error.message); or name a rule from "
@@ -52,7 +52,7 @@ enum ErasurePools {
     }
 
     /// Adds the rule that a profile describes. An existing rule of this name is used only if it is the same.
-    private static func rule(
+    private static func ensureRule(
         named name: String, for profileName: String, _ draft: inout MapDraft
     ) throws(CommandFailure) -> RuleID {
         let profile = try draft.records.existingProfile(profileName)
@@ -137,7 +137,7 @@ enum ErasurePools {
 }
 
 extension ErasureScheme {
-    /// The `min_size` of a new pool: one shard to spare, unless the loss of one failure domain would then stop it.
+    /// The `min_size` of a new pool: k + 1, or k if the loss of one failure domain would otherwise stop the pool.
     func defaultMinSize(shardsPerDomain: Int) -> UInt8 { UInt8(dataShards + (parityShards == shardsPerDomain ? 0 : 1)) }
 
     /// The bytes of data in a stripe.

@@ -20,12 +20,12 @@ enum FlagCommands {
                 noout: OSDs that are down for long stay in. noin: new OSDs stay out. norecover, nobackfill, \
                 norebalance: copies are not recovered, backfilled or moved. noscrub, nodeep-scrub: no scheduled \
                 scrubs. noautoscale: no automatic pg_num.
-                """, .change(raise))
+                """, .change(setFlag))
         @Argument(help: ArgumentHelp("One of \(known).")) var flag: String
         var arguments: [String: String] { ["key": flag] }
     }
 
-    static func raise(
+    static func setFlag(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         if let reason = Self.ineffectiveFlags[try arguments.required("key")] {
@@ -38,12 +38,12 @@ enum FlagCommands {
     }
 
     struct UnsetFlag: ClusterCommand {
-        static let entry = CommandEntry("osd unset", "Remove a flag that `osd set` has set.", .change(lower))
+        static let entry = CommandEntry("osd unset", "Remove a flag that `osd set` has set.", .change(unsetFlag))
         @Argument(help: ArgumentHelp("One of \(known).")) var flag: String
         var arguments: [String: String] { ["key": flag] }
     }
 
-    static func lower(
+    static func unsetFlag(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         if let argument = arguments.optional("key"), Self.ineffectiveFlags[argument] != nil {
@@ -58,7 +58,7 @@ enum FlagCommands {
 
     struct UnsetPoolFlag: ClusterCommand {
         static let entry = CommandEntry(
-            "osd pool unset", "The same as `osd unset noautoscale`.", wireCommand: "osd unset", .change(lower))
+            "osd pool unset", "The same as `osd unset noautoscale`.", wireCommand: "osd unset", .change(unsetFlag))
         enum FlagName: String, CaseIterable, ExpressibleByArgument { case noautoscale }
         @Argument(help: "noautoscale.") var flag: FlagName
         var arguments: [String: String] { ["key": flag.rawValue] }
@@ -67,14 +67,14 @@ enum FlagCommands {
     struct Pause: ClusterCommand {
         static let entry = CommandEntry(
             "osd pause", "Make all requests of clients wait, as `osd set pause` does.", wireCommand: "osd set",
-            .change(raise))
+            .change(setFlag))
         var arguments: [String: String] { ["key": "pause"] }
     }
 
     struct Unpause: ClusterCommand {
         static let entry = CommandEntry(
             "osd unpause", "Let requests of clients continue, as `osd unset pause` does.", wireCommand: "osd unset",
-            .change(lower))
+            .change(unsetFlag))
         var arguments: [String: String] { ["key": "pause"] }
     }
 

@@ -28,7 +28,7 @@ enum GatewayCommands {
                 LogLine(seconds: view.wallSeconds, monitor: view.identity.name, level: .info, text: line), in: .cluster)
         }
         guard let seen = view.gateways.seen[report.name] else {
-            // An unknown gateway may leave.
+            // A shutdown report from an unknown gateway is not an error.
             if report.isLeaving { return CommandResult("") }
             throw CommandFailure(
                 ENOSPC,

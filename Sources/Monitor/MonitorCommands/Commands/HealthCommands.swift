@@ -46,7 +46,7 @@ enum HealthCommands {
         guard check != nil || isSticky else {
             throw CommandFailure(ENOENT, "\(code) is not failing now: use --sticky to mute it in advance")
         }
-        let seconds = try arguments.optional("ttl").map { text throws(CommandFailure) in try Self.seconds(text) }
+        let seconds = try arguments.optional("ttl").map { text throws(CommandFailure) in try Self.parseDuration(text) }
         if draft.records.mutes.count >= MonitorBounds.mutes, !draft.records.mutes.contains(where: { $0.code == code }) {
             throw CommandFailure(
                 ENOSPC, "\(MonitorBounds.mutes) checks are muted already: unmute some with `health unmute`")
@@ -81,7 +81,7 @@ enum HealthCommands {
     }
 
     /// Parses a duration with a unit; a plain number is in seconds.
-    static func seconds(_ text: String) throws(CommandFailure) -> UInt64 {
+    static func parseDuration(_ text: String) throws(CommandFailure) -> UInt64 {
         let digits = text.prefix { $0.isASCII && $0.isNumber }
         let units: [String: UInt64] = [
             "": 1, "s": 1, "sec": 1, "m": 60, "min": 60, "h": 3600, "hr": 3600, "d": 86400, "w": 604_800,

@@ -23,7 +23,7 @@ package enum HostKeys {
         guard let gateway = EntityName(HostTable.gatewayPrefix + host), let kept = try arguments.keyring() else {
             throw CommandFailure(EINVAL, "a host must use its own keyring to request its keys")
         }
-        // A host may have lost the key of its own gateway. The other keys are only for hosts that have had them.
+        // A host can always recover the key of its own gateway. It gets each other key only if it had that key before.
         let names = [gateway, .administrator] + ServiceReport.Service.allCases.compactMap { $0.entity(on: host) }
         let changed = names.filter { $0 == gateway || kept[$0] != nil }.compactMap { name in
             draft.records.entity(name).flatMap { $0.secret == kept[name]?.secret ? nil : $0 }
@@ -48,17 +48,18 @@ extension ServiceReport.Service {
 }
 
 extension MonitorRecords {
-    /// For the key of a service of `nacre up`, the gateway of its host, which fetches that key when it changes.
+    /// The gateway that fetches a service's key when the key changes. For a service of `nacre up`, this is the gateway
+    /// on the same host.
     func gateway(renewing name: EntityName) -> EntityName? {
         ServiceReport.Service.allCases.lazy.compactMap { service -> EntityName? in
             let prefix = "client.\(service.rawValue)."
             guard name.text.hasPrefix(prefix) else { return nil }
             return EntityName(HostTable.gatewayPrefix + name.text.dropFirst(prefix.count))
-        }.first(where: takesKeys)
+        }.first(where: acceptsRotatedKeys)
     }
 
     /// True for the gateway of `nacre up` on a host, which can be given new keys.
-    func takesKeys(_ gateway: EntityName) -> Bool {
+    func acceptsRotatedKeys(_ gateway: EntityName) -> Bool {
         guard gateway.text.hasPrefix(HostTable.gatewayPrefix) else { return false }
         let host = String(gateway.text.dropFirst(HostTable.gatewayPrefix.count))
         return entity(gateway)?.capabilities["mon"] == HostKeys.capability(of: host)

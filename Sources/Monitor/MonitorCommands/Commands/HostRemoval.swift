@@ -16,7 +16,7 @@ extension HostCommands {
             throw CommandFailure(
                 EBUSY, "host \(removal.host) is being removed: `nacre host rm \(removal.host)` finishes that first")
         }
-        return removal.isRenewed ? finish(removal, &draft, view) : try renew(removal, &draft, view)
+        return removal.isRenewed ? finish(removal, &draft, view) : try rotateKeys(removal, &draft, view)
     }
 
     // MARK: Revoking the host's access
@@ -36,7 +36,7 @@ extension HostCommands {
             throw CommandFailure(EBUSY, "host \(host.name) has the only voting monitor: `mon add` another first")
         }
         if draft.records.requiresAuth {
-            try checkOthers(than: host, view)
+            try checkNoDaemonIsOffline(than: host, view)
             if !isForced { try checkKeys(besides: host, view) }
         } else if let osd = host.osds.first(where: { view.map.isUp($0) }) {
             throw CommandFailure(
@@ -75,8 +75,9 @@ extension HostCommands {
         view.records.joiningMonitorNames.filter { $0 == host.name }
     }
 
-    /// Makes these monitors the voters, without the host's monitor. An even number tolerates no more failures than one
-    /// less, so the last of them then waits until another monitor joins.
+    /// Makes these monitors the voters, without the host's monitor. An even number of voters tolerates no more failures
+    /// than the next lower odd number. So with an even number, the last monitor waits for its vote until another
+    /// monitor joins.
     private static func setRemainingVoters(
         _ others: [QuorumMember], _ draft: inout MapDraft, _ view: ClusterView
     ) throws(CommandFailure) {
@@ -87,7 +88,7 @@ extension HostCommands {
             let monitor = others.remove(at: spare).monitor
             draft.setRecord(MonitorRecords.joiningMonitor(monitor.name), to: Bytes("\(monitor.endpoint)"))
         }
-        try MonCommands.set(others, &draft)
+        try MonCommands.setVoters(others, &draft)
     }
 
     private static func checkDrained(_ host: HostTable.Host, _ view: ClusterView) throws(CommandFailure) {
@@ -117,7 +118,7 @@ extension HostCommands {
 
     /// Refuses while a daemon is offline that would return with an old key. It would be locked out, or anyone with the
     /// disks of the removed host could impersonate it.
-    private static func checkOthers(than host: HostTable.Host, _ view: ClusterView) throws(CommandFailure) {
+    private static func checkNoDaemonIsOffline(than host: HostTable.Host, _ view: ClusterView) throws(CommandFailure) {
         func refuse(_ what: String, _ instead: String) -> CommandFailure {
             CommandFailure(
                 EAGAIN,
@@ -143,7 +144,7 @@ extension HostCommands {
             }
         }
         let here = view.connectedEntities()
-        for entity in view.records.entities.map(\.name) where entity != host.gateway && view.records.takesKeys(entity) {
+        for entity in view.records.entities.map(\.name) where entity != host.gateway && view.records.acceptsRotatedKeys(entity) {
             guard here.contains(entity.text) else { throw refuse("\(entity) is not connected", "auth rm \(entity)") }
         }
     }
@@ -165,7 +166,7 @@ extension HostCommands {
         }
         for entity in view.records.entities.map(\.name)
         where entity.text.hasPrefix(HostTable.gatewayPrefix) && entity != host.gateway
-            && !view.records.takesKeys(entity)
+            && !view.records.acceptsRotatedKeys(entity)
         {
             throw CommandFailure(
                 EBUSY,
@@ -175,13 +176,13 @@ extension HostCommands {
 
     // MARK: Rotating the remaining keys
 
-    private static func renew(
+    private static func rotateKeys(
         _ removal: HostRemoval, _ draft: inout MapDraft, _ view: ClusterView
     ) throws(CommandFailure) -> CommandResult {
         var removal = removal
         let usesKeys = draft.records.requiresAuth
         // A removed monitor that is still connected would learn the new keys.
-        let strangers = view.quorum.filter { !draft.records.mayDecide($0.monitor.name) }.map {
+        let strangers = view.quorum.filter { !draft.records.mayVote($0.monitor.name) }.map {
             "mon.\($0.monitor.name) to be locked out"
         }
         guard !usesKeys || strangers.isEmpty else {
@@ -202,7 +203,7 @@ extension HostCommands {
                 draft.set(entity)
             } else if isLeftOver(entity.name, draft, view) {
                 draft.remove(entity.name)
-            } else if entity.name.isOfDaemon || draft.records.takesKeys(entity.name) {
+            } else if entity.name.isOfDaemon || draft.records.acceptsRotatedKeys(entity.name) {
                 draft.renew(entity, view.newSecret(for: entity.name))
             }
         }
@@ -253,7 +254,7 @@ extension HostCommands {
         if waiting.isEmpty {
             report.clients = draft.records.entities.filter { entity in
                 entity.name.text.hasPrefix("client.") && entity.name != .administrator && !entity.name.isInvited
-                    && !draft.records.takesKeys(entity.name) && draft.records.gateway(renewing: entity.name) == nil
+                    && !draft.records.acceptsRotatedKeys(entity.name) && draft.records.gateway(renewing: entity.name) == nil
                     && UInt64(entity.secret?.made.seconds ?? 0) <= removal.since
             }.map(\.name.text)
             draft.setRecord(HostRemoval.key, to: nil)

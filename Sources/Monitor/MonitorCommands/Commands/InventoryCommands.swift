@@ -14,10 +14,10 @@ enum InventoryCommands {
     }
 
     static func find(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(try place(view, arguments))
+        CommandResult(try osdLocation(view, arguments))
     }
 
-    static func place(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> OSDLocation {
+    static func osdLocation(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> OSDLocation {
         let id = try arguments.osd()
         let record = try view.map.existing(id)
         var location: [String: String] = [:]

@@ -29,13 +29,13 @@ enum InvitationCommands {
                 "other hosts cannot reach the monitor at \(address): start it with an address of this host's network")
         }
         let now = view.clocks.lowerBound
-        draft.forgetForeignClients(at: now)
+        draft.removeExpiredInvitations(at: now)
         let secret = view.newSecret()
         let number = view.unguessable(4).array.map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }.joined()
         guard let name = EntityName(Invitation.prefix + number) else {
             preconditionFailure("a guest cannot be called \(number)")
         }
-        try draft.make(
+        try draft.createEntity(
             Keyring.Entry(
                 name: name, secret: secret, capabilities: ["mon": "allow command \"auth join\" with entity=\(name)"]))
         let addresses = view.map.monitors.map(\.endpoint)

@@ -3,8 +3,8 @@ import ClusterMap
 import Glibc
 import Wire
 
-/// Lookups of the items that commands name. If an item does not exist, the error names the command that lists the
-/// existing ones.
+/// Lookups of the items that commands refer to. If an item does not exist, the error suggests the command that lists
+/// the existing items.
 extension OSDMap {
     /// The record of an OSD.
     func existing(_ osd: OSDID) throws(CommandFailure) -> OSDRecord {

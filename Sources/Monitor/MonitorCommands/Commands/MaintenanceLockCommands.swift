@@ -54,7 +54,7 @@ enum MaintenanceLockCommands {
             since: view.wallSeconds)
         if arguments.flag("restarts") { lock.restartsAfter = draft.epoch.rawValue }
         if let present = draft.records.maintenanceLock {
-            guard present.isOf(lock) else { return wait(for: present) }
+            guard present.hasSameHost(lock) else { return wait(for: present) }
             lock.since = present.since
             lock.restartsAfter = lock.restartsAfter ?? present.restartsAfter
             // A daemon that is down now is still waited for.
@@ -71,7 +71,7 @@ enum MaintenanceLockCommands {
             draft.log(
                 LogLine(seconds: view.wallSeconds, monitor: view.identity.name, level: .info, text: line), in: .cluster)
         }
-        // Restarting one daemon of this host may be what repairs another one.
+        // Ignore the host's own daemons here: restarting one of them may be necessary to repair another.
         let blockers = view.stopBlockers(besides: arguments.flag("stopping") ? lock : nil)
         return CommandResult(MaintenanceLockReport(isGranted: true, waiting: blockers))
     }
@@ -86,7 +86,7 @@ enum MaintenanceLockCommands {
 
 extension MaintenanceLock {
     /// Whether both locks belong to the same host. Machines that share a name are told apart by their daemons.
-    fileprivate func isOf(_ other: MaintenanceLock) -> Bool {
+    fileprivate func hasSameHost(_ other: MaintenanceLock) -> Bool {
         let isApart = Set(osds).isDisjoint(with: other.osds) && Set(monitors).isDisjoint(with: other.monitors)
         return host == other.host && !isApart
     }

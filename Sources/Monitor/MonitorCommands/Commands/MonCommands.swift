@@ -59,7 +59,7 @@ enum MonCommands {
                 draft.records.entity(entity)
                 ?? Keyring.Entry(
                     name: entity, secret: view.newSecret(), capabilities: AccessCommands.monitorCapabilities)
-            if let key, draft.records.entity(entity) == nil { try draft.make(key) }
+            if let key, draft.records.entity(entity) == nil { try draft.createEntity(key) }
         }
         let first: OSDMap
         do throws(WireError) { first = try OSDMap(decoding: view.firstMap()) } catch {
@@ -114,7 +114,7 @@ enum MonCommands {
             deciding.removeAll { $0.monitor.name == name }
             deciding.append(new)
         }
-        let isChange = try set(deciding, &draft)
+        let isChange = try setVoters(deciding, &draft)
         return CommandResult(reply(names, isChange ? "added" : "decide already:", deciding))
     }
 
@@ -132,7 +132,7 @@ enum MonCommands {
         guard !deciding.isEmpty else {
             throw CommandFailure(EBUSY, "no voting monitor would be left: `mon add` another first")
         }
-        try set(deciding, &draft)
+        try setVoters(deciding, &draft)
         return CommandResult(reply(names, "removed", deciding))
     }
 
@@ -143,7 +143,7 @@ enum MonCommands {
 
     /// Sets the voting monitors. False when they are the same as before.
     @discardableResult
-    static func set(_ deciding: [QuorumMember], _ draft: inout MapDraft) throws(CommandFailure) -> Bool {
+    static func setVoters(_ deciding: [QuorumMember], _ draft: inout MapDraft) throws(CommandFailure) -> Bool {
         if draft.increment.monitors != nil { throw .later }
         let monitors = deciding.map(\.monitor).sorted { $0.number < $1.number }
         guard !monitors.isEmpty, MonitorRecord.isSound(monitors) else {

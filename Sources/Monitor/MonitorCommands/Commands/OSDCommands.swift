@@ -11,7 +11,7 @@ enum OSDCommands {
     /// Registers a store as an OSD. It gets the lowest free ID, and a CRUSH location under the named host, or else
     /// under the host of its machine. `disk` names the disk on this host that several OSDs share. If the same store is
     /// registered again, it gets the same ID.
-    static func new(
+    static func registerOSD(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let text = try arguments.required("uuid")
@@ -296,7 +296,7 @@ enum OSDCommands {
         static let entry = CommandEntry(
             "osd reweight", "Set the share of its CRUSH weight that an OSD uses, from 0.0 (out) to 1.0.",
             .change(reweight))
-        @OptionGroup var share: SharedOSD
+        @OptionGroup var share: OSDWithFraction
         var arguments: [String: String] { share.arguments }
     }
 
@@ -315,7 +315,7 @@ enum OSDCommands {
         static let entry = CommandEntry(
             "osd primary-affinity", "Set how many of its PGs an OSD leads as primary, from 0.0 (none) to 1.0.",
             .change(primaryAffinity))
-        @OptionGroup var share: SharedOSD
+        @OptionGroup var share: OSDWithFraction
         var arguments: [String: String] { share.arguments }
     }
 

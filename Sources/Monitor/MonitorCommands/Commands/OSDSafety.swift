@@ -22,7 +22,7 @@ enum OSDSafety {
     static func okToStop(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let osds = try existingOSDs(arguments, view)
         for pool in view.map.poolsInOrder {
-            for state in affected(by: osds, in: pool, view) {
+            for state in affectedPGs(by: osds, in: pool, view) {
                 if let refusal = refusal(toStop: osds, state, in: pool) { throw refusal }
             }
         }
@@ -30,7 +30,7 @@ enum OSDSafety {
     }
 
     /// The PGs of a pool that may need these OSDs.
-    static func affected(by osds: Set<OSDID>, in pool: Pool, _ view: ClusterView) -> [PGState] {
+    static func affectedPGs(by osds: Set<OSDID>, in pool: Pool, _ view: ClusterView) -> [PGState] {
         let isAnyUp = osds.contains(where: view.map.isUp)
         return view.states(of: pool).filter {
             $0.pg.placement.members.contains(where: osds.contains) || isAnyUp && $0.mayLackShards
@@ -58,7 +58,7 @@ enum OSDSafety {
         guard reported.isDisjoint(with: [.recovering, .recoveryUnfound]), !state.mayLackShards else {
             return busy(": wait until nothing is missing")
         }
-        // A wrong shard is as good as a lost one.
+        // An inconsistent shard counts as lost.
         return pool.erasure != nil && reported.contains(.inconsistent)
             ? busy(": run `pg repair \(state.id)` first") : nil
     }
@@ -76,13 +76,13 @@ enum OSDSafety {
         _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let osds = try existingOSDs(arguments, view)
-        try expectReports(view)
+        try requirePGReports(view)
         try checkNoDataRemains(osds, view)
         return CommandResult("\(list(osds)) can be destroyed")
     }
 
     /// A new leader does not know the state of all PGs yet, but soon receives the reports.
-    private static func expectReports(_ view: ClusterView) throws(CommandFailure) {
+    private static func requirePGReports(_ view: ClusterView) throws(CommandFailure) {
         guard !view.watch.awaited.isEmpty else { return }
         throw CommandFailure(
             EAGAIN,
@@ -124,7 +124,7 @@ enum OSDSafety {
     /// Refuses to remove OSDs that PGs may still need. Once they are out of the map, PGs continue without their
     /// data.
     static func checkRemoval(of osds: Set<OSDID>, _ view: ClusterView) throws(CommandFailure) {
-        try expectReports(view)
+        try requirePGReports(view)
         do throws(CommandFailure) {
             try checkNoDataRemains(osds, view)
         } catch {
@@ -138,14 +138,14 @@ enum OSDSafety {
     struct Lost: ClusterCommand {
         static let entry = CommandEntry(
             "osd lost", "Declare that OSDs will never come back, and give up the data that only they have.",
-            .change(lost))
+            .change(markLost))
         @OptionGroup var osds: OSDSelector
         @Flag(help: "Yes.") var yesIReallyMeanIt = false
         var arguments: [String: String] { osds.arguments.adding("yes-i-really-mean-it", if: yesIReallyMeanIt) }
     }
 
     /// `osd lost`: gives up the data that exists only on down OSDs, so that PGs continue without it.
-    static func lost(
+    static func markLost(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         guard arguments.flag("yes-i-really-mean-it") else {

@@ -81,7 +81,7 @@ enum PoolCommands {
             ?? UInt32(clamping: view.setting(.poolGroups))
         let rule =
             if let erasure, arguments.optional("rule") == nil {
-                try ErasurePools.rule(ofPool: name, erasure, &draft)
+                try ErasurePools.ensureRule(ofPool: name, erasure, &draft)
             } else {
                 try draft.map.crush.existingRule(arguments.optional("rule") ?? CRUSHMap.defaultRule).id
             }
@@ -100,7 +100,7 @@ enum PoolCommands {
         try ErasurePools.adoptRule(of: pool, &draft)
         if let denial = draft.map.denial(toRuleOf: pool) { throw CommandFailure(EINVAL, denial) }
         draft.add(pool)
-        let caveat = try PoolScaling.begin(pool, &draft, view, arguments)
+        let caveat = try PoolScaling.setInitialMode(pool, &draft, view, arguments)
         return CommandResult("pool '\(name)' created" + caveat)
     }
 
@@ -150,7 +150,7 @@ enum PoolCommands {
     static func set(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        if arguments.optional("key") == "noautoscale" { return try FlagCommands.raise(&draft, view, arguments) }
+        if arguments.optional("key") == "noautoscale" { return try FlagCommands.setFlag(&draft, view, arguments) }
         var pool = try draft.map.existingPool(arguments.name("pool"))
         let before = pool
         let variable = try arguments.required("var")
@@ -201,7 +201,7 @@ enum PoolCommands {
                 try checkPGCount(copies: UInt64(pool.size) * UInt64(count - before.groupCount), draft.map, view)
             }
             pool.setGroupCount(count)
-            also = try PoolScaling.keepPGCount(of: pool, &draft)
+            also = try PoolScaling.disableAutoscaling(of: pool, &draft)
         case "pgp_num":
             let count = try CommandArguments.number(value, "pgp_num", in: 1...pool.wantedPlacementGroupCount)
             guard count >= pool.placementGroupCount else {

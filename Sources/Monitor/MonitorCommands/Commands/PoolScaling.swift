@@ -3,13 +3,13 @@ import Glibc
 import Protocol
 import Wire
 
-/// The settings of automatic `pg_num`, and `osd pool autoscale-status`. Functions that return a text return the end of
-/// the command's message.
+/// The settings of automatic `pg_num`, and `osd pool autoscale-status`. Strings that these functions return are
+/// appended to the command's message.
 enum PoolScaling {
     private static let pausedText = "automatic pg_num waits while only one monitor votes"
 
     /// Chooses the mode of a new pool. A `pg_num` that the user has given stays.
-    static func begin(_ pool: Pool, _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments)
+    static func setInitialMode(_ pool: Pool, _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments)
         throws(CommandFailure)
         -> String
     {
@@ -25,9 +25,9 @@ enum PoolScaling {
             draft.records.value(.autoscaleMode).flatMap(Autoscaler.Mode.init)?.rawValue
             ?? (draft.records.value(.poolGroups) == nil
                 ? DaemonOption.autoscaleMode.standard(with: draft.map.flags) : "off")
-        let mode = try normal(given ?? (arguments.optional("pg_num") == nil ? usual : "off"), of: Autoscaler.modeOption)
+        let mode = try normalizedValue(given ?? (arguments.optional("pg_num") == nil ? usual : "off"), of: Autoscaler.modeOption)
         try draft.setOption(Autoscaler.modeOption, of: pool.id, to: mode)
-        for (name, value) in hints { try draft.setOption(name, of: pool.id, to: try normal(value, of: name)) }
+        for (name, value) in hints { try draft.setOption(name, of: pool.id, to: try normalizedValue(value, of: name)) }
         try checkLimits(of: pool, draft)
         guard let hint = hints.first else { return "" }
         if mode == "off" { return ", but \(hint.name) has no effect while pg_autoscale_mode is off" }
@@ -41,8 +41,8 @@ enum PoolScaling {
         throw CommandFailure(EINVAL, "pg_num_min \(lowest) is above pg_num_max \(highest): change the other one first")
     }
 
-    /// Switches automatic `pg_num` off, because the user has set it.
-    static func keepPGCount(of pool: Pool, _ draft: inout MapDraft) throws(CommandFailure) -> String {
+    /// Switches automatic `pg_num` off, because the user has set `pg_num` explicitly.
+    static func disableAutoscaling(of pool: Pool, _ draft: inout MapDraft) throws(CommandFailure) -> String {
         guard Autoscaler.mode(of: pool.id, draft.records, draft.map.flags) == .on else { return "" }
         try draft.setOption(Autoscaler.modeOption, of: pool.id, to: "off")
         try draft.setOption(Autoscaler.targetOption, of: pool.id, to: nil)
@@ -52,7 +52,7 @@ enum PoolScaling {
     static func set(
         _ name: String, to given: String, of pool: Pool, _ draft: inout MapDraft, _ view: ClusterView
     ) throws(CommandFailure) -> String {
-        let value = try normal(given, of: name)
+        let value = try normalizedValue(given, of: name)
         guard draft.map.supports(.rebalancing) else {
             // Earlier releases store only the other variables.
             if ![Autoscaler.modeOption, "bulk"].contains(name) { try draft.setOption(name, of: pool.id, to: value) }
@@ -71,7 +71,7 @@ enum PoolScaling {
     }
 
     /// A variable's value as it is stored.
-    private static func normal(_ given: String, of name: String) throws(CommandFailure) -> String {
+    private static func normalizedValue(_ given: String, of name: String) throws(CommandFailure) -> String {
         let (value, expected): (String?, String)
         switch name {
         case Autoscaler.modeOption: (value, expected) = (Autoscaler.Mode(rawValue: given)?.rawValue, "on, warn or off")

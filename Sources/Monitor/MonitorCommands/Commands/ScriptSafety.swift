@@ -12,7 +12,7 @@ extension OSDSafety {
         let osds = Set(try arguments.osds())
         var (good, bad, silent) = ([String](), [String](), [String]())
         for pool in view.map.poolsInOrder {
-            for state in affected(by: osds, in: pool, view) {
+            for state in affectedPGs(by: osds, in: pool, view) {
                 let name = state.id.description
                 if state.reported == nil {
                     silent.append(name)

@@ -3,12 +3,13 @@ import Wire
 
 /// The queries and reports of the backup and mirror services.
 enum ServiceCommands {
-    /// The monitor itself answers reports and beacons. The table has this entry for the check of rights.
+    /// A placeholder: the monitor core answers reports and beacons itself. The command table needs this entry for the
+    /// permission check.
     static func report(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         CommandResult("")
     }
 
-    /// The services that have work. Hosts ask this, and start a service only then.
+    /// The services that have work. Hosts query this list, and start only the services on it.
     static func neededServices(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         CommandResult(view.records.neededServices)
     }
@@ -16,7 +17,7 @@ enum ServiceCommands {
 
 extension CommandArguments {
     /// Decodes the input file. The error shows no part of it, since it may have secrets.
-    func record<Record: Report>(_ type: Record.Type) throws(CommandFailure) -> Record {
+    func decodeInput<Record: Report>(_ type: Record.Type) throws(CommandFailure) -> Record {
         guard let record = try? Record(json: input) else {
             throw CommandFailure(EINVAL, "the input cannot be read: are the program and the monitor of one version?")
         }

@@ -148,14 +148,14 @@ enum SettingCommands {
     }
 
     struct Show: ClusterCommand {
-        typealias Reply = [HeldSetting]
+        typealias Reply = [EffectiveSetting]
         static let entry = CommandEntry(
             "config show", "Show the values that apply to a daemon or client.", aliases: ["show-with-defaults"],
             .read(show))
         @Argument(help: "Such as osd.3.") var who: String
         @Argument(help: "The option. Default: all.") var key: String?
         var arguments: [String: String] { ["who": who].merging(key.map { ["key": $0] } ?? [:]) { $1 } }
-        func text(_ settings: [HeldSetting]) -> String {
+        func text(_ settings: [EffectiveSetting]) -> String {
             if key != nil, let only = settings.first { return only.value }
             let titles: [(String, Alignment)] = [("NAME", .left), ("VALUE", .left), ("SOURCE", .left)]
             return TextFormat.table(titles, settings.map { [$0.name, $0.value, $0.source] })
@@ -172,7 +172,7 @@ enum SettingCommands {
         return CommandResult(
             selected.map { option in
                 let (value, isSet) = view.value(option, for: target)
-                return HeldSetting(name: option.name, value: value, source: isSet ? "mon" : "default")
+                return EffectiveSetting(name: option.name, value: value, source: isSet ? "mon" : "default")
             })
     }
 

@@ -79,7 +79,7 @@ extension ClusterView {
         let limits = held.compactMap { osd, copies -> Double? in
             // An OSD that is down does not keep the others from storing data.
             guard let reported = watch.reports[osd]?.statistics else { return nil }
-            // A small OSD is full below the ratio.
+            // A small OSD can be full before it reaches the full ratio.
             let free = reported.isFull ? 0 : Double(reported.capacity) * FullRatio.full - Double(reported.used)
             // Every PG contains an equal part of the pool, and a shard contains a kth of its PG.
             return max(0, free) * Double(all.count * (pool.erasure?.dataShards ?? 1)) / Double(copies)

@@ -166,7 +166,7 @@ package enum FileSystemCommands {
     ) throws(CommandFailure) -> CommandResult {
         let fileSystem = try arguments.fileSystem(in: draft.records).name, name = try arguments.entity()
         let tokens = try arguments.required("caps").split(separator: "\n").map(String.init)
-        let namespaces = try arguments.record([String].self)
+        let namespaces = try arguments.decodeInput([String].self)
         guard tokens.count == 2 * namespaces.count, name.text.hasPrefix("client.") else {
             throw CommandFailure(EINVAL, "give a client, and pairs of a path and its rights, as in client.web / rw")
         }
@@ -191,7 +191,7 @@ package enum FileSystemCommands {
             }
             entry = existing
         } else {
-            try draft.make(entry)
+            try draft.createEntity(entry)
         }
         entry.capabilities = [:]
         var result = CommandResult([EntityReport(entry)])

@@ -36,7 +36,7 @@ package enum SubvolumeKeyCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         try draft.require(.subvolumeKeys)
-        let (name, location) = (try entity(arguments), try arguments.record([String].self))
+        let (name, location) = (try entity(arguments), try arguments.decodeInput([String].self))
         let (rights, tenant) = (arguments.optional("access_level") ?? "rw", arguments.optional("tenant_id"))
         guard rights == "r" || rights == "rw", location.count == 2 else {
             throw CommandFailure(EINVAL, "'\(Text.short(rights))' is no access level: give r or rw")
@@ -67,7 +67,7 @@ package enum SubvolumeKeyCommands {
         key.grants.append(.init(subvolume: subvolume, rights: rights, texts: texts))
         entry.capabilities.merge(texts) { $0.isEmpty ? $1 : "\($0), \($1)" }
         try CommandArguments.check(entry.capabilities)
-        try draft.make(entry)
+        try draft.createEntity(entry)
         draft.setSubvolumeKey(name, to: key)
         let secret = EntityReport(entry).key
         return CommandResult(CephReport(secret, text: secret))

@@ -4,7 +4,8 @@ import Protocol
 extension ClusterMetric {
     static let ofServices: [ClusterMetric] = ServiceReport.Metric.allCases.map { metric in
         ClusterMetric(metric.rawValue, metric.isCounter ? .counter : .gauge, metric.help) { metrics, text in
-            // Each instance has its own counters. Of a gauge that several report, the smallest value is the newest.
+            // Each instance has its own counters. If several instances report the same gauge, the smallest value is the
+            // most recent.
             var values: [[String]: UInt64] = [:]
             for report in metrics.view.services.reports {
                 for sample in report.samples where sample.metric == metric {

@@ -53,7 +53,7 @@ package struct Overview: Report, Hashable, Sendable {
     /// Absent from monitors of earlier releases.
     package var details: Details?
 
-    /// What only the web page shows.
+    /// Additional data that only the web page shows.
     package struct Details: Codable, Hashable, Sendable {
         /// The setting `cluster_name`.
         package var name: String?
@@ -62,7 +62,7 @@ package struct Overview: Report, Hashable, Sendable {
         package var history: [UsageHistory.Sample]
         /// The bytes of all copies that are added each day; absent while the history is too short.
         package var growthPerDay: Double?
-        /// The most copies that were degraded or misplaced during the current recovery.
+        /// The peak number of degraded or misplaced copies during the current recovery.
         package var recoveryPeak: UInt64
         package var versions: [String]
     }
@@ -73,7 +73,7 @@ package struct Overview: Report, Hashable, Sendable {
         package var size: UInt8
         package var pgNum: UInt32
         package var stored: UInt64
-        /// The bytes that it can still take, within its quota.
+        /// The bytes that the pool can still store, within its quota.
         package var available: UInt64
         /// The k of an erasure-coded pool.
         package var dataShards: Int?

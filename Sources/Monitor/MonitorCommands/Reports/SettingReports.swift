@@ -37,7 +37,7 @@ enum SettingReply: ReadableReport {
 }
 
 /// An option with the value that applies, in the reply to `config show`.
-struct HeldSetting: Codable, Hashable, Sendable {
+struct EffectiveSetting: Codable, Hashable, Sendable {
     /// The option.
     var name: String
     /// The effective value.

@@ -3,7 +3,7 @@ import ClusterState
 import Protocol
 import Wire
 
-/// What gateways and services get from the cluster, and the paths to the OSDs.
+/// Health checks for the requests and jobs of gateways and services, and for the network paths to OSDs.
 extension ClusterView {
     /// Longer than the failover of an OSD. With the delays of measuring and reporting, health warns within 40 s.
     private static let slowRequestSeconds: UInt64 = 25
@@ -102,7 +102,7 @@ extension ClusterView {
         add("OSD_NETWORK_FAULT", .warning, "the network to \(count) osd(s) is faulty", count, lines.sorted())
     }
 
-    /// Why an OSD is down although the monitors have its session; nil if they do not.
+    /// Explains why an OSD is down although it has a session with the monitors; nil if it has no session.
     func networkProblem(of osd: OSDID, _ record: OSDRecord) -> String? {
         guard !record.isKnownDead, let address = record.clusterEndpoint ?? record.endpoint,
             isConnected(OSDIncarnation(id: osd, incarnation: record.incarnation))

@@ -14,7 +14,7 @@ extension ClusterView {
     }
 
     /// Warns if the copies of an object may be lost together.
-    private func checkCopies(_ domains: DomainsForCopies?, _ name: String, _ message: String, _ add: AddCheck) {
+    private func checkCopies(_ domains: CandidateFailureDomains?, _ name: String, _ message: String, _ add: AddCheck) {
         guard let domains, !domains.names.isEmpty, domains.copies > 1, !domains.areSufficient else { return }
         let count = "\(domains.names.count) \(domains.kind)\(domains.names.count == 1 ? "" : "s")"
         let isShort = domains.names.count < domains.copies

@@ -28,7 +28,7 @@ extension ClusterView {
         add("PG_FOLDS_STOPPED", .warning, "\(lines.count) erasure-coded pgs cannot encode new data", lines.count, lines)
     }
 
-    /// Reports pools that took their failure domain from a cluster that has spread its copies over hosts since.
+    /// Reports pools that inherited their failure domain before the cluster began to spread copies over hosts.
     func checkShardDomains(_ add: AddCheck) {
         guard map.crush.failureDomain(of: RuleID(0)) != nil, !map.crush.isOverOSDs(RuleID(0)) else { return }
         let pools = map.poolsInOrder.filter { pool in

@@ -101,11 +101,11 @@ extension ClusterView {
         if osds.count < Int(size) {
             add("TOO_FEW_OSDS", .warning, "OSD count \(osds.count) < pool size \(size)", 1, [])
         }
-        checkSpeed(add)
+        checkHeartbeatLatency(add)
     }
 
     /// Reports OSDs with slow heartbeats, according to their peers. Ceph calls their network the back network.
-    private func checkSpeed(_ add: AddCheck) {
+    private func checkHeartbeatLatency(_ add: AddCheck) {
         var slow: [(delay: UInt32, line: String)] = []
         for (id, record) in map.osdsInOrder where record.isUp {
             guard let reported = watch.reports[id]?.statistics else { continue }
@@ -118,7 +118,7 @@ extension ClusterView {
             "OSD_SLOW_PING_TIME_BACK", .warning,
             "Slow OSD heartbeats on back (longest \(slow.first?.delay ?? 0) ms)", slow.count, slow.map(\.line))
         checkWrites(add)
-        checkPace(add)
+        checkSlowOSDs(add)
     }
 
     private func checkPGs(_ add: AddCheck) {

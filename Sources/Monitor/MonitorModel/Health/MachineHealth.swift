@@ -42,8 +42,8 @@ extension ClusterView {
             "OSD_SHARED_MACHINE", .warning, "\(pgs) pgs have several copies on one machine", affected.count, lines)
     }
 
-    /// Reports hosts that consist of several machines. Copies are never on two of them, so much of their space cannot
-    /// be used.
+    /// Reports CRUSH hosts that consist of several machines. Only one of these machines can hold a copy of an object,
+    /// so much of their space cannot be used.
     private func checkDuplicateHostNames(_ hosts: [OSDID: Bucket], _ addresses: [String: [OSDID]], _ add: AddCheck) {
         var locations: [String: Set<String>] = [:]
         for (address, osds) in addresses {

@@ -7,7 +7,7 @@ extension ClusterView {
     func checkMonitors(_ add: AddCheck) {
         let deciding = quorum.filter(\.isMember)
         checkDisks(deciding, add)
-        checkCopies(deciding, add)
+        checkClonedMonitors(deciding, add)
         guard deciding.count > 1 else { return }
         let here = deciding.filter(\.isReady), missing = deciding.filter { !$0.isReady }
         add(
@@ -34,7 +34,7 @@ extension ClusterView {
     }
 
     /// A monitor whose disk was rolled back or cloned gets no vote automatically while a voter has its name.
-    private func checkCopies(_ deciding: [QuorumMember], _ add: AddCheck) {
+    private func checkClonedMonitors(_ deciding: [QuorumMember], _ add: AddCheck) {
         let copies = quorum.filter { !$0.isMember && $0.isReady }.compactMap { copy in
             deciding.first { $0.monitor.name == copy.monitor.name }.map { (copy: copy.monitor, original: $0.monitor) }
         }

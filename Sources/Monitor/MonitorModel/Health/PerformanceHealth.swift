@@ -28,7 +28,7 @@ extension ClusterView {
     }
 
     /// Warns about OSDs that are much slower than the others, even if no request is waiting for them.
-    func checkPace(_ add: AddCheck) {
+    func checkSlowOSDs(_ add: AddCheck) {
         let slow = slowOSDs.map(\.why)
         add("OSD_SLOW", .warning, "\(slow.count) slow osd(s)", slow.count, slow)
     }

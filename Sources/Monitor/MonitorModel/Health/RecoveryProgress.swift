@@ -36,7 +36,7 @@ package struct DataCounts {
 }
 
 extension ClusterView {
-    /// The sums of what primaries report about the PGs that the map gives them.
+    /// The totals of the PG statistics. Only reports from each PG's current primary count.
     package var dataCounts: DataCounts {
         var sum = DataCounts(allStates)
         for report in watch.reports.values {

@@ -92,13 +92,14 @@ extension ClusterView {
 
     private typealias FailureUnit = (name: String, osds: Set<OSDID>)
 
-    /// Those with the most data. Each estimate takes time for every OSD, so their number is limited.
+    /// The failure units with the most data. Their number is limited, because each estimate visits every OSD.
     private func largest(of units: [FailureUnit]) -> [FailureUnit] {
         let used = units.map { $0.osds.reduce(UInt64(0)) { $0 &+ (watch.reports[$1]?.statistics.used ?? 0) } }
         return units.indices.sorted { used[$0] > used[$1] }.prefix(32).map { units[$0] }
     }
 
-    /// The bytes that each pool has on each OSD. PGs count the sizes of thin objects, so they only divide what is used.
+    /// The bytes that each pool has on each OSD. PG statistics count thin objects at their full size, so they only
+    /// serve to apportion an OSD's used space among pools.
     private func poolLoads(_ states: [PGState]) -> [(spread: RecoverySpread, bytes: [OSDID: Double])] {
         var counted: [PoolID: [OSDID: Double]] = [:], totals: [OSDID: Double] = [:]
         for state in states {

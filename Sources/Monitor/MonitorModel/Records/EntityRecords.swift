@@ -63,6 +63,6 @@ extension EntityName {
 }
 
 extension MonitorRecords {
-    /// Monitors act as clients with it.
+    /// The key of an arbitrary OSD. Monitors use it when they act as clients.
     package var keyOfAnyOSD: Keyring.Entry? { entities.first { $0.name.text.hasPrefix("osd.") } }
 }

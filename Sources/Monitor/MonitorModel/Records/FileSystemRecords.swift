@@ -25,7 +25,7 @@ extension MonitorRecords {
         return words["mds"] ?? (Capabilities(words: words).allowsMonitor(.all) ? "allow *" : "")
     }
 
-    /// True if an entity may open some files for writing, but may not write to all of their data pool.
+    /// True if an entity can open some files for writing, but lacks write permission for part of their data pool.
     package func mayLackDataRights(_ entity: EntityName) -> Bool {
         guard let words = self.entity(entity)?.capabilities else { return false }
         let grants = metadataCapability(of: entity).split { ",;".contains($0) }

@@ -1,8 +1,8 @@
 import Authentication
 import Wire
 
-/// Keys that were replaced, while the daemons that used them may not have the new ones yet. So a daemon is not locked
-/// out if its connection breaks in between.
+/// Replaced keys, which stay valid until their daemons have the new keys. So a daemon is not locked out if its
+/// connection breaks during the rotation.
 extension MonitorRecords {
     private static let formerKeyPrefix = "auth-former/"
     fileprivate static func formerKeyRecord(_ name: EntityName) -> Bytes { Bytes("\(formerKeyPrefix)\(name)") }
@@ -15,7 +15,7 @@ extension MonitorRecords {
         withPrefix(Bytes(Self.formerKeyPrefix)).compactMap { EntityName(String($0.key)) }.filter { entity($0) != nil }
     }
 
-    /// The old key of an entity that may not have its new one yet.
+    /// The old key of an entity that might still lack its new key.
     package func formerKey(of name: EntityName) -> Secret? {
         self[Self.formerKeyRecord(name)].flatMap { Secret(text: String($0)) }
     }

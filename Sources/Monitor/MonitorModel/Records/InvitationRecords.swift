@@ -2,7 +2,7 @@ import Authentication
 
 extension MapDraft {
     /// Deletes the invitations that have expired.
-    package mutating func forgetForeignClients(at seconds: UInt64) {
+    package mutating func removeExpiredInvitations(at seconds: UInt64) {
         for invitee in records.entities where invitee.name.isInvited && !invitee.isStillInvited(at: seconds) {
             remove(invitee.name)
         }

@@ -36,7 +36,7 @@ extension MonitorRecords {
     package var removal: HostRemoval? { HostRemoval(self[HostRemoval.key]) }
 
     /// False for a monitor whose key was removed.
-    package func mayDecide(_ name: String) -> Bool {
+    package func mayVote(_ name: String) -> Bool {
         !requiresAuth || EntityName.monitor(name).flatMap { entity($0) } != nil
     }
 }

@@ -30,7 +30,7 @@ extension MonitorRecords {
         }
     }
 
-    /// The keys of what this cluster knows as the witness of others.
+    /// The keys of the records that this cluster keeps as a witness for other clusters.
     package var witnessKeys: [Bytes] {
         let prefix = "mirror-witness/"
         return withPrefix(Bytes(prefix)).map { Bytes(Array(prefix.utf8) + $0.key.array) }

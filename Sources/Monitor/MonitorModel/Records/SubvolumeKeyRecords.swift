@@ -1,14 +1,14 @@
 import Authentication
 import Wire
 
-/// What `fs subvolume authorize` has added to a key.
+/// The grants that `fs subvolume authorize` has added to a key.
 package struct SubvolumeKey: Report, Sendable {
     package struct Grant: Codable, Sendable {
         /// As in `files/_nogroup/mail`.
         package var subvolume: Name
         /// `r` or `rw`.
         package var rights: String
-        /// The text that it has added to the capability of each service.
+        /// The text that this grant has added to each service's capability.
         package var texts: [String: String]
 
         package init(subvolume: Name, rights: String, texts: [String: String]) {

@@ -1,10 +1,10 @@
 import ClusterMap
 import Wire
 
-/// Which client instances are at a blocklisted address.
+/// Finds the client instances whose address is blocklisted.
 ///
-/// PGs know clients only by their instance ids. So the OSD records the session on which each instance has sent its
-/// requests, and remembers its addresses after it has closed: requests may still wait then, and watches remain.
+/// PGs know clients only by their instance IDs, so the OSD records the session that each instance uses. The addresses
+/// are kept after the session closes, because the instance may still have waiting requests and watches.
 struct AddressFence {
     /// The source addresses of a session.
     private final class Origin {

@@ -65,9 +65,9 @@ struct ClientRights {
     }
 }
 
-/// The owners of client instances. Requests are identified by instance, so an entity that could use another's instance
-/// id could make the other's writes look like duplicates. The first entity that uses an instance id owns it. Others
-/// learn of the id only from what the instance does.
+/// Records which entity owns each client instance. Requests are identified by instance ID. With another entity's ID, a
+/// client could make that entity's writes look like duplicates. So the first entity to use an ID owns it. Other
+/// entities cannot learn the ID before its first use.
 private struct KnownInstances {
     /// An entity's instances in order of first use. Once the ring is full, the oldest is at `oldest`.
     private struct Ring {
@@ -108,7 +108,7 @@ extension OperationRequest {
             case .setOmap(let entries):
                 rights.insert(mayRegister(at: index) && entries.allSatisfy(isRegistration) ? .register : .write)
             case .removeOmap(let keys):
-                rights.insert(mayRegister(at: index) && keys.allSatisfy(isRegistered) ? .register : .write)
+                rights.insert(mayRegister(at: index) && keys.allSatisfy(isRegistrationKey) ? .register : .write)
             // Such a notify makes the image's owner change the image, using the owner's key.
             case .notify(let payload, _):
                 rights.insert(targetsImageHeader && ImageNotices.changesImage(payload) ? .write : .read)
@@ -151,7 +151,7 @@ extension OperationRequest {
     }
 
     /// True for the omap key that registers the caller as an opener, or registers a clone.
-    private func isRegistered(_ key: Bytes) -> Bool {
+    private func isRegistrationKey(_ key: Bytes) -> Bool {
         key == ImageNaming.openHandleKey(id.client) || key.array.starts(with: ImageNaming.children(of: nil).array)
     }
 }

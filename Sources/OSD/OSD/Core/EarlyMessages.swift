@@ -1,7 +1,7 @@
 import Protocol
 import Wire
 
-/// A client's request that names an epoch which this OSD does not have yet.
+/// A client request that was sent under a newer map than this OSD has.
 struct EarlyRequest {
     let request: OperationRequest
     let session: SessionID

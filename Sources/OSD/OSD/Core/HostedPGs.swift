@@ -1,7 +1,7 @@
 import PlacementGroup
 import Wire
 
-/// The PGs that an OSD hosts: those that it should have a copy of, has a copy of, or was just asked about.
+/// The PGs that an OSD hosts. A PG is hosted if it is mapped to the OSD, has data there, or was just queried by a peer.
 struct HostedPGs<Host: PGHost> {
     typealias PG = PlacementGroup<Host>
 
@@ -31,7 +31,7 @@ struct HostedPGs<Host: PGHost> {
     }
 
     /// Records that the PG has left the map. It stays hosted until all its data is removed.
-    mutating func end(_ id: PGID) -> PG? { names.removeValue(forKey: id) }
+    mutating func markRemovedFromMap(_ id: PGID) -> PG? { names.removeValue(forKey: id) }
 
     /// Stops hosting empty strays. Returns those of them that are still in the map.
     mutating func removeUnneeded() -> [PG] {

@@ -17,7 +17,8 @@ package struct LinkProbes {
     package static let roundMilliseconds: Int64 = 5000
     /// More than a jumbo frame.
     package static let largeBytes: UInt16 = 20_000
-    /// One failure may be that of an OSD that is just stopping.
+    /// The number of failed probes that counts as a fault. A single failure may only mean that the peer is shutting
+    /// down.
     private static let failuresOfFault = 2
 
     private let own: OSDID
@@ -36,7 +37,7 @@ package struct LinkProbes {
     }
 
     /// Begins a round. Returns the sessions to close, whose probes have failed, and the addresses to probe.
-    package mutating func nextRound(in map: OSDMap) -> (expired: [SessionID], targets: [Target]) {
+    package mutating func startNextRound(in map: OSDMap) -> (expired: [SessionID], targets: [Target]) {
         let expired = running.keys.sorted()
         for (target, hasAnswered) in running.values
         where failures[target] != nil || failures.count < MonitorLimits.slowPeers {

@@ -2,9 +2,9 @@ import PlacementGroup
 import Protocol
 import Wire
 
-/// Requests that cannot be executed yet. So that they do not fill the memory, the OSD stops reading from clients'
-/// sessions: later requests then wait at the client, which limits them. It always reads from other OSDs, because
-/// waiting clients depend on them.
+/// Throttling of requests that cannot be executed yet. To bound memory use, the OSD stops reading from client sessions.
+/// Later requests then queue at the client, which has its own limit. The OSD always reads from other OSDs, because the
+/// waiting requests depend on their messages.
 extension OSDCore {
     /// Whether the key of a session's client allows a request.
     func allows(_ request: OperationRequest, on session: SessionID) -> Bool {
@@ -30,8 +30,8 @@ extension OSDCore {
         }
     }
 
-    /// Ends sessions of clients that name an epoch which never arrives: the client is wrong, unless this OSD is cut off
-    /// from the monitors. The held requests are dropped, and the client resends those that it still needs.
+    /// Closes the sessions whose requests have waited too long for a map. Either the client sent a wrong epoch, or this
+    /// OSD is cut off from the monitors. The held requests are dropped, and the client resends any that it still needs.
     func closeTimedOutSessions() {
         while !isPaused, let oldest = early.oldestRequest,
             environment.nowMilliseconds - oldest.since >= OSDLimits.mapWaitTimeoutMilliseconds

@@ -5,10 +5,11 @@ import Wire
 
 /// Disks that hang, fail or return wrong data.
 extension OSDCore {
-    /// Checks whether the disk hangs; call this every second. While it does, this OSD answers no heartbeats and does
-    /// not report that it is alive. So it is marked down, its PGs continue on other OSDs, and it comes back by itself
-    /// when its disk does. Otherwise writes to its PGs would wait for its copy, and so would reads after the next
-    /// acting set change.
+    /// Checks whether the disk hangs. Call this every second.
+    ///
+    /// While the disk hangs, this OSD answers no heartbeats and does not report that it is alive. So the OSD is marked
+    /// down, and its PGs continue on other OSDs. It rejoins automatically when the disk responds. If it stayed up, it
+    /// would block writes to its PGs, and also reads after the next acting set change.
     func watchDisk() {
         let operation = environment.store.hangingOperation()
         // Reported on every call, because the previous report may have been lost with the monitor connection.

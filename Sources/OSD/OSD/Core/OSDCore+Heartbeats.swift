@@ -107,7 +107,7 @@ extension OSDCore {
             return send(.heartbeat(reply), to: session)
         }
         guard var peer = heartbeats.peers[osd], heartbeat.stamp <= now,
-            sessions.leads(session, to: osd, peer.incarnation)
+            sessions.isOutgoing(session, to: osd, peer.incarnation)
         else { return }
         peer.lastHeard = now
         peer.hasAnswered = true
@@ -163,7 +163,7 @@ extension OSDCore {
     }
 }
 
-/// What is known of the removed OSDs that had a given id.
+/// A summary of all removed OSDs that had the same ID.
 struct RemovedOSD {
     /// True if all their processes were known to have ended before their removal.
     var isDead: Bool

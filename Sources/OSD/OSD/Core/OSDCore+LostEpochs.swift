@@ -18,7 +18,7 @@ extension OSDCore {
         let lost = "epochs \(first) to \(before.epoch), which the monitor has lost"
         guard !isServing else { return stop(because: "\(id) has missed \(lost): restart it") }
         let osds = before.osdsInOrder.map(\.id)
-        unhosted.lose(first...before.epoch, among: osds)
+        unhosted.recordLostEpochs(first...before.epoch, among: osds)
         for pg in hosted.all {
             guard pg.lose(first...before.epoch, among: osds) else {
                 return stop(because: "PG \(pg.id) was split or merged in \(lost): its maps do not fit this disk")

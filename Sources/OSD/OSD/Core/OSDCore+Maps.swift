@@ -10,15 +10,15 @@ extension OSDCore {
     /// may have moved a PG. It skips epochs that it knows already, which happens after it asked the monitor for
     /// everything again.
     public func mapsReceived(_ newest: OSDMap, increments: [OSDMap.Increment]) {
-        guard let known = map else { return firstMaps(newest, increments) }
+        guard let known = map else { return applyFirstMaps(newest, increments) }
         if increments.isEmpty {
             guard newest.epoch > known.epoch else { return }
-            guard Self.keepsPlacement(newest, known) else { return missedEpochs() }
+            guard Self.keepsPlacement(newest, known) else { return stopForMissedEpochs() }
             return mapReceived(newest)
         }
         for increment in increments where increment.epoch > (map?.epoch ?? .none) {
             guard let current = map, increment.epoch == current.epoch.next else {
-                return missedEpochs()
+                return stopForMissedEpochs()
             }
             mapReceived(increment.epoch == newest.epoch ? newest : current.changed(by: increment), increment)
         }
@@ -29,9 +29,9 @@ extension OSDCore {
         next.epoch == known.epoch.next || next.epoch > known.epoch && next.placesGroups(as: known)
     }
 
-    private func missedEpochs() { stop(because: "\(id) did not receive every epoch after \(map?.epoch ?? .none)") }
+    private func stopForMissedEpochs() { stop(because: "\(id) did not receive every epoch after \(map?.epoch ?? .none)") }
 
-    private func firstMaps(_ newest: OSDMap, _ increments: [OSDMap.Increment]) {
+    private func applyFirstMaps(_ newest: OSDMap, _ increments: [OSDMap.Increment]) {
         guard increments.isEmpty else {
             return stop(because: "\(id) received increments before any map")
         }
@@ -87,7 +87,7 @@ extension OSDCore {
         sendUpThruRequest()
         updateSessions(next)
         if !lifted.isEmpty { for pg in hosted.all { pg.recoveryMayResume() } }
-        deliverEarly()
+        deliverEarlyMessages()
     }
 
     /// Why this incarnation, which has been up, can never be marked up again; nil if it can.
@@ -116,10 +116,10 @@ extension OSDCore {
     /// marks this OSD up. So years of snapshot history do not delay startup.
     private func skipEpoch(_ next: OSDMap) {
         guard isServing else { return }
-        for id in hosted.ids.sorted() { stay(id, next) }
+        for id in hosted.ids.sorted() { advanceUnmovedPG(id, next) }
     }
 
-    private func stay(_ id: PGID, _ next: OSDMap) {
+    private func advanceUnmovedPG(_ id: PGID, _ next: OSDMap) {
         guard let pg = hosted[id] else { return }
         let upThru = next.upThru(of: pg.intervals.current.primary)
         pg.advance(snapshots: next.pools[id.pool]?.snapshots, upThru: upThru)
@@ -135,7 +135,7 @@ extension OSDCore {
         }
         for id in moves.groups.union(hosted.ids).sorted() where !moves.pools.contains(id.pool) {
             guard moves.groups.contains(id), let pool = next.pools[id.pool] else {
-                stay(id, next)
+                advanceUnmovedPG(id, next)
                 continue
             }
             move(id, pool, next, after: before, &buffer)
@@ -214,7 +214,7 @@ extension OSDCore {
     /// processes this epoch again while catching up.
     private func removePGsOfDeletedPools(_ before: OSDMap, _ next: OSDMap) {
         for pool in before.poolsInOrder where next.pools[pool.id] == nil {
-            for id in hosted.ids.filter({ $0.pool == pool.id }).sorted() { hosted.end(id)?.poolDeleted() }
+            for id in hosted.ids.filter({ $0.pool == pool.id }).sorted() { hosted.markRemovedFromMap(id)?.poolDeleted() }
             unhosted.remove(pool.id, from: 0)
             if pool.erasure != nil { shards.deletedPools.append(pool.id) }
         }
@@ -250,7 +250,7 @@ extension OSDCore {
             let all = [taker] + sources
             guard all.contains(where: { hosted[$0] != nil }) else { continue }
             for id in all where hosted[id] == nil { host(id, old) }
-            hosted[taker]?.merge(sources.compactMap { hosted.end($0) }, pool, merge)
+            hosted[taker]?.merge(sources.compactMap { hosted.markRemovedFromMap($0) }, pool, merge)
         }
         unhosted.remove(pool.id, from: pool.groupCount)
     }

@@ -88,7 +88,7 @@ extension OSDCore: PGHost {
 
     private func submit(_ body: (ObjectStore<Environment.Device, Environment.Keys>) -> Void) {
         guard !hasStopped else { return }
-        pace.submit(now: environment.nowMilliseconds)
+        pace.recordSubmission(now: environment.nowMilliseconds)
         body(environment.store)
         // The commit also reads metadata. If that fails, only a part of the transaction is applied, and every later
         // read sees that state.

@@ -150,7 +150,7 @@ extension OSDCore {
             grantReservations(of: kind)
         }
         for slot in reservations.takeStarved() { hosted[slot]?.recoveryMayResume() }
-        takeScrubSteps()
+        runScrubSteps()
     }
 
     func grantReservations(of kind: ReservationKind) {

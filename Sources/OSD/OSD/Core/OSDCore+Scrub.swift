@@ -27,7 +27,7 @@ extension OSDCore {
     }
 
     /// Called at the end of a turn, and with every tick.
-    func takeScrubSteps(isTick: Bool = false) {
+    func runScrubSteps(isTick: Bool = false) {
         guard !scrubSteps.urgent.isEmpty || !scrubSteps.deferrable.isEmpty else { return }
         var slots = scrubSteps.urgent
         scrubSteps.urgent.removeAll()

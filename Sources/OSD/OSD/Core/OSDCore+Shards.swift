@@ -5,8 +5,8 @@ import Protocol
 import Storage
 import Wire
 
-/// What an OSD does for erasure-coded pools besides hosting PGs.
-struct ShardDuties {
+/// The OSD-wide state for erasure-coded pools.
+struct OSDShardState {
     /// Messages from this OSD's shard holder to PGs that it leads.
     var localReplies: Deque<PGMessage> = []
     /// The number of folds in progress.
@@ -62,7 +62,8 @@ extension OSDCore: ShardHolderHost {
         if shardHolders.contains(id) { shards.strayPGs.remove(pg) } else { shards.strayPGs.insert(pg) }
     }
 
-    /// Call this every second: reports stray shards to their primaries, which have them dropped when that is safe.
+    /// Reports stray shards to the primaries of their PGs. A primary orders their removal when that is safe. Call this
+    /// every second.
     func announceStrayShards() {
         guard isUpInMap, let map else { return }
         for (pool, pgs) in Dictionary(grouping: shards.strayPGs, by: \.pool).sorted(by: { $0.key < $1.key }) {
@@ -85,7 +86,7 @@ extension OSDCore: ShardHolderHost {
     /// True while shards of a deleted pool may be left, for tests.
     package var isRemovingShards: Bool { !shards.deletedPools.isEmpty }
 
-    /// Removes some shards of a deleted pool, once the previous ones are gone.
+    /// Removes the next batch of a deleted pool's shards, once the previous batch is gone.
     func removeShardsOfDeletedPools() {
         while isServing, !shardHolder.isCommitting, let pool = shards.deletedPools.last {
             let left = objects(

@@ -35,8 +35,8 @@ extension OSDCore {
         (statistics.reads, statistics.writes) = (requests.reads, requests.writes)
     }
 
-    /// What the monitor does not know yet: the state of the OSD, and the PGs that have changed. At intervals, all
-    /// PGs are included, because earlier reports may have been lost with a session.
+    /// The next report for the monitor: the state of the OSD, and the PGs that have changed. All PGs are included
+    /// periodically, because a broken session may have lost earlier reports.
     func unreportedStatistics(at now: UInt64) -> OSDStatistics {
         if isUpInMap, reportedStatistics.lastFullReportAt != nil { reportedJournalEnd = environment.store.journalEnd }
         var changes = statistics

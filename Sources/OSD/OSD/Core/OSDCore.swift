@@ -52,7 +52,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     var unhosted = UnhostedPGs()
     var placements = PlacementIndex()
     lazy var shardHolder = ShardHolder(host: self)
-    var shards = ShardDuties()
+    var shards = OSDShardState()
     /// PGs for which this incarnation has found data on its disk.
     var stored: Set<PGID> = []
     /// True once a map has shown this incarnation up, and the PGs have begun.
@@ -245,7 +245,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         switch message {
         case .operation(let request):
             guard isServing, request.epoch <= epoch, !isPaused else {
-                return request.isForReplica ? misdirect(request, session) : hold(request, session)
+                return request.isForReplica ? replyMisdirected(request, session) : hold(request, session)
             }
             receive(request, session)
         case .group(let message):
@@ -262,7 +262,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         }
     }
 
-    func deliverEarly() {
+    func deliverEarlyMessages() {
         guard isServing else { return }
         for (message, session) in early.takeMessages() { received(message, from: session) }
         deliverEarlyRequests()
@@ -273,7 +273,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         // A client resends a request that it sent under a map older than the PG's interval. Executing the stale copy
         // now could reorder it with newer requests.
         guard !hasLeft else { return }
-        if hasLoadedClasses, let steps = classes.corrected(request.steps) {
+        if hasLoadedClasses, let steps = classes.correctingWriteFlags(request.steps) {
             var request = request
             request.steps = steps
             return receive(request, session, after: milliseconds)
@@ -285,7 +285,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         }
         guard let pg = hosted[request.group], pg.isPrimary != request.isForReplica, isUpInMap,
             request.epoch >= pg.intervals.current.first
-        else { return misdirect(request, session) }
+        else { return replyMisdirected(request, session) }
         fence.record(request.id.client, on: session)
         // A replica read that is refused here is counted by the primary. An accepted read is never answered before this
         // method returns.
@@ -298,7 +298,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         if !request.isForReplica { pg.request(request, from: session) }
     }
 
-    private func misdirect(_ request: OperationRequest, _ session: SessionID) {
+    private func replyMisdirected(_ request: OperationRequest, _ session: SessionID) {
         send(.operationReply(OperationReply(number: request.id.number, outcome: .misdirected(epoch))), to: session)
     }
 
@@ -309,7 +309,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         environment.store.drainCompletions { completion in
             switch completion {
             case .committed(let token):
-                pace.commit(now: environment.nowMilliseconds)
+                pace.recordCommit(now: environment.nowMilliseconds)
                 let slot = PGSlot(index: UInt32(token))
                 slot == .shardHolder ? shardHolderCommitted() : hosted[slot]?.committed()
             case .read(let token, let result):
@@ -370,7 +370,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         closeTimedOutSessions()
         limitWaitingRequests()
         if isServing {
-            takeScrubSteps(isTick: true)
+            runScrubSteps(isTick: true)
             grantReservations(of: .removing)
         }
         for pg in hosted.all {

@@ -33,7 +33,7 @@ public protocol OSDEnvironment: AnyObject {
 
     /// Image statistics of Ceph clients. See `OSDStatistics.images`.
     var imageUse: Bytes { get }
-    /// What `LinkProbes` has found.
+    /// The network faults that `LinkProbes` has found.
     var linkFaults: [LinkFault] { get }
 
     /// Sends a message; it is dropped if the session is gone.
@@ -108,8 +108,8 @@ public enum OSDLimits {
     public static let statisticsInterval: UInt64 = 1000
     /// Milliseconds between two full reports, which include unchanged PGs.
     public static let fullStatisticsInterval: UInt64 = 15_000
-    /// An OSD that gets this many epochs between two ticks is still catching up. Monitors cannot create so many for
-    /// long, because all changes that arrive while one epoch is stored form the next.
+    /// An OSD that gets this many epochs between two ticks is still catching up. Monitors cannot sustain this rate:
+    /// while they store an epoch, they batch all new changes into the next.
     public static let catchUpEpochs = 64
     /// Milliseconds after which the boot message is resent if the map does not show the OSD up.
     public static let bootRetryMilliseconds: UInt64 = 2000

@@ -9,8 +9,8 @@ struct PeerSessions {
     private var outgoing: [OSDID: (session: SessionID, incarnation: UInt64)] = [:]
     /// The latest session that each OSD opened to this one and has sent a message on. Replies use it.
     private var incoming: [OSDID: SessionID] = [:]
-    /// Sessions that other OSDs opened to this one, but have not sent a message on yet. A peer that wanted the previous
-    /// owner of this address never sends one: it notices its mistake only after the session is open here.
+    /// Incoming sessions from other OSDs that have carried no message yet. A peer may have meant to reach the previous
+    /// owner of this address. It notices the mistake only after the session is open here, and never uses the session.
     private var unused: Set<SessionID> = []
     /// The names that peers gave themselves when they opened a session to this OSD.
     private var names: [SessionID: PeerName] = [:]
@@ -26,7 +26,7 @@ struct PeerSessions {
     func sessionForReplies(to osd: OSDID) -> SessionID? { incoming[osd] }
 
     /// True if this OSD opened the session to this incarnation of a peer.
-    func leads(_ session: SessionID, to osd: OSDID, _ incarnation: UInt64) -> Bool {
+    func isOutgoing(_ session: SessionID, to osd: OSDID, _ incarnation: UInt64) -> Bool {
         outgoing[osd].map { $0.session == session && $0.incarnation == incarnation } ?? false
     }
 
@@ -49,8 +49,8 @@ struct PeerSessions {
         osds[session] = osd
     }
 
-    /// Removes the sessions to OSDs that no longer run as the given incarnation; nil for an OSD that is down. Returns
-    /// the sessions, which have to be closed.
+    /// Removes the sessions to OSDs that are down or have restarted, and returns them for the caller to close.
+    /// `running` returns an OSD's current incarnation, or nil if it is down.
     mutating func removeOutdated(running: (OSDID) -> UInt64?) -> [SessionID] {
         let outdated = outgoing.filter { running($0.key) != $0.value.incarnation }.sorted { $0.key < $1.key }
         for (osd, entry) in outdated {
@@ -60,7 +60,7 @@ struct PeerSessions {
         return outdated.map(\.value.session)
     }
 
-    /// A peer has opened a session to this OSD. `osd` is nil for a peer that may not speak for an OSD.
+    /// Records an incoming session. `osd` is nil unless the peer is authorized to act as an OSD.
     mutating func opened(_ session: SessionID, by peer: PeerName, as osd: OSDID?) {
         names[session] = peer
         guard let osd else { return }

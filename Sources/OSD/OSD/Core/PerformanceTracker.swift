@@ -23,12 +23,12 @@ struct PerformanceTracker {
     /// The half-life of older values, in milliseconds.
     private static let halfLifeMilliseconds = 10_000.0
 
-    mutating func submit(now: @autoclosure () -> UInt64) {
+    mutating func recordSubmission(now: @autoclosure () -> UInt64) {
         submitted += 1
         if sample == nil { sample = (submitted, now()) }
     }
 
-    mutating func commit(now: @autoclosure () -> UInt64) {
+    mutating func recordCommit(now: @autoclosure () -> UInt64) {
         committed += 1
         guard let sample, committed >= sample.number else { return }
         latenciesThisSecond = (

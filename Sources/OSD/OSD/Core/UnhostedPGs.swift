@@ -5,7 +5,7 @@ import Wire
 /// The interval histories of PGs that an OSD does not host. If one of them is assigned to it, the OSD has to know
 /// which other OSDs to ask.
 struct UnhostedPGs {
-    /// By pool and seed. The entry of a hosted PG dates from when it became hosted.
+    /// Indexed by pool and seed. An entry is not updated while its PG is hosted.
     private var histories: [PoolID: [IntervalHistory]] = [:]
 
     subscript(id: PGID) -> IntervalHistory? {
@@ -59,7 +59,7 @@ struct UnhostedPGs {
     }
 
     /// Records that the history of these epochs is lost. Any of `osds` may have been a member during them.
-    mutating func lose(_ epochs: ClosedRange<Epoch>, among osds: [OSDID]) {
+    mutating func recordLostEpochs(_ epochs: ClosedRange<Epoch>, among osds: [OSDID]) {
         for pool in histories.keys {
             for seed in histories[pool, default: []].indices { histories[pool]?[seed].lose(epochs, among: osds) }
         }

@@ -23,9 +23,9 @@ public struct OSDConfiguration: Sendable {
     public var monitors: [Endpoint]
     /// The address where it listens; port 0 stands for any free one of `defaultPorts`.
     public var listen: Endpoint
-    /// The last port to try if the ones before are in use; nil for no other.
+    /// The end of the port range to try if the first port is in use; nil to try no other port.
     public var lastPort: UInt16?
-    /// The same as those of Ceph's OSDs. On the loopback interface, the system chooses instead.
+    /// The port range that Ceph's OSDs use. On the loopback interface, the system chooses the port instead.
     static let defaultPorts: ClosedRange<UInt16> = 6800...7568
     /// The address that is announced to clients instead of the listening address.
     public var announced: Endpoint?
@@ -39,15 +39,16 @@ public struct OSDConfiguration: Sendable {
     public var journalSize: ByteCount?
     /// A directory on a faster device, for the journal and the metadata. Only for a new store.
     public var fastDirectory: String?
-    /// How many OSDs share that file system, including this one: each has its part of the weight. Only for a new store.
+    /// The number of OSDs on the store's file system, including this one. They split its CRUSH weight. Only for a new
+    /// store.
     public var neighbours = 1
     /// The full name of its machine.
     public var machine: String
     /// The name of its host in the CRUSH map; nil for the name that the monitor has for the machine. Only for a new
     /// OSD.
     public var host: String?
-    /// The name of its disk on this host, if it shares the disk with other OSDs. Its journal has its part of the space,
-    /// as one of `neighbours`. Only for a new OSD.
+    /// The name of the OSD's disk on this host, if other OSDs share the disk. The journal is then sized for this OSD's
+    /// share of the space; see `neighbours`. Only for a new OSD.
     public var disk: String?
     /// The key that registers a new OSD, if keys are needed: that of client.bootstrap-osd or of an administrator.
     public var key: Keyring.Entry?
@@ -233,7 +234,7 @@ public final class OSDDaemon: Sendable {
             }
             var arguments = [
                 "uuid": "\(uuid)", "machine": configuration.machine,
-                "weight": weight(configuration.capacity ?? share(configuration)),
+                "weight": weight(configuration.capacity ?? capacityShare(configuration)),
             ]
             arguments["host"] = configuration.host
             arguments["disk"] = configuration.disk
@@ -244,7 +245,7 @@ public final class OSDDaemon: Sendable {
                 arguments["encryption"] = configuration.waivesEncryption ? "waived" : "on"
             }
             if configuration.key != nil {
-                arguments["key"] = try await loop.submit { try Self.ownKey(in: configuration.directory) }.get()
+                arguments["key"] = try await loop.submit { try Self.loadOrCreateKey(in: configuration.directory) }.get()
             }
             let reply = try await register(arguments, through: connection)
             try await connection.shutdown()
@@ -276,7 +277,7 @@ guard await poller.next() || !Task.isCancelled else { throw CancellationError() 
 
     /// The key that a new OSD creates for itself. It is stored before the monitor learns of it, so that an OSD whose
     /// start is interrupted registers again with the same key.
-    private static func ownKey(in directory: String) throws(OSDError) -> String {
+    private static func loadOrCreateKey(in directory: String) throws(OSDError) -> String {
         let keyring = OSDKeyring(directory: directory)
         guard let name = EntityName("osd.new"), let drawn = Secret(.unguessable(Secret.standardSize)) else {
             preconditionFailure("a name and a key that are always good")
@@ -288,7 +289,7 @@ guard await poller.next() || !Task.isCancelled else { throw CancellationError() 
 
     /// This OSD's share of the space in the file system. If each OSD counted all of it, the host would get several
     /// times its share of the data.
-    private static func share(_ configuration: OSDConfiguration) -> ByteCount {
+    private static func capacityShare(_ configuration: OSDConfiguration) -> ByteCount {
         var info = statvfs()
         guard statvfs(configuration.directory, &info) == 0 else { return .zero }
         return ByteCount(UInt64(info.f_bavail) * UInt64(info.f_frsize) / UInt64(max(1, configuration.neighbours)))

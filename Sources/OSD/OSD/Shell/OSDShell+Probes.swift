@@ -11,7 +11,7 @@ extension OSDShell {
     func probeLinks() {
         guard !isStopped else { return }
         if let map = monitor.map {
-            let (expired, targets) = probes.nextRound(in: map)
+            let (expired, targets) = probes.startNextRound(in: map)
             for session in expired { messenger.close(session) }
             for target in targets {
                 let session = messenger.connect(to: target.endpoint, expecting: .osd(target.osd))

@@ -20,8 +20,8 @@ import Wire
 final class OSDShell {
     let loop: any EventLoop
     let store: DiskStore
-    /// Locked while the store is in use. After an OSD has failed, its directory stays locked until the process ends,
-    /// which may continue with other OSDs: the disk may still be executing operations.
+    /// Locked while the store is in use. If the OSD fails, its disk operations may still be in flight. So the directory
+    /// stays locked until the process ends, even if other OSDs keep the process running.
     private let directory: StoreDirectory
     private(set) var logger: Logger
     private let keyring: OSDKeyring
@@ -327,9 +327,9 @@ extension OSDShell: MonitorClientEnvironment {
 
     func reloadKey() -> Keyring.Entry? { try? keyring.entry(of: .osd(store.identity.osd.rawValue)) }
 
-    /// Monitors of another cluster, or monitors that consider this OSD an impostor, will not change their mind. But
-    /// during key rotation, they compare the OSD's key with the old and the new one in turn, so a single refusal may be
-    /// wrong.
+    /// Called when all monitors have refused this OSD. That is permanent if they belong to another cluster or reject
+    /// the OSD's identity. But a single refusal may be spurious: during key rotation, monitors check the old and the
+    /// new key in turn.
     func refusedByAll(_ reason: String) {
         refusals += 1
         if !core.isServing, refusals > 1 || reloadKey() == nil {

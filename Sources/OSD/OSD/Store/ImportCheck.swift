@@ -80,8 +80,8 @@ struct ImportCheck {
             case .keys(let entries):
                 guard let found = pg else { throw Self.outOfOrder("keys") }
                 measure(entries)
-                // Exports by earlier versions do not contain the range. The PG covers at least what its objects
-                // need.
+                // Exports by earlier releases do not record the PG's range. The range must at least cover the exported
+                // objects.
                 let said = entries.first { $0.key == ObjectRange.groupKey }
                 ranges.append(
                     try said.map { entry throws(StoreError) in try Self.range(of: found, entry.value) }
@@ -128,10 +128,12 @@ struct ImportCheck {
         }
     }
 
-    /// Throws when a PG of the store covers objects of a PG to be imported, because the two PGs date from different
-    /// values of `pg_num`. These objects would be overwritten. And at the epoch of that change, the OSD would split or
-    /// merge the older PG once more, on top of the newer one. A PG that an earlier version has stored does not record
-    /// what it covers, and may cover everything that its seed allows.
+    /// Throws if an existing PG overlaps an imported PG because they date from different values of `pg_num`. The import
+    /// would overwrite objects. Also, at the epoch of the change, the OSD would split or merge the older PG again, on
+    /// top of the newer PG.
+    ///
+    /// PGs from earlier releases have no recorded range. They are assumed to cover the widest range that their seed
+    /// allows.
     private func compareRanges(with store: DiskStore, _ present: [PGID], _ path: String) throws(StoreError) {
         for other in present {
             let said = try store.recordedRange(of: other)

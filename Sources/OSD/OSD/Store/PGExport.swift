@@ -6,7 +6,7 @@ import Wire
 
 /// Writes PGs into a stream.
 struct PGExport {
-    var owner: TransferOwner
+    var owner: OfflineStoreDriver
     let ownership: PGOwnership
     /// Whether the stream may have the frames of its third version.
     let hasDeltas: Bool
@@ -21,7 +21,7 @@ struct PGExport {
     private static let pgKeys = 1024
     private static let baseOmapBytes = 32 << 10
 
-    init(owner: TransferOwner, ownership: PGOwnership, hasDeltas: Bool, writer: ExportStream.Writer) {
+    init(owner: OfflineStoreDriver, ownership: PGOwnership, hasDeltas: Bool, writer: ExportStream.Writer) {
         self.hasDeltas = hasDeltas
         self.owner = owner
         self.ownership = ownership

@@ -5,13 +5,13 @@ import Wire
 
 /// Puts the PGs of a checked stream into a store.
 struct PGImport {
-    var owner: TransferOwner
+    var owner: OfflineStoreDriver
     private var summary = TransferSummary()
 
     /// Attributes set by one transaction.
     private static let attributes = 64
 
-    init(owner: TransferOwner) { self.owner = owner }
+    init(owner: OfflineStoreDriver) { self.owner = owner }
 
     mutating func run(_ stream: ExportStream.Reader, _ progress: (UInt64) -> Void) throws(StoreError) -> TransferSummary
     {
@@ -73,7 +73,7 @@ struct PGImport {
         }
     }
 
-    /// Replaces what an interrupted import has left by the data of the base, or by holes.
+    /// Initializes the object as a clone of `base`, or as holes. This replaces any leftovers of an interrupted import.
     private mutating func begin(_ object: ObjectID, size: UInt64, from base: ObjectID?) throws(StoreError) {
         var steps: [Transaction.Operation] = [.remove(object)]
         if let base {
@@ -88,7 +88,7 @@ struct PGImport {
         ShardID(shard.object, shard.base, position: shard.position, isPartial: true).stored
     }
 
-    /// Gives a complete shard its name. One that the store has already is replaced, because it may be damaged.
+    /// Gives a complete shard its final name. An existing shard of that name is replaced, because it may be damaged.
     private mutating func publish(_ shard: ShardID) throws(StoreError) {
         let partial = Self.partialName(of: shard)
         try owner.submit(Transaction([.clone(partial, to: shard.stored), .remove(partial)]))

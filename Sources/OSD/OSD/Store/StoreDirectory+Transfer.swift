@@ -36,7 +36,7 @@ extension StoreDirectory {
         }
         let hasDeltas = try store.rememberedLevel().supports(.deltaTransfers)
         var export = PGExport(
-            owner: TransferOwner(store: store), ownership: PGOwnership(pgs), hasDeltas: hasDeltas,
+            owner: OfflineStoreDriver(store: store), ownership: PGOwnership(pgs), hasDeltas: hasDeltas,
             writer: try ExportStream.Writer(
                 from: store.identity, hasShards: !shards.isEmpty, hasDeltas: hasDeltas, write))
         for range in shards { try export.write(shards: range) }
@@ -44,8 +44,8 @@ extension StoreDirectory {
         return try export.finish()
     }
 
-    /// The ranges that have shards of a PG, or of any PG. Only a copy records which objects its PG covers. Without one,
-    /// the range is the widest that the PG's seed allows.
+    /// The object ranges to scan for the shards of one PG, or of all PGs. A PG's range is recorded only with its
+    /// replicas. If the store has no replica, the widest range that the PG's seed allows is used.
     private static func shardRanges(of pg: PGID?, in store: DiskStore) throws(StoreError) -> [ObjectRange] {
         guard let pg else {
             return try store.poolsWithShards().map { ObjectRange(pool: $0, seed: 0, bits: 0).shards }
@@ -72,13 +72,13 @@ extension StoreDirectory {
         try check.read(try ExportStream.Reader(try open()))
         let store = try openStore()
         try check.compare(with: store, path)
-        var pgImport = PGImport(owner: TransferOwner(store: store))
+        var pgImport = PGImport(owner: OfflineStoreDriver(store: store))
         return try pgImport.run(try ExportStream.Reader(try open()), progress)
     }
 }
 
 extension DiskStore {
-    /// The objects that a PG of the store covers; nil if it does not say.
+    /// The object range of a PG in the store; nil if none is recorded.
     func recordedRange(of pg: PGID) throws(StoreError) -> ObjectRange? {
         guard let value = try pgValue(pg, ObjectRange.groupKey) else { return nil }
         return try ImportCheck.range(of: pg, value)
@@ -86,7 +86,7 @@ extension DiskStore {
 }
 
 /// Drives a store that has no other work, and waits for each of its requests.
-struct TransferOwner {
+struct OfflineStoreDriver {
     let store: DiskStore
     /// Transactions in flight at a time.
     private static let depth: UInt64 = 32

@@ -95,7 +95,8 @@ public protocol BlockDevice: AnyObject {
     var growable: UInt64 { get }
     /// Bytes that are left for the metadata store if that is on another file system; otherwise nil.
     var metadataSpace: UInt64? { get }
-    /// Announces that this device grows into its file system. Returns how many do so, including this one.
+    /// Registers this device as a user of its file system's free space. Returns the number of such devices, including
+    /// this one.
     func shareFileSystem() -> Int
 
     /// Writes the parts in sequence. With `durable`, the completion says that they are on stable storage.

@@ -187,7 +187,7 @@ public final class FileDevice: BlockDevice {
         if case .threads(let threads) = engine { threads.queue((operation, file, tag)) }
     }
 
-    private func queued(_ result: Int32) {
+    private func checkQueueResult(_ result: Int32) {
         if result < 0 && queueError == 0 { queueError = -result }
     }
 
@@ -204,7 +204,7 @@ public final class FileDevice: BlockDevice {
             vector[n] = iovec(iov_base: UnsafeMutableRawPointer(mutating: part.baseAddress), iov_len: part.count)
         }
         vectors.append(vector)
-        queued(nacre_ring_writev(ring, file, vector, UInt32(parts.count), offset, sync, tag))
+        checkQueueResult(nacre_ring_writev(ring, file, vector, UInt32(parts.count), offset, sync, tag))
     }
 
     /// Queues a write of one buffer.
@@ -213,7 +213,7 @@ public final class FileDevice: BlockDevice {
         let (file, offset) = locate(offset)
         switch engine {
         case .ring(let ring):
-            queued(nacre_ring_write(ring, file, bytes.baseAddress, UInt32(bytes.count), offset, sync, tag))
+            checkQueueResult(nacre_ring_write(ring, file, bytes.baseAddress, UInt32(bytes.count), offset, sync, tag))
         case .threads: queue(.write([bytes], offset: offset, durable: sync != 0), on: file, tag: tag)
         }
     }
@@ -223,7 +223,7 @@ public final class FileDevice: BlockDevice {
         let (file, offset) = locate(offset)
         switch engine {
         case .ring(let ring):
-            queued(nacre_ring_read(ring, file, buffer.baseAddress, UInt32(buffer.count), offset, tag))
+            checkQueueResult(nacre_ring_read(ring, file, buffer.baseAddress, UInt32(buffer.count), offset, tag))
         case .threads: queue(.read(buffer, offset: offset), on: file, tag: tag)
         }
     }
@@ -236,7 +236,7 @@ public final class FileDevice: BlockDevice {
             return
         }
         switch engine {
-        case .ring(let ring): queued(nacre_ring_datasync(ring, descriptor, tag))
+        case .ring(let ring): checkQueueResult(nacre_ring_datasync(ring, descriptor, tag))
         case .threads: queue(.flush, on: descriptor, tag: tag)
         }
     }
@@ -251,7 +251,7 @@ public final class FileDevice: BlockDevice {
     /// Queues a fallocate.
     public func fill(at offset: UInt64, count: Int, tag: IOTag) {
         switch engine {
-        case .ring(let ring): queued(nacre_ring_allocate(ring, descriptor, offset, UInt64(count), tag))
+        case .ring(let ring): checkQueueResult(nacre_ring_allocate(ring, descriptor, offset, UInt64(count), tag))
         case .threads: queue(.allocate(offset: offset, length: UInt64(count)), on: descriptor, tag: tag)
         }
     }
@@ -259,7 +259,7 @@ public final class FileDevice: BlockDevice {
     /// Queues a fallocate that punches a hole.
     public func punch(at offset: UInt64, count: Int, tag: IOTag) {
         switch engine {
-        case .ring(let ring): queued(nacre_ring_punch(ring, descriptor, offset, UInt64(count), tag))
+        case .ring(let ring): checkQueueResult(nacre_ring_punch(ring, descriptor, offset, UInt64(count), tag))
         case .threads: queue(.punch(offset: offset, length: UInt64(count)), on: descriptor, tag: tag)
         }
     }

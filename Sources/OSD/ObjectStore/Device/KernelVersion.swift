@@ -8,8 +8,9 @@ package struct KernelVersion: Equatable, CustomStringConvertible {
 
     package var description: String { "\(major).\(minor).\(patch)" }
 
-    /// The newest release in any of the texts, within the series that the first one names. Distributions keep naming
-    /// their kernels after the first release of a series, and state the real release elsewhere.
+    /// Parses the kernel version. The first text determines the series, and the newest release of that series in any
+    /// text wins. Distributions name their kernels after the first release of a series, and state the real release
+    /// elsewhere.
     package init?(_ texts: [String]) {
         let found = texts.flatMap { text in
             text.split { !$0.isNumber && $0 != "." }.map { $0.split(separator: ".").compactMap { Int($0) } }

@@ -68,7 +68,7 @@ package struct DeferredBlocks {
     mutating func put(_ finalBlock: UInt64, at journalIndex: UInt64) {
         remove(finalBlock)
         let index = index(of: journalIndex / Self.length), slot = Int(journalIndex % Self.length)
-        // Only a damaged metadata store lists another block there.
+        // Another block can be listed at this journal index only if the metadata store is damaged.
         let before = segments[index].finalBlocks[slot]
         if before != 0 { journalIndices.removeValue(for: before) }
         segments[index].finalBlocks[slot] = finalBlock
@@ -126,7 +126,7 @@ package struct DeferredBlocks {
 
     /// Loads the lists that `writeChanges` wrote last. All journal indices must be in `range`, and all final locations
     /// at `first` or after it.
-    static func stored(in keys: some KeyValueStore, within range: Range<UInt64>, firstDataBlock first: UInt64)
+    static func load(in keys: some KeyValueStore, within range: Range<UInt64>, firstDataBlock first: UInt64)
         throws(StoreError)
         -> DeferredBlocks
     {

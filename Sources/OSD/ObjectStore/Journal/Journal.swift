@@ -201,9 +201,9 @@ struct Journal {
 
     // MARK: Quiet seconds and preparation
 
-    /// To be called every second. Returns whether the second was quiet (had few writes). Then more of the journal may
-    /// be prepared, but only after much has been written, so that a store that is only tried out costs the disk
-    /// nothing.
+    /// Call this every second. Returns true if the second had few writes. More of the journal may be zeroed in such a
+    /// second, but only once the store has written much data. So a store that is barely used causes no extra disk
+    /// writes.
     ///
     /// - Parameter directBytes: the total bytes of direct writes.
     mutating func secondPassed(directBytes: UInt64, _ superblock: Superblock) -> Bool {
@@ -231,7 +231,7 @@ struct Journal {
     }
 
     /// The write of the zeros has ended.
-    mutating func endPreparing() { preparation.ended() }
+    mutating func endPreparing() { preparation.endPiece() }
 
     /// The piece that the device is filling with zeros.
     var preparingWrite: DeviceWork? { preparation.inProgress.map { DeviceWork(kind: .prepare, number: $0.start) } }

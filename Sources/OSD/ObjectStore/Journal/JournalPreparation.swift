@@ -30,7 +30,7 @@ struct JournalPreparation {
     /// Zeros are being written from an offset on.
     mutating func begin(at start: UInt64, _ zeros: BlockBuffer) { inProgress = (start, zeros) }
 
-    mutating func ended() { inProgress = nil }
+    mutating func endPiece() { inProgress = nil }
 
     /// Whether a record that ends at the offset would overlap the piece that is being prepared.
     func isInProgress(before end: UInt64) -> Bool { inProgress.map { end > $0.start } ?? false }

@@ -66,7 +66,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
     /// Replays, and returns the superblock with which the store continues, written durably.
     package mutating func run() throws(StoreError) -> Superblock {
         try checkBinding()
-        let records = try completeRecords()
+        let records = try readCompleteRecords()
         let end = records.last?.end ?? superblock.position
         counters.replayedRecords = UInt64(records.count)
         if let last = records.last {
@@ -80,7 +80,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         let blockSize = UInt64(StoreLimits.blockSize)
         let oldest =
             (superblock.position.offset - min(superblock.position.offset, superblock.deferredLength)) / blockSize
-        deferred = try .stored(
+        deferred = try .load(
             in: keys, within: oldest..<end.offset / blockSize, firstDataBlock: superblock.dataStart / blockSize)
         findBlocks(of: records)
         // The extents of these blocks were freed. Writing there would take space that may not be available.
@@ -269,7 +269,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
 
     // MARK: - The chain of records
 
-    private func completeRecords() throws(StoreError) -> [Record] {
+    private func readCompleteRecords() throws(StoreError) -> [Record] {
         var records: [Record] = []
         var position = superblock.position
         var commitPoint = superblock.commitPoint
@@ -331,8 +331,8 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         }
     }
 
-    /// The commit point of a later record that covers the one missing at `position`. Searches as far as there may be
-    /// records. A record of a later incarnation proves that this superblock is not the last that was written.
+    /// Searches the rest of the journal for a record whose commit point covers the missing record at `position`, and
+    /// returns that commit point. A record of a later incarnation proves that this superblock is stale.
     private func laterCommitPoint(_ position: JournalPosition) throws(StoreError) -> UInt64? {
         let end = superblock.position.offset + superblock.journalLength
         for at in stride(from: position.offset, to: end, by: UInt64.Stride(StoreLimits.blockSize)) {

@@ -76,7 +76,7 @@ struct KeyGeneration {
     mutating func append(_ keys: KeyBatch) { logged.append(keys) }
 
     /// Records that a batch of this generation was closed.
-    mutating func closed(_ batch: Batch) {
+    mutating func recordClosedBatch(_ batch: Batch) {
         recordBytes += UInt64(batch.recordBytes)
         lastLSN = batch.lsn
     }

@@ -31,7 +31,7 @@ struct KeyGenerations {
     mutating func append(_ keys: KeyBatch) { active.append(keys) }
 
     /// A batch of changes is closed.
-    mutating func closed(_ batch: Batch) { active.closed(batch) }
+    mutating func recordClosedBatch(_ batch: Batch) { active.recordClosedBatch(batch) }
 
     /// Records that keys of the object are among the changes.
     mutating func markChanged(_ object: ObjectID) { active.markChanged(object) }

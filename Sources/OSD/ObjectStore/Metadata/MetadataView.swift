@@ -30,7 +30,7 @@ final class MetadataView<Keys: KeyValueStore> {
     func markChanged(_ object: ObjectID) { changes.markChanged(object) }
 
     @inline(__always)
-    func closed(_ batch: Batch) { changes.closed(batch) }
+    func recordClosedBatch(_ batch: Batch) { changes.recordClosedBatch(batch) }
 
     @inline(__always)
     func committed(_ batch: Batch) { changes.committed(batch.lsn, end: batch.end) }

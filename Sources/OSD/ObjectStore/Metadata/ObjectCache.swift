@@ -34,7 +34,7 @@ struct ObjectCache {
     }
 
     /// Finds the object, or adds an entry that is not loaded yet.
-    mutating func entry(_ id: ObjectID) -> CachedObject {
+    mutating func findOrAdd(_ id: ObjectID) -> CachedObject {
         if let found = find(id) { return found }
         // Evict here too, because a scan may load many objects within one turn.
         if clock.count >= maxCachedObjects + Self.objectsPerTurn { trim() }

@@ -94,7 +94,8 @@ extension ObjectStore {
         }
     }
 
-    /// The cluster's level in the newest stored epoch. Only levels from 11 on are stored; before that, the oldest.
+    /// The cluster's level in the newest stored epoch. Levels below 11 are not stored, and are reported as the oldest
+    /// level.
     public func rememberedLevel() throws(StoreError) -> FormatLevel {
         guard let stored = try metadata.value(StoreKeys.epoch), stored.count > 8 else { return .oldest }
         return FormatLevel(rawValue: stored[8])

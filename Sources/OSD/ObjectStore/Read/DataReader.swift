@@ -238,7 +238,7 @@ final class DataReader<Device: BlockDevice> {
         let wanted = addresses(wantedBy: read, in: object)
         // If the object still has these addresses, they cannot have been given to another object in the meantime.
         if read.hungAttempts > 1, read.hungBlocks.isSubset(of: wanted) { hungReads.add(read.hungBlocks) }
-        guard hungReads.contain(wanted) else { return }
+        guard hungReads.wouldHang(wanted) else { return }
         corruptBlocks += 1
         throw .corrupt(
             read.object, block: read.offset / UInt64(StoreLimits.blockSize),

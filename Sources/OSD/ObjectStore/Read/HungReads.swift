@@ -17,7 +17,7 @@ struct HungReads {
 
     /// Whether the device would hang again. It is not known which addresses of a read are bad, so this holds only for a
     /// read that covers all of them.
-    func contain(_ wanted: Set<UInt64>) -> Bool { addresses.contains { $0.isSubset(of: wanted) } }
+    func wouldHang(_ wanted: Set<UInt64>) -> Bool { addresses.contains { $0.isSubset(of: wanted) } }
 
     /// The address is overwritten or freed.
     mutating func invalidate(_ address: UInt64) {

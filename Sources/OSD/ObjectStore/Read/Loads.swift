@@ -1,7 +1,7 @@
 import Storage
 import Wire
 
-/// Brings what a request needs into memory, and keeps it there until the request has been applied.
+/// Reads the records and blocks that a request needs, and pins them in memory until the request has been applied.
 final class Load {
     enum Purpose {
         /// The owner is notified with this token.
@@ -46,13 +46,13 @@ final class BlockRead {
 /// The loads in progress, with their lookups and reads.
 struct Loads {
     /// What a lookup in the metadata store is for.
-    enum Wanted {
+    enum LookupTarget {
         case record
         case units(Range<Int>)
     }
 
     struct Lookup {
-        let wanted: Wanted
+        let wanted: LookupTarget
         let object: CachedObject
         let load: Load
     }
@@ -61,7 +61,7 @@ struct Loads {
     private(set) var nextNumber: UInt64 = 1
     private var lookups = NumberTable<Lookup>()
     private var reads: [UInt64: BlockRead] = [:]
-    /// The reads whose blocks have not changed since, by each block's final location.
+    /// The block reads, by final location. A block's entry is removed when the block changes.
     private var blocks = BlockTable<BlockRead>()
     /// Loads whose owner has not taken the completion yet.
     private var finished: [Load] = []

@@ -25,12 +25,12 @@ extension ObjectStore {
 
     /// Runs the first pass. Returns true if it found everything without disk I/O, which completes the load.
     func begin(_ load: Load) throws(StoreError) -> Bool {
-        guard try pass(load) else { return false }
+        guard try runPass(load) else { return false }
         workingSet.release(load)
         return true
     }
 
-    private func pass(_ load: Load) throws(StoreError) -> Bool {
+    private func runPass(_ load: Load) throws(StoreError) -> Bool {
         workingSet.beginPass(of: load)
         switch load.purpose {
         case .owner(let need, _):
@@ -48,7 +48,7 @@ extension ObjectStore {
     /// Continues a load whose lookups and reads have ended.
     private func resume(_ load: Load) {
         do throws(StoreError) {
-            guard stopReason == nil, try pass(load) else { return }
+            guard stopReason == nil, try runPass(load) else { return }
         } catch {
             return fail(load, error)
         }

@@ -64,7 +64,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// The object with its record.
     func cached(_ id: ObjectID) throws(StoreError) -> CachedObject {
-        let object = objects.entry(id)
+        let object = objects.findOrAdd(id)
         if !object.isLoaded { try loadRecord(of: object, for: nil) }
         return object
     }
@@ -107,7 +107,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         if !isFew, !object.hasLoaded(indices) { try lookUp(.units(indices), of: object, for: load) }
     }
 
-    private func lookUp(_ wanted: Loads.Wanted, of object: CachedObject, for load: Load?) throws(StoreError) {
+    private func lookUp(_ wanted: Loads.LookupTarget, of object: CachedObject, for load: Load?) throws(StoreError) {
         let lookup: KeyLookup
         switch wanted {
         case .record:
@@ -134,7 +134,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// Applies the result of a lookup. Anything loaded since the lookup began is kept, because it may be newer.
-    func applyLookup(_ found: KeyLookup.Found, for wanted: Loads.Wanted, of object: CachedObject) throws(StoreError) {
+    func applyLookup(_ found: KeyLookup.Found, for wanted: Loads.LookupTarget, of object: CachedObject) throws(StoreError) {
         do throws(WireError) {
             switch wanted {
             case .record:
@@ -272,7 +272,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// The object, if its record and these units are loaded.
     func gather(_ id: ObjectID, units: Range<Int>, _ load: Load?) throws(StoreError) -> CachedObject? {
-        guard let object = load == nil ? objects.find(id) : objects.entry(id) else { return nil }
+        guard let object = load == nil ? objects.find(id) : objects.findOrAdd(id) else { return nil }
         if let load {
             if load.pin(object), !object.isLoaded { try loadRecord(of: object, for: load) }
             try loadUnits(units, of: object, for: load)

@@ -145,7 +145,7 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
         return step
     }
 
-    /// Moves everything into the extent that has the most blocks. Extents that other objects use too are left out.
+    /// Plans to move all blocks into the fullest extent. Skips extents that are shared with other objects.
     private func moves(among candidates: [UInt32], _ index: Int, of versions: [CachedObject]) -> [BlockMove] {
         let uses = candidates.compactMap { extent -> (extent: UInt32, users: [CachedObject], blocks: UInt16)? in
             let users = versions.filter { ($0.unit(index)?.blocks(in: extent) ?? 0) != 0 }

@@ -241,13 +241,13 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     func completePunch(of hole: UInt32, _ result: Int64) {
-        space.punched(hole)
+        space.markPunched(hole)
         if result < 0 { failedPunches += 1 } else { punches += 1 }
         // When space is short, the metadata store's reserve has priority.
         refreshGrowable()
     }
 
-    /// Begins to turn some holes into units again. False when there are none, or no space for one.
+    /// Starts to reallocate some holes as usable units. Returns false if there are no holes, or no space to fill any.
     private func beginFillingHoles() -> Bool {
         let holes = space.holesToFill
         for (hole, tag) in zip(holes, refill.begin(holes)) {
@@ -383,8 +383,8 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
             found.append(hole)
         }
         guard !found.isEmpty else { return }
-        // The store may have ended before it punched the last holes. If space is short, they are punched now. Punching
-        // one twice changes nothing.
+        // The store may have stopped before it punched the last holes. If space is short, punch them now. Punching a
+        // hole twice is harmless.
         refreshGrowable()
         guard space.isMetadataShort else { return }
         for hole in found { try? device.punchNow(at: geometry.holeOffset(of: hole), count: StoreLimits.holeSize) }

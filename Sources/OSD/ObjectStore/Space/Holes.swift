@@ -10,7 +10,7 @@ struct Holes {
     private(set) var count = 0
 
     /// Adds a hole that was found at open.
-    mutating func found(_ hole: UInt32) {
+    mutating func addExisting(_ hole: UInt32) {
         punched.append(hole)
         count += 1
     }
@@ -22,7 +22,7 @@ struct Holes {
     mutating func committed(_ hole: UInt32, _ lsn: UInt64) { pending.append((lsn, hole)) }
 
     /// The next range that the commit point covers. The caller must punch it.
-    mutating func next(coveredBy commitPoint: UInt64) -> UInt32? {
+    mutating func takeNextToPunch(coveredBy commitPoint: UInt64) -> UInt32? {
         guard let (lsn, hole) = pending.first, lsn <= commitPoint else { return nil }
         pending.popFirst()
         punching += 1
@@ -30,13 +30,13 @@ struct Holes {
     }
 
     /// Records that the range was punched.
-    mutating func punch(_ hole: UInt32) {
+    mutating func markPunched(_ hole: UInt32) {
         punching -= 1
         punched.append(hole)
     }
 
     /// The space of a hole is allocated again.
-    mutating func fill(_ hole: UInt32) {
+    mutating func markFilled(_ hole: UInt32) {
         guard let index = punched.lastIndex(of: hole) else { preconditionFailure("range \(hole) is not a hole") }
         count -= 1
         punched.remove(at: index)

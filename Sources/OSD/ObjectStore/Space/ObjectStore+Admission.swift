@@ -77,10 +77,10 @@ extension ObjectStore {
                 units += unitsNeeded(own, from: Int(offset), to: Int(offset) + data.count, inPlace: inPlace)
             case .zero(let id, let offset, let length):
                 let edges = [Int(offset), Int(offset + length)]
-                units += edgesShared(id, edges, isCloned: cloned.contains(id))
+                units += countSharedEdges(id, edges, isCloned: cloned.contains(id))
                 emptied.append(id)
             case .truncate(let id, let size):
-                units += edgesShared(id, [Int(size)], isCloned: cloned.contains(id))
+                units += countSharedEdges(id, [Int(size)], isCloned: cloned.contains(id))
                 if size < (try? stat(id)) ?? 0 { emptied.append(id) }
             case .cloneRange(_, _, _, let length, _):
                 units += Int(length) / StoreLimits.unitSize + 2
@@ -104,7 +104,7 @@ extension ObjectStore {
     }
 
     /// How many of these offsets are within a block of a shared unit.
-    private func edgesShared(_ id: ObjectID, _ edges: [Int], isCloned: Bool) -> Int {
+    private func countSharedEdges(_ id: ObjectID, _ edges: [Int], isCloned: Bool) -> Int {
         edges.count { edge in
             guard edge % StoreLimits.blockSize != 0 else { return false }
             guard !isCloned, let object = try? workingSet.cached(id, offset: UInt64(edge), length: 1) else {

@@ -137,7 +137,7 @@ struct Space {
         }
     }
 
-    /// Adds a reference to an extent that a unit's record names.
+    /// Adds a unit record's reference to an extent.
     mutating func addReference(to extent: UnitExtent) throws(StoreError) {
         _ = try references(extent)
         units.addReference(to: extent)
@@ -151,7 +151,7 @@ struct Space {
         return count - 1
     }
 
-    /// If a disk has lost what it reported as flushed, a record may name an extent that is free.
+    /// The extent's reference count. If the disk has lost flushed writes, a record may refer to a free extent.
     private func references(_ extent: UnitExtent) throws(StoreError) -> UInt32 {
         let count = units.references(extent)
         guard count > 0 else {
@@ -256,16 +256,16 @@ struct Space {
 
     /// The next range to punch, if the commit point covers one and few punches are in flight.
     mutating func punchNext(coveredBy commitPoint: UInt64) -> UInt32? {
-        holes.punching < StoreLimits.holesPunchedAtOnce ? holes.next(coveredBy: commitPoint) : nil
+        holes.punching < StoreLimits.holesPunchedAtOnce ? holes.takeNextToPunch(coveredBy: commitPoint) : nil
     }
 
     /// Records a completed punch. If it failed, the file keeps the space, and the units can still be reused.
-    mutating func punched(_ hole: UInt32) { holes.punch(hole) }
+    mutating func markPunched(_ hole: UInt32) { holes.markPunched(hole) }
 
     /// Claims the units of a hole that was found at open. False when one of them does not exist or is in use.
     mutating func claim(hole: UInt32) -> Bool {
         guard units.claim(hole: hole) else { return false }
-        holes.found(hole)
+        holes.addExisting(hole)
         return true
     }
 
@@ -280,7 +280,7 @@ struct Space {
     mutating func reuse(_ filled: [UInt32]) {
         growable -= min(growable, UInt64(filled.count * StoreLimits.holeSize))
         for hole in filled {
-            holes.fill(hole)
+            holes.markFilled(hole)
             units.release(hole: hole)
         }
     }

@@ -345,7 +345,7 @@ extension ObjectStore {
         journalBlock(reference, checksum: plain, at: geometry.firstBlock(of: unit.extent) + UInt64(block), batch)
     }
 
-    /// Makes `content` the newest of the block at `finalBlock`.
+    /// Records `content` as the newest data of the block at `finalBlock`.
     @inline(__always)
     func journalBlock(_ content: BlockReference, checksum: UInt32, at finalBlock: UInt64, _ batch: Batch) {
         batch.blocks.append(Batch.Block(entry: BlockEntry(block: finalBlock, checksum: checksum), content: content))

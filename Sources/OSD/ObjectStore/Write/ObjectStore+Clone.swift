@@ -4,13 +4,13 @@ import Wire
 
 /// Clones: several objects share a unit until one of them changes it.
 ///
-/// The blocks that objects use in a shared extent are never written to. To change a part of such a unit, an object gets
-/// a new extent, and keeps the old one as a layer. In format 5, and for a part of a unit, it gets a copy of what it
-/// keeps instead. The copy is written directly, like any large write. Content in the journal is found by its final
-/// location, and so by all objects that share it.
+/// Blocks in use in a shared extent are never overwritten. For a partial write to such a unit, the object gets a new
+/// extent and keeps the old extent as a layer. In format 5, or if the extent is smaller than a unit, the unchanged
+/// blocks are copied instead. The copy is written directly, like any large write. Journalled blocks are indexed by
+/// final location, so all objects that share a block find it.
 ///
-/// The checksums of a unit are seeded with its object and position. A clone's checksums are those of the original, with
-/// one seed removed and another added. So a block that does not verify in the original does not verify in any clone.
+/// A unit's checksums are seeded with its object and position. A clone's checksums are derived from the original's by
+/// replacing the seed. So a block that fails verification in the original also fails in every clone.
 extension ObjectStore {
     /// Makes `target` a clone of the object.
     func clone(_ id: ObjectID, to target: ObjectID, _ batch: Batch, _ writer: inout KeyBatchWriter) throws(StoreError) {

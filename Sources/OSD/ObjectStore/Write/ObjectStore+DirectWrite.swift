@@ -1,5 +1,5 @@
-/// Adjacent units that a transaction has filled, and that the device has not been given yet. Each durable write needs a
-/// flush of its own, so the chunks of a shard, which are separate operations, become one write.
+/// Adjacent units that a transaction has filled but not yet submitted to the device. They are combined into one write,
+/// because each durable write costs a flush. This matters for shards, whose chunks arrive as separate operations.
 struct DirectWrite {
     /// The batch keeps their buffers.
     fileprivate var parts: [UnsafeRawBufferPointer] = []

@@ -35,16 +35,16 @@ final class ErasureBackend<Host: PGHost> {
     /// All members have stored the interval's history.
     func activated() { parts.scanner.beginPass() }
 
-    /// The PG serves, and no copy lacks an object any more.
+    /// Called when the PG is active and no replica has missing objects left.
     func copiesRecovered() { parts.scanner.objectsSettled() }
 
-    /// A map has arrived that does not end the interval. A former shard holder may have come or gone.
+    /// Handles a new map within the same interval. A former shard holder may have been marked up or down.
     func mapChanged() {
         parts.client.endUnansweredCalls()
         parts.scanner.retrySoon()
     }
 
-    func sessionReset(with osd: OSDID) { parts.client.repeatShardRequests(to: osd) }
+    func sessionReset(with osd: OSDID) { parts.client.resendShardRequests(to: osd) }
 
     func received(_ message: ShardMessage, from osd: OSDID) {
         guard pg.isActivated else { return }
@@ -53,9 +53,9 @@ final class ErasureBackend<Host: PGHost> {
             parts.client.received(reply, number: number, from: osd)
         case .stray where !pg.shardHolders.contains(osd):
             if parts.client.addStray(osd) {
-                parts.scanner.request()
+                parts.scanner.requestPass()
             } else if pg.isClean {
-                parts.scanner.requestIfIdle()
+                parts.scanner.requestPassIfIdle()
             }
         case .stray, .request: break
         }
@@ -78,7 +78,7 @@ final class ErasureBackend<Host: PGHost> {
     /// Continues the work that waited for this pause. False if the pause is not the backend's.
     func pauseEnded(_ number: UInt32) -> Bool { parts.scanner.endPause(number) }
 
-    /// Ends all work with shards, and frees its recovery and fold slots. No completion runs.
+    /// Cancels all shard operations and frees their recovery and fold slots. Their completions are not called.
     func cancel() {
         parts.scanner.cancel()
         parts.folds.cancel()
@@ -90,8 +90,8 @@ final class ErasureBackend<Host: PGHost> {
 
     // MARK: Requests
 
-    /// True if a write must wait for a fold. The backend wakes its object later.
-    func delays(_ request: OperationRequest) -> Bool { parts.folds.awaitsFolds(request) }
+    /// True if the write must wait for a fold. The backend later wakes the requests that wait for the object.
+    func mustDelay(_ request: OperationRequest) -> Bool { parts.folds.mustWaitForFolds(request) }
 
     /// A request has begun to wait for the object.
     func requestQueued(for head: ObjectID) { parts.writer.storeBasesAhead(of: head) }
@@ -109,10 +109,11 @@ final class ErasureBackend<Host: PGHost> {
         parts.reader.read(object, layout, offset: offset, length: length, number: number)
     }
 
-    /// This copy of the object is about to change under the reads in progress.
+    /// Called before a change to the local copy invalidates reads in progress. Cancels the object's fold.
     func readsInvalidated(of object: ObjectID) { parts.folds.cancelFold(of: object) }
 
-    /// Rewrites a finished draft for the object's layout, or throws what has to be provided first.
+    /// Translates a finished draft into changes to the overlay and layout. Throws `DraftNeed` if a prerequisite is
+    /// missing.
     func prepareWrite(_ execution: inout Execution) throws(DraftNeed) { try parts.writer.translate(&execution) }
 
     /// Stores the base that `prepareWrite` has asked for, and then continues the write.
@@ -159,8 +160,9 @@ final class ErasureBackend<Host: PGHost> {
     /// True if the OSD had no space to rebuild a lost shard.
     func isAwaitingSpace(_ osd: OSDID) -> Bool { parts.client.isAwaitingSpace(osd) }
 
-    /// True if this replica should refuse writes to the object, because it lacks its shard and has no space to rebuild
-    /// it. No fold could free the overlay here, so it would grow until this OSD stops the writes of all its PGs.
+    /// True if this replica should refuse writes to the object: its shard is missing, and there is no space to rebuild
+    /// the shard. No fold could free the local overlay. The overlay would grow until the OSD is full, which blocks
+    /// writes in all its PGs.
     func declinesOverlay(of object: ObjectID) -> Bool {
         guard !pg.isPrimary, isAlmostFull, pg.acting.count(where: { $0 != pg.me }) >= pg.copiesNeeded,
             let position = pg.shardHolders.firstIndex(of: pg.me), let base = store.summary(of: object.head)?.base
@@ -179,7 +181,8 @@ final class ErasureBackend<Host: PGHost> {
 
     // MARK: Scrub
 
-    /// True if the shards were checked for this scrub. Otherwise the scrubber's `shardScanEnded` follows.
+    /// Returns true if the shards were already checked for this scrub. Otherwise the scrubber's `shardScanEnded` is
+    /// called when a scan has finished.
     func scanShards(for pass: Scrub.Pass) -> Bool { parts.scanner.scanIfNeeded(for: pass) }
 
     /// A scrub begins or ends, so earlier checks of shards no longer count.
@@ -222,7 +225,7 @@ final class ErasureBackend<Host: PGHost> {
     /// True if every shard holder that is up is known to have all its shards.
     var hasAllShards: Bool { parts.scanner.isComplete }
 
-    /// True if some position has no OSD of its own.
+    /// True if a shard position has no OSD, or shares its OSD with another position.
     var isUndersized: Bool { !parts.client.hasAllShardHolders }
 
     var isComplete: Bool { hasAllShards && !isUndersized }
@@ -231,8 +234,8 @@ final class ErasureBackend<Host: PGHost> {
     var state: PGStatistics.State { parts.scanner.stateOfShards }
 
     /// Turns counts of copies into counts of shards.
-    func adjust(_ counts: inout PGStatistics.Counts, bytes: VersionBytes) {
-        parts.scanner.addShards(to: &counts, bytes: bytes)
+    func convertToShardCounts(_ counts: inout PGStatistics.Counts, bytes: VersionBytes) {
+        parts.scanner.convertToShardCounts(to: &counts, bytes: bytes)
     }
 
     var traceSummary: String {

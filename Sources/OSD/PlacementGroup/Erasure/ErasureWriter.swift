@@ -3,7 +3,7 @@ import Protocol
 import Storage
 import Wire
 
-/// What the draft of a write waits for.
+/// A prerequisite that must be read or stored before the draft of a write can be completed.
 enum DraftNeed: Error {
     case read(offset: UInt64, length: UInt64)
     /// The base of a direct write.
@@ -11,19 +11,19 @@ enum DraftNeed: Error {
 }
 
 /// The outcome of storing the base for a direct write.
-enum DirectBase {
+enum DirectWriteOutcome {
     case stored(BaseID)
-    /// All data goes to the overlay.
+    /// The base could not be stored, so all data goes to the overlay.
     case refused
 
     init(_ base: BaseID?) { self = base.map { .stored($0) } ?? .refused }
 }
 
 /// Turns a client's write into changes to the object's overlay and layout. Whole stripes bypass the overlay and go into
-/// a new base: a direct write.
+/// a new base. This is called a direct write.
 ///
-/// Direct writes to one object run one at a time, but the bases of waiting writes are stored ahead. A write uses such a
-/// base only if its plan is still the same when it runs.
+/// Direct writes to one object run one at a time, but the bases for queued writes are stored in advance. A write uses
+/// its prepared base only if the encoding plan has not changed in the meantime.
 final class ErasureWriter<Host: PGHost> {
     private let pg: PGServices<Host>
     private unowned(unsafe) let parts: ErasureParts<Host>
@@ -71,7 +71,7 @@ final class ErasureWriter<Host: PGHost> {
         execution.draft.translate(to: stored + edit.finish())
     }
 
-    private func apply(_ changes: [Transaction.Operation], to edit: inout LayoutEdit, direct: DirectBase?)
+    private func apply(_ changes: [Transaction.Operation], to edit: inout LayoutEdit, direct: DirectWriteOutcome?)
         throws(DraftNeed)
     {
         var need: DraftNeed?
@@ -94,7 +94,7 @@ final class ErasureWriter<Host: PGHost> {
 
     /// Whole stripes of a request's last write go into a new base, and the rest into the overlay.
     private func write(
-        _ data: Bytes, at offset: UInt64, of object: ObjectID, to edit: inout LayoutEdit, direct: DirectBase?
+        _ data: Bytes, at offset: UInt64, of object: ObjectID, to edit: inout LayoutEdit, direct: DirectWriteOutcome?
     )
         throws(LayoutEdit.MissingBlock) -> DraftNeed?
     {
@@ -123,15 +123,15 @@ final class ErasureWriter<Host: PGHost> {
 
     // MARK: Direct writes
 
-    /// Stores the base for a write that holds its object, and then continues the write.
+    /// Stores the base for a write that holds the object lock, and then continues the write.
     func storeDirectBase(_ plan: EncodingPlan, data: Bytes, for execution: Execution) {
         let head = execution.draft.object
-        let resume: (DirectBase) -> Void = { [unowned self] outcome in
+        let resume: (DirectWriteOutcome) -> Void = { [unowned self] outcome in
             var execution = execution
             (execution.directBase, execution.hasRead) = (outcome, true)
             if case .stored(let base) = outcome {
                 host.occurred(.directWrite)
-                parts.bases.awaitWrite(of: head, naming: base)
+                parts.bases.retainForWrite(of: head, naming: base)
             }
             pg.continueWrite(&execution)
         }
@@ -142,14 +142,14 @@ final class ErasureWriter<Host: PGHost> {
         }
         let hasFailed = chains[head].map { $0.last == nil || !$0.links.isEmpty } ?? false
         endChain(of: head)
-        let base = parts.bases.storeBase(plan, data: data, of: head, for: .write) { resume(DirectBase($0)) }
+        let base = parts.bases.storeBase(plan, data: data, of: head, for: .write) { resume(DirectWriteOutcome($0)) }
         guard let base, plan.chunkSize == host.tuning.erasure.chunkSize else { return }
         chains.begin(head, with: hasFailed ? nil : base)
         storeBasesAhead(of: head)
     }
 
-    /// Stores bases ahead for the object's waiting writes. Stops at the first request that is not a write of whole
-    /// stripes.
+    /// Stores bases in advance for the writes that wait for the object lock. Stops at the first request that is not a
+    /// write of whole stripes.
     func storeBasesAhead(of head: ObjectID) {
         guard let chain = chains[head], chain.last != nil, chain.links.count < BaseChains.longest, pg.hasSpace else {
             return
@@ -162,9 +162,9 @@ final class ErasureWriter<Host: PGHost> {
                 Int(offset) % plan.stripeSize == 0, data.count % plan.stripeSize == 0, !pg.isFenced(request)
             else { return }
             plan.stripes = Array(Int(offset) / plan.stripeSize..<(Int(offset) + data.count) / plan.stripeSize)
-            let link = BaseChains.Link(for: request.id, plan)
+            let link = BaseChains.PreparedBase(for: request.id, plan)
             let base = parts.bases.storeBase(plan, data: data, of: head, for: .write, isAhead: true) {
-                link.complete(DirectBase($0))
+                link.complete(DirectWriteOutcome($0))
             }
             guard let base else { return }
             chains.append(link, storing: base, to: head)
@@ -172,7 +172,7 @@ final class ErasureWriter<Host: PGHost> {
         }
     }
 
-    /// Ends the object's chain if no request can use it any more.
+    /// Releases the bases that were stored in advance, if no request holds or waits for the object lock.
     func endUnusedChain(of head: ObjectID) {
         if chains[head] != nil, !pg.isHeld(head), !pg.isAwaited(head) { endChain(of: head) }
     }
@@ -180,7 +180,7 @@ final class ErasureWriter<Host: PGHost> {
     private func endChain(of head: ObjectID) {
         for link in chains.end(head) {
             link.whenComplete { [unowned self] in
-                if case .stored(let base) = $0 { parts.bases.releaseUnlessNamed(base, by: head) }
+                if case .stored(let base) = $0 { parts.bases.releaseIfUnreferenced(base, by: head) }
             }
         }
     }

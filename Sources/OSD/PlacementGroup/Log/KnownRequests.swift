@@ -40,7 +40,7 @@ struct KnownRequests: Sendable {
         clients[request.client, default: []].put(Known(request.number, outcome))
     }
 
-    /// Forgets requests, except those that are known to have made another version.
+    /// Forgets these requests. A request is kept if its known version differs from the version in `records`.
     mutating func forget(_ records: [RecordedRequest]) {
         var rest = records[...]
         while let client = rest.first?.request.client {

@@ -46,7 +46,7 @@ public struct LogMerge: Sendable {
             divergent: memberLog.filter { $0.version > common && $0.kind != .error && position.covers($0.object) },
             settled: &settled)
         addMissingObjects(settled: settled)
-        // A copy that was absent several times may lack more objects than a message can name.
+        // After several outages, the missing set may be too large for a message. Use backfill instead.
         if missing.count > PGLimits.missingObjects { resetForBackfill(authority) }
     }
 

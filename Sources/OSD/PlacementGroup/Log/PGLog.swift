@@ -50,8 +50,8 @@ public struct PGLog: Sendable {
         for entry in entries { append(entry) }
     }
 
-    /// The history of one of the PGs that this PG was split into. Entries for the other PGs' objects keep their
-    /// positions, so that members agree on versions as before, but they no longer have any effect.
+    /// The log for one of the PGs that result from a split. Entries for objects of the other PGs become no-ops. They
+    /// keep their positions, so that members still agree on versions.
     public func part(where isOwn: (ObjectID) -> Bool) -> PGLog {
         var part = PGLog(tail: tail)
         for batch in trimmed { part.remember(batch) }

@@ -202,12 +202,12 @@ extension PackedEntries.Chunk {
     func request(at index: Int) -> RecordedRequest {
         bytes.withUnsafeBytes { bytes in
             var from = PackedReader(source: bytes, position: start(of: index))
-            return head(from.byte(), &from).record
+            return readHeader(from.byte(), &from).record
         }
     }
 
     /// The fields before the object.
-    private func head(_ mark: UInt8, _ from: inout PackedReader) -> (record: RecordedRequest, prior: Version) {
+    private func readHeader(_ mark: UInt8, _ from: inout PackedReader) -> (record: RecordedRequest, prior: Version) {
         let version = version(mark, &from)
         var prior = Version.zero
         if mark & HeaderBits.prior != 0 {
@@ -229,7 +229,7 @@ extension PackedEntries.Chunk {
             guard let kind = LogEntry.Kind(rawValue: mark & HeaderBits.kinds) else {
                 preconditionFailure("packed log entry \(index) of kind \(mark & HeaderBits.kinds)")
             }
-            let (record, prior) = head(mark, &from)
+            let (record, prior) = readHeader(mark, &from)
             let object = object(mark, &from)
             let changed =
                 from.position < ends[index]

@@ -82,7 +82,7 @@ struct ObjectInfo: Hashable {
     }
 
     /// Decodes the info attribute for use by operations. An undecodable value means a broken store, and stops the OSD.
-    static func trusted(_ bytes: Bytes) -> ObjectInfo {
+    static func decodeOrStop(_ bytes: Bytes) -> ObjectInfo {
         do {
             return try decode(bytes, isChecked: false)
         } catch {

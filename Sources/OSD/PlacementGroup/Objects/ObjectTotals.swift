@@ -68,7 +68,7 @@ struct ObjectTotals {
     }
 
     /// Updates the totals for an object that was already counted. Nil means that the object does not exist.
-    mutating func changed(from before: VersionBytes?, to after: VersionBytes?) {
+    mutating func recordChange(from before: VersionBytes?, to after: VersionBytes?) {
         if let before {
             objects -= min(objects, 1)
             bytes.subtract(before)

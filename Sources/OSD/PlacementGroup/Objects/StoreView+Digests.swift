@@ -12,7 +12,7 @@ extension StoreView {
         guard operations.contains(where: { $0.changesMetadata }) else { return known }
         var change = MetadataChange(digests: known, source: object)
         for operation in operations { apply(operation, on: object, to: &change) }
-        return settle(change)
+        return updatedDigests(change)
     }
 
     /// The digests of the stored object that has this info.
@@ -56,7 +56,7 @@ extension StoreView {
     }
 
     /// Subtracts the old metadata from the sums, and adds the new.
-    private func settle(_ change: MetadataChange) -> MetadataDigests {
+    private func updatedDigests(_ change: MetadataChange) -> MetadataDigests {
         var digests = change.digests
         for (name, value) in change.attributes {
             if let source = change.source, let old = host.attribute(name, of: source) {

@@ -20,7 +20,7 @@ struct StoreView<Host: PGHost> {
 
     /// An object's info in this copy; `.none` when it is not there.
     func objectInfo(of object: ObjectID) -> ObjectInfo {
-        host.attribute(ObjectInfo.attribute, of: object).map(ObjectInfo.trusted) ?? .none
+        host.attribute(ObjectInfo.attribute, of: object).map(ObjectInfo.decodeOrStop) ?? .none
     }
 
     /// The version of an object in this copy; zero when the object does not exist here.
@@ -184,7 +184,7 @@ struct StoreView<Host: PGHost> {
         return changesVersions || isErasureCoded ? versionBytes(of: object) : ownBytes(of: object)
     }
 
-    /// The first of `objects`, as many as a deep scrub reads in one window while writes to them wait.
+    /// The prefix of `objects` that fits into one deep scrub window. The window is limited because it blocks writes.
     func deepScrubBatch(_ objects: [ObjectID]) -> [ObjectID] {
         var bytes: UInt64 = 0
         let fitting = objects.prefix { object in

@@ -58,14 +58,14 @@ public struct PastInterval: Hashable, Sendable {
     var members: [OSDID] { acting + lost }
 
     /// The OSDs that the PG still waits for. None once a reliable member has answered, or once all have.
-    func awaited(heard: (OSDID) -> Bool) -> [OSDID] {
+    func awaitedOSDs(heard: (OSDID) -> Bool) -> [OSDID] {
         if !isLost, acting.contains(where: { heard($0) && !rolledBack.contains($0) }) { return [] }
         return acting.filter { !heard($0) }
     }
 }
 
-/// A placement group's intervals: the current one, and the past ones that may have writes which no other interval's
-/// members know of.
+/// A PG's current interval, and the past intervals that peering must still consider. These may contain writes that only
+/// their own members know of.
 ///
 /// Every OSD applies all epochs since the pool's creation that change the intervals, so all OSDs agree on where
 /// intervals begin.
@@ -175,7 +175,8 @@ public struct IntervalHistory: Sendable {
         formerShardHolders[osd] = nil
     }
 
-    /// An OSD has returned with an older copy of its disk. Its data is still valid, but it is no longer a witness.
+    /// Records that an OSD has returned with an older copy of its disk. Its data is still valid, but peering cannot
+    /// rely on it to report all past writes.
     public mutating func markRolledBack(_ osd: OSDID) {
         for index in past.indices where past[index].acting.contains(osd) && !past[index].rolledBack.contains(osd) {
             past[index].rolledBack.append(osd)

@@ -36,7 +36,7 @@ struct Peering {
     mutating func awaitReplies(_ osds: Set<OSDID>) { awaiting = osds }
 
     /// Records an OSD's reply. False if none was awaited.
-    mutating func answered(_ osd: OSDID) -> Bool { awaiting.remove(osd) != nil }
+    mutating func recordReply(_ osd: OSDID) -> Bool { awaiting.remove(osd) != nil }
 
     /// Records an OSD's info. False if it is unchanged.
     @discardableResult
@@ -60,7 +60,7 @@ struct Peering {
     }
 
     /// Makes this OSD's log the authoritative one.
-    mutating func choose(_ osd: OSDID) { authority = osd }
+    mutating func setAuthority(_ osd: OSDID) { authority = osd }
 
     /// Stores the authoritative log.
     mutating func adopt(_ log: PGLog) { authorityLog = log }
@@ -87,7 +87,7 @@ struct Peering {
     }
 
     /// No participant has the object, but these absent OSDs may have it.
-    mutating func seek(_ object: ObjectID, on absent: [OSDID]) {
+    mutating func recordPossibleHolders(_ object: ObjectID, on absent: [OSDID]) {
         searching.insert(object)
         mightHaveUnfound.formUnion(absent)
     }

@@ -24,9 +24,9 @@ extension PlacementGroup {
         }
     }
 
-    /// Finds objects that this member lacks and no participant has, and the absent OSDs that may have newer versions of
-    /// them than the log names. A past interval can have overwritten an object only if at least two of its members had
-    /// the object, or all members if there were fewer.
+    /// Finds this member's missing objects that no participant has. Also finds the absent OSDs that may have newer
+    /// versions of these objects than the log records. An object can have been overwritten in a past interval only if
+    /// at least two members had it, or all members if there were fewer.
     private func findHolders(among merges: [OSDID: LogMerge]) {
         let past = intervals.past.filter { $0.last >= peering.started && !unreportedMembers(in: $0).isEmpty }
         guard !past.isEmpty, let missing = merges[me]?.missing else { return }
@@ -38,7 +38,7 @@ extension PlacementGroup {
                     mayHaveLost(missingItem, $0, merges) || (past.rolledBack.contains($0) && peering.infos[$0] != nil)
                 }
                 guard past.lost.count + away.count + unreliable >= min(2, past.members.count) else { continue }
-                peering.seek(object, on: away)
+                peering.recordPossibleHolders(object, on: away)
             }
         }
         if !peering.mightHaveUnfound.isEmpty { host.occurred(.awaitedHolder) }
@@ -101,7 +101,7 @@ extension PlacementGroup {
 
     /// Activates this member: one transaction stores the authoritative log, the missing set and the info.
     func activate(_ activation: Activation, primary: OSDID) {
-        guard isSound(activation) else { return }
+        guard isValidActivation(activation) else { return }
         invalidateVersions(of: missing, beyond: activation.info.lastBackfill)
         var steps: [Transaction.Operation] = []
         for object in activation.removals {
@@ -121,7 +121,7 @@ extension PlacementGroup {
 
     /// True when this member's log can adopt the activation's history: the entries are in order, continue the log, and
     /// end where the activation says.
-    private func isSound(_ activation: Activation) -> Bool {
+    private func isValidActivation(_ activation: Activation) -> Bool {
         let base = activation.rewindTo
         if activation.info.lastBackfill != .nothing, base < log.tail || !log.reaches(base) { return false }
         var last = base
@@ -137,7 +137,7 @@ extension PlacementGroup {
     /// Handles a member's ack of the activation. Older intervals are ruled out only when **all** members have stored
     /// it.
     func activationStored(by osd: OSDID, isFull: Bool) {
-        guard phase == .activating, peering.answered(osd) else { return }
+        guard phase == .activating, peering.recordReply(osd) else { return }
         // Record fullness before the first write, because data sent to a full member could stop its OSD.
         if let index = members.index(of: osd) { _ = members[index].record(isFull: isFull) }
         guard peering.awaiting.isEmpty else { return }
@@ -205,7 +205,7 @@ extension PlacementGroup {
         // The primary may treat this message as the reply to a peering query. So it must describe only durable state,
         // and include the leases.
         guard commits.isEmpty else { return }
-        send(.info(info, leases: promises(before: primary)), to: primary)
+        send(.info(info, leases: grantedLeases(before: primary)), to: primary)
     }
 
     /// Removes this copy. The first step turns it into an empty copy that is being backfilled, so it is never mistaken
@@ -218,8 +218,8 @@ extension PlacementGroup {
         commit(Transaction(copy.beginRemoval()), .removal)
     }
 
-    /// A copy that was activated in an interval without writes has keys, but nothing that a primary would have it
-    /// remove.
+    /// Removes the PG keys of an empty stray. They remain from an activation in an interval without writes. The copy is
+    /// empty, so no primary would order its removal.
     private func removeKeysOfEmptyStray() {
         // The keys under the ID of a PG that was merged away belong to a newer PG.
         guard isEmptyStray, !intervals.isOver,

@@ -20,7 +20,7 @@ extension PlacementGroup {
     /// Resumes the reads that waited for a lease, in order, after leases may have been granted or renewed.
     public func leasesRenewed() {
         guard phase == .active, requests.isLeaseAwaited, mayRead() else { return }
-        for object in requests.leaseRenewed() { wake(object) }
+        for object in requests.takeObjectsAwaitingLease() { wake(object) }
     }
 
     /// The OSDs that may have answered reads in a past interval.
@@ -30,7 +30,7 @@ extension PlacementGroup {
     }
 
     /// The leases that this member has given to readers of older intervals, and that a later primary must wait for.
-    func promises(before requester: OSDID) -> [LeasePromise] {
+    func grantedLeases(before requester: OSDID) -> [LeasePromise] {
         Set(intervals.past.flatMap(readers)).subtracting([requester, me]).sorted()
             .map { LeasePromise(primary: $0, remaining: host.promise(to: $0)) }.filter { $0.remaining > 0 }
     }
@@ -70,7 +70,8 @@ extension PlacementGroup {
 
     private func beginService() {
         enter(.active)
-        // Not before older leases have expired: until then, peering must still hear from a member of their intervals.
+        // Record the start only after older leases have expired. Until then, any new peering must still hear from a
+        // member of the older intervals.
         markStarted()
         for osd in others { send(.started(interval), to: osd) }
         if !recovery.isWorking { erasure?.copiesRecovered() }

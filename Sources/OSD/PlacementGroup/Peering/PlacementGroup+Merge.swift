@@ -48,9 +48,9 @@ extension PlacementGroup {
             for part in parts { invalidateVersions(of: part.missing, beyond: .nothing) }
         }
         for part in parts where part !== self { addToIndex(part.index.map(\.key)) }
-        let requests = isWhole ? Self.remembered(by: parts) : []
+        let requests = isWhole ? Self.newestDups(by: parts) : []
         copy.join(isWhole ? parts.map(\.copy) : nil, at: version)
-        remember(requests, of: version.epoch)
+        storeDups(requests, of: version.epoch)
         endRemoval()
         scrubber.merge(isWhole ? parts.map(\.damage) : [])
         let trimmed = parts.map { $0.trimmer.trimmed }
@@ -74,19 +74,19 @@ extension PlacementGroup {
 
     /// Adds the dups of the merged PGs, in pieces that fit a transaction. Storing them before the merge itself is
     /// harmless.
-    private func remember(_ requests: [RecordedRequest], of epoch: Epoch) {
+    private func storeDups(_ requests: [RecordedRequest], of epoch: Epoch) {
         var (rest, number) = (requests[...], UInt64(0))
         while !rest.isEmpty {
             number += 1
             let upTo = Version(epoch: epoch, counter: number)
             let batch = PGLog.Batch(upTo: upTo, requests: Array(rest.prefix(PGLimits.requestsPerBatch)))
-            commit(Transaction([copy.remember(batch)]), .unawaited)
+            commit(Transaction([copy.addDups(batch)]), .unawaited)
             rest = rest.dropFirst(PGLimits.requestsPerBatch)
         }
     }
 
     /// The newest dups of each merged PG, up to the total limit for one PG.
-    private static func remembered(by parts: [PlacementGroup]) -> [RecordedRequest] {
+    private static func newestDups(by parts: [PlacementGroup]) -> [RecordedRequest] {
         let share = PGLimits.requestsMerged / max(1, parts.count)
         let all = parts.flatMap { part in
             let logged = part.log.entries.lazy.filter { $0.request != .none }.map {

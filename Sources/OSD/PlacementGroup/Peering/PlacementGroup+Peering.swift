@@ -13,24 +13,24 @@ extension PlacementGroup {
         enter(.gettingInfo)
         if mayServe, !intervals.current.mayHaveServed { host.requestUpThru(interval) }
         peering.record(info, of: me)
-        recordLeases(promises(before: me))
+        recordLeases(grantedLeases(before: me))
         var asked = Set(acting).union(up)
         for past in intervals.past { asked.formUnion(past.acting) }
         asked = asked.filter { $0 != me && host.isUp($0) }
         peering.awaitReplies(asked)
         for osd in asked.sorted() { send(.queryInfo, to: osd) }
-        if asked.isEmpty { infosComplete() }
+        if asked.isEmpty { chooseAuthorityAndActingSet() }
     }
 
     /// True when there are `min_size` members. With fewer, the PG recovers what members lack, and clients wait.
     var mayServe: Bool { intervals.current.mayServe }
 
-    /// True when clients are served in this interval: there are enough members, and no object that they lack could be
-    /// on an absent OSD that may return.
+    /// True if the PG serves clients in this interval. It needs enough members, and must not be waiting for an absent
+    /// OSD that may have a missing object.
     ///
-    /// Serving begins a new history, and makes all entries that are not in it divergent. Absent OSDs that have the data
-    /// of an acknowledged write may have written more on top of it. Their copies, which may be the only ones, would
-    /// then be worthless.
+    /// Serving starts a new history, which makes all entries outside it divergent. An absent OSD may have the only copy
+    /// of an acknowledged write, with later writes on top. Those later writes would become divergent, and the copy
+    /// would be unusable.
     var serves: Bool { mayServe && peering.mightHaveUnfound.isEmpty }
 
     /// The members of a past interval that have not sent their info in this interval.
@@ -49,7 +49,7 @@ extension PlacementGroup {
             let missing = missing.values.sorted { $0.object < $1.object }
             send(.log(info, entries: log.entries(after: since), missing: missing), to: osd)
         } else {
-            send(.info(info, leases: promises(before: osd)), to: osd)
+            send(.info(info, leases: grantedLeases(before: osd)), to: osd)
         }
     }
 
@@ -57,10 +57,10 @@ extension PlacementGroup {
         guard isPrimary, info.group == id, info.lastEpochStarted <= interval,
             info.historyLastEpochStarted <= interval, info.historyLastEpochClean <= interval
         else { return }
-        if phase == .gettingInfo, peering.answered(osd) {
+        if phase == .gettingInfo, peering.recordReply(osd) {
             peering.record(info, of: osd)
             recordLeases(leases)
-            if peering.awaiting.isEmpty { infosComplete() }
+            if peering.awaiting.isEmpty { chooseAuthorityAndActingSet() }
         } else if isActivated, !acting.contains(osd), !up.contains(osd) {
             // A stray repeats its notify every second, so only a change matters. If it has nothing, unfound objects no
             // longer wait for it.
@@ -71,13 +71,13 @@ extension PlacementGroup {
 
     /// GetLog: at least one member of every interval that may have served must have answered, and every OSD that a lost
     /// interval names. Then the authoritative history is chosen, and the OSDs that serve it.
-    private func infosComplete() {
+    private func chooseAuthorityAndActingSet() {
         let infos = peering.infos
         intervals.forget(before: infos.values.map(\.historyLastEpochClean).max() ?? .none)
         peering.findLastEpochStarted()
         let known = infos.values.map(\.historyLastEpochStarted).max() ?? .none
         for past in intervals.past where past.last >= known {
-            let awaited = past.awaited { infos[$0] != nil }
+            let awaited = past.awaitedOSDs { infos[$0] != nil }
             guard !awaited.isEmpty else { continue }
             host.occurred(.blockedByDown)
             enter(.blocked(awaited))
@@ -106,16 +106,16 @@ extension PlacementGroup {
     }
 
     private func getLog(of authority: OSDID) {
-        peering.choose(authority)
+        peering.setAuthority(authority)
         let same = (acting + targets).allSatisfy {
             peering.infos[$0]?.isComplete != true || matchesAuthority($0, authority)
         }
         if authority == me {
-            authorityKnown(log)
+            requestMemberLogs(log)
         } else if same && matchesAuthority(me, authority) {
             // Equal last updates mean equal histories, so this member's own log is authoritative.
-            peering.choose(me)
-            authorityKnown(log)
+            peering.setAuthority(me)
+            requestMemberLogs(log)
         } else {
             enter(.gettingAuthority(authority))
             peering.awaitReplies([authority])
@@ -139,17 +139,17 @@ extension PlacementGroup {
         switch phase {
         case .gettingAuthority(let authority) where authority == osd:
             peering.record((entries, missingItems), of: osd)
-            authorityKnown(PGLog(tail: info.logTail, entries: entries))
+            requestMemberLogs(PGLog(tail: info.logTail, entries: entries))
         case .gettingLogs:
             peering.record((entries, missingItems), of: osd)
-            if peering.awaiting.isEmpty { membersKnown() }
+            if peering.awaiting.isEmpty { activateAfterUpThru() }
         default:
             break
         }
     }
 
     /// GetMissing: members whose history does not end inside the authoritative one have to report where it diverged.
-    private func authorityKnown(_ log: PGLog) {
+    private func requestMemberLogs(_ log: PGLog) {
         peering.adopt(log)
         enter(.gettingLogs)
         var asked = Set<OSDID>()
@@ -162,12 +162,12 @@ extension PlacementGroup {
         }
         peering.awaitReplies(asked)
         for osd in asked.sorted() { send(.queryLog(since: .zero), to: osd) }
-        if asked.isEmpty { membersKnown() }
+        if asked.isEmpty { activateAfterUpThru() }
     }
 
     /// WaitUpThru: later intervals assume that there were no writes in an interval whose primary was never proven
     /// alive. So no write may happen before that proof.
-    func membersKnown() {
+    func activateAfterUpThru() {
         guard !mayServe || intervals.current.mayHaveServed else {
             host.occurred(.waitedUpThru)
             enter(.waitingUpThru)

@@ -62,7 +62,7 @@ extension PlacementGroup {
     /// The keys of the snapshot index, with their clones.
     var index: [(key: Bytes, clone: ObjectID)] {
         host.pgKeys(id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd).map {
-            ($0.key, indexed(by: $0.key).clone)
+            ($0.key, decodeIndexKey(by: $0.key).clone)
         }
     }
 

@@ -9,7 +9,8 @@ import Wire
 struct Backfill {
     enum Stage: Equatable {
         case waitingHere, waitingThere, running, storing
-        /// The member has no space, so it only removes its outdated objects. It has been asked for those after this one.
+        /// The member is full, so it only removes outdated objects. It has been asked to list its objects after
+        /// `after`.
         case pruning(after: ObjectID?)
     }
 
@@ -61,7 +62,7 @@ struct Backfills {
     /// For each full member: the end of the log when its last pruning began, and the earliest time for the next one.
     private var prunings: [OSDID: (version: Version, notBefore: UInt64)] = [:]
 
-    /// The pause between two prunings of a member, and what each of its objects adds to it, in milliseconds.
+    /// The base delay between two prunings of a member, and the extra delay per object, in milliseconds.
     private static let (pruningPause, pausePerObject): (UInt64, UInt64) = (10_000, 100)
 
     init(of targets: [OSDID] = []) { (self.targets, eligibleTargetCount) = (targets, targets.count) }
@@ -127,7 +128,7 @@ struct Backfills {
     }
 
     /// The target's objects up to `last` are pruned, and it has kept `count` more of them.
-    mutating func pruned(through last: ObjectID?, keeping count: Int) {
+    mutating func recordPruneProgress(through last: ObjectID?, keeping count: Int) {
         guard let target = current?.target else { return }
         prunings[target]?.notBefore += UInt64(count) * Self.pausePerObject
         current?.stage = .pruning(after: last)
@@ -163,7 +164,7 @@ struct Backfills {
     }
 
     /// Records that the copies of an object in the window differ.
-    mutating func differ(in object: ObjectID, had version: Version?) {
+    mutating func recordDifference(in object: ObjectID, had version: Version?) {
         current?.pending.insert(object)
         current?.reportedVersions[object] = version
     }
@@ -176,12 +177,12 @@ struct Backfills {
     }
 
     /// Records that the member gets an object's first chunk, which replaces its old version.
-    mutating func replace(_ object: ObjectID, on osd: OSDID) {
+    mutating func forgetReportedVersion(_ object: ObjectID, on osd: OSDID) {
         if current?.target == osd { current?.reportedVersions[object] = nil }
     }
 
     /// The member has the object.
-    mutating func have(_ object: ObjectID, on osd: OSDID) {
+    mutating func markPushed(_ object: ObjectID, on osd: OSDID) {
         if current?.target == osd { current?.pending.remove(object) }
     }
 
@@ -204,5 +205,5 @@ struct Backfills {
     // MARK: The member that is backfilled
 
     /// Records that this copy has refused a backfill for lack of space.
-    mutating func refuse() { wasRefused = true }
+    mutating func recordRefusal() { wasRefused = true }
 }

@@ -37,7 +37,7 @@ struct MissedChanges {
     /// Also nil if another clone was made in between, because the object should share its blocks with that clone.
     func changes(of object: ObjectID, at version: Version, since base: PushBase) -> RangeSet<UInt64>? {
         let later = (changes[object.head] ?? []).filter { $0.version > base.version }
-        // A clone's entry does not name the head's version. But the head's next entry does.
+        // A clone's log entry does not record the head's version, so take it from the head's next entry.
         guard later.first(where: { $0.snap == base.snap })?.prior == base.version else { return nil }
         var (ranges, reached) = (RangeSet<UInt64>(), base)
         for change in later {

@@ -14,7 +14,7 @@ struct OutgoingPush {
     /// How far the object was read to check that it is readable; nil when no check is needed, or it is complete.
     /// Nothing is sent before that.
     private(set) var checked: UInt64?
-    /// What the first chunk tells the member; nil below the level that has plans.
+    /// The plan that is sent with the first chunk; nil if the cluster's level does not support push plans.
     let plan: PushPlan?
     /// The ranges in which the member's copy may still differ from the object.
     private var unsent: RangeSet<UInt64>
@@ -101,7 +101,7 @@ struct OutgoingPush {
     // MARK: What has to be sent
 
     /// Records a write to the object.
-    mutating func changed(by operations: [Transaction.Operation], on object: ObjectID) {
+    mutating func recordWrite(by operations: [Transaction.Operation], on object: ObjectID) {
         for operation in operations {
             switch operation {
             case .write(object, let offset, let data): markForResend(offset..<offset + UInt64(data.count))
@@ -122,7 +122,7 @@ struct OutgoingPush {
 
     /// Takes the ranges of the next chunk, and returns what has to be read for them: at most `limit` bytes. Nil when all
     /// data has been sent.
-    mutating func read(limit: UInt64) -> Range<UInt64>? {
+    mutating func takeNextRange(limit: UInt64) -> Range<UInt64>? {
         stage = .sending
         reading = RangeSet()
         guard let window = window(from: offset, limit) ?? (isLocked ? window(from: 0, limit) : nil) else { return nil }

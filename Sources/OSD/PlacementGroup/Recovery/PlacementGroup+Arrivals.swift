@@ -17,7 +17,7 @@ extension PlacementGroup {
             guard phase == .replica(activated: true), osd == primary else { return }
         }
         guard part.isFirst || copy.arriving[object] != nil, isReadable(part) else { return }
-        // The info comes with the last part, and must have the version that the part names.
+        // The object info comes with the last part, and its version must match the part's.
         let description = part.attributes.last { $0.name == ObjectInfo.attribute }?.value ?? .empty
         if part.isLast, part.exists, (try? ObjectInfo(decoding: description))?.version != part.version { return }
         var (steps, space) = ([Transaction.Operation](), 0)
@@ -26,13 +26,13 @@ extension PlacementGroup {
             if let base = part.plan?.base, !isUsable(base, for: part) { return refuse(base, of: object, from: osd) }
             space = spaceNeeded(for: part)
             guard !part.exists || mayTake(space, for: part) else { return refuseForSpace(object, from: osd) }
-            steps = beginning(of: part)
+            steps = initialOperations(of: part)
         }
-        if part.exists { steps += content(of: part, description: description) }
+        if part.exists { steps += contentOperations(of: part, description: description) }
         guard host.hasSpace(for: Transaction(steps)) else { return refuseForSpace(object, from: osd) }
         if let head = replacedHead(by: part) { steps += copy.discardOutdated(head) }
         guard !part.isLast else {
-            steps += copy.have(object)
+            steps += copy.clearMissing(object)
             commit(Transaction(steps), .objectStored(object, part.version, interval: interval, from: osd))
             if part.exists, object.snap != .head { restoreSharing(after: object) }
             return
@@ -42,7 +42,8 @@ extension PlacementGroup {
         commit(Transaction(steps), .partStored(object, interval: interval, from: osd))
     }
 
-    /// Newer versions arrive before a clone if clients wait for them. They share their blocks with it now.
+    /// Deduplicates newer versions against a clone that has just arrived. They may have been recovered first, because
+    /// clients were waiting for them.
     private func restoreSharing(after clone: ObjectID) {
         guard missing[clone.head] == nil, host.size(of: clone.head) != nil else { return }
         let newer = host.versions(of: clone.head, in: range).filter { $0.snap > clone.snap }
@@ -124,8 +125,8 @@ extension PlacementGroup {
 
     // MARK: Operations
 
-    /// Replaces what this copy has of the object by the data of the base, or by holes.
-    private func beginning(of part: ObjectPart) -> [Transaction.Operation] {
+    /// The operations that reset the local object to a clone of the base, or to holes.
+    private func initialOperations(of part: ObjectPart) -> [Transaction.Operation] {
         let object = part.object
         var steps = removalFromIndex(of: object)
         if let base = part.plan?.base.map({ object.at($0.snap) }) {
@@ -135,12 +136,12 @@ extension PlacementGroup {
             steps.append(.remove(object))
         }
         if let head = replacedHead(by: part) { steps.append(.remove(head)) }
-        // The size comes before the data, so that the store does not take the object for a small one.
+        // Set the size before writing data, so that the store does not allocate it as a small object.
         if part.exists { steps.append(.truncate(object, size: part.size)) }
         return steps + additionToIndex(of: part)
     }
 
-    private func content(of part: ObjectPart, description: Bytes) -> [Transaction.Operation] {
+    private func contentOperations(of part: ObjectPart, description: Bytes) -> [Transaction.Operation] {
         let object = part.object
         var steps: [Transaction.Operation] = part.attributes.filter { $0.name != ObjectInfo.attribute }.map {
             .setAttribute(object, name: $0.name, value: $0.value)

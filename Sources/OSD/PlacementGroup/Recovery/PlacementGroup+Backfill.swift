@@ -33,7 +33,7 @@ extension PlacementGroup {
                 return host.releaseReservation(.beingBackfilled, for: slot)
             }
             let canAccept = mayBeBackfilled
-            if !canAccept { backfills.refuse() }
+            if !canAccept { backfills.recordRefusal() }
             send(.reserved(canAccept), to: primary)
             if !canAccept { host.releaseReservation(.beingBackfilled, for: slot) }
         }
@@ -56,11 +56,12 @@ extension PlacementGroup {
         send(.scan(after: after, limit: host.tuning.scan), to: backfill.target)
     }
 
-    /// Removes the objects that the backfill would remove or replace. They may be why the member has no space for it.
+    /// Removes the member's objects that backfill would remove or replace anyway. This may free enough space for the
+    /// backfill.
     private func prune(_ remote: [ObjectVersion], more: Bool, after: ObjectID?, on osd: OSDID) {
         if let first = remote.first, let after, first.object <= after { return }
         let outdated = remote.filter { entry in
-            guard !isMissingOnAnyMember(entry.object), !isWritten(entry.object) else { return false }
+            guard !isMissingOnAnyMember(entry.object), !isBeingWritten(entry.object) else { return false }
             let present = store.version(of: entry.object)
             // Keep an outdated version while the current one has only one copy.
             return present == .zero
@@ -70,7 +71,7 @@ extension PlacementGroup {
             host.occurred(.prunedOutdated)
             send(.push(ObjectPart(object: entry.object, version: .zero, exists: false, size: 0)), to: osd)
         }
-        backfills.pruned(through: remote.last?.object, keeping: remote.count - outdated.count)
+        backfills.recordPruneProgress(through: remote.last?.object, keeping: remote.count - outdated.count)
         more ? scanForPruning() : postponeBackfill()
     }
 
@@ -88,11 +89,11 @@ extension PlacementGroup {
         continueRecovery()
     }
 
-    /// A member has run out of space during its backfill. Once no pushes to it are in flight, it is asked for a
-    /// reservation, as at the beginning. This also makes it release the one that it holds.
+    /// Pauses the backfill of a member that has run out of space. Once no pushes to the member are in flight, its
+    /// reservation is requested again. That request also makes the member release its old reservation.
     func pauseBackfill(of osd: OSDID) {
         guard let backfill = backfills.current(of: osd, at: .running),
-            backfill.pending.contains(where: { recovery.lacksSpace(for: $0, on: osd) }), !recovery.sends(to: osd)
+            backfill.pending.contains(where: { recovery.lacksSpace(for: $0, on: osd) }), !recovery.isPushing(to: osd)
         else { return }
         recovery.forget(unlessMissing: backfill.pending)
         // When backfill resumes, it rescans the current window.
@@ -177,7 +178,7 @@ extension PlacementGroup {
         let lacked = missing.keys.filter { backfills.current?.reaches($0) == true }
         for object in Set(right.keys).union(old.keys).union(lacked).sorted()
         where right[object] != old[object] || right[object] == .zero || missing[object] != nil {
-            backfills.differ(in: object, had: old[object])
+            backfills.recordDifference(in: object, had: old[object])
             // Another member may be too full for the object, but this one may have space.
             recovery.retry(object)
         }
@@ -220,7 +221,7 @@ extension PlacementGroup {
     /// the needed version of an object, the object is not missing there, unless the target has failed to send it.
     private func missingObjects(in backfill: Backfill) -> [MissingObject] {
         backfill.pending.sorted().compactMap { object in
-            let (need, have) = (needed(object), backfill.reportedVersions[object] ?? .zero)
+            let (need, have) = (neededVersion(object), backfill.reportedVersions[object] ?? .zero)
             if have == need, !recovery.hasFailed(backfill.target, toSend: object) { return nil }
             return MissingObject(object: object, need: need, have: have < need ? have : .zero)
         }
@@ -250,8 +251,8 @@ extension PlacementGroup {
         backfills.finish()
         host.releaseReservation(.backfilling, for: slot)
         wakeWriters(without: osd)
-        // Unfound objects or full members can keep recovery from ending, and only its end would choose the acting set
-        // again.
+        // The acting set is normally chosen again when recovery ends. Do not rely on that here: unfound objects or full
+        // members can keep recovery from ending.
         let isWhole = backfills.targets.isEmpty && recovery.missing.isEmpty
         if phase == .peered || backfills.areAllFull && !isWhole { rechooseActingSet() }
         continueRecovery()

@@ -12,14 +12,14 @@ extension PlacementGroup {
         transfers.end(key)
         deferForSpace(key.object, without: key.target)
         pauseBackfill(of: key.target)
-        if recovery.isSent(key.object) { objectDone(key.object) }
+        if recovery.hasFinishedPushes(key.object) { finishOrPushObject(key.object) }
     }
 
     /// This member has no space for an object that it pulls. Clients would wait for it, so a complete copy takes over.
     func pullRefused(_ object: ObjectID) {
         guard let work = recovery.end(object) else { return }
         if work.isCounted { host.endRecovery() }
-        recovery.found(object)
+        recovery.markFound(object)
         deferForSpace(object, without: me)
         handOver()
         finishWindow()
@@ -50,12 +50,12 @@ extension PlacementGroup {
     }
 
     /// True if too few members have the object, and no other has space for it.
-    func isStarved(_ object: ObjectID) -> Bool {
+    func lacksSpaceForEnoughCopies(_ object: ObjectID) -> Bool {
         recovery.lacksSpace(for: object) && !hasEnoughCopies(object) && host.flags.level.supports(.writeRefusals)
     }
 
-    /// True if the member has no space for an older clone of the object. Sent before it, the object could not share its
-    /// blocks.
+    /// True if the member has no space for an older clone of the object. The object must wait: if it were sent first,
+    /// it could not share blocks with the clone.
     func awaitsOlderClone(_ object: ObjectID, on osd: OSDID) -> Bool {
         guard recovery.lacksSpace, host.flags.level.supports(.deltaTransfers), hasEnoughCopies(object),
             missing[object.head] == nil, host.size(of: object) ?? 0 > 0

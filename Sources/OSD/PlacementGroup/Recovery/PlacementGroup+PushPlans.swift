@@ -2,15 +2,16 @@ import Protocol
 import Storage
 import Wire
 
-/// Chooses what a push sends, so that a copy takes the space of its source.
+/// Plans pushes so that the versions of an object take no more space on the receiver than on the sender.
 ///
-/// The versions of an object are recovered oldest first. Each begins as a clone of a version that the receiver has, its
-/// base, and gets only the blocks that differ. Two things prove that the other blocks are equal: the sender's store has
-/// them at the same locations, or the log says that nothing has changed them.
+/// Versions are recovered oldest first. Each starts as a clone of a base, which is a version that the receiver already
+/// has. Only the blocks that differ are sent. A block is known to be equal if both versions share its location in the
+/// sender's store, or if the log shows no change to it.
 extension PlacementGroup {
     // MARK: The primary
 
-    /// What a member has of the object that it is about to get. The member may be this one.
+    /// The options for a push of the object, including the versions on the receiver that could be its base. The
+    /// receiver may be this member.
     func pushOptions(for object: ObjectID, to osd: OSDID) -> PushOptions? {
         guard host.flags.level.supports(.deltaTransfers) else { return nil }
         var options = PushOptions(rights: [])
@@ -47,7 +48,7 @@ extension PlacementGroup {
         else { return nil }
         missedChanges.read(log) { recovery.missing.contains($0) || recovery.missing.contains($0.head) }
         let base = PushBase(snap: outdated.object.snap, version: outdated.have)
-        return missedChanges.changes(of: object, at: needed(object), since: base).map { (base, Array($0.ranges)) }
+        return missedChanges.changes(of: object, at: neededVersion(object), since: base).map { (base, Array($0.ranges)) }
     }
 
     /// The receiver, which may be this member, cannot use the base. The push begins again without it.

@@ -38,8 +38,8 @@ extension PlacementGroup {
     func continueRecovery() {
         // An object that finishes immediately calls this method again. The nested call leaves the next object to the
         // running loop. Otherwise the stack would grow with each object that was removed since it was queued.
-        guard isActivated, recovery.isWorking, recovery.beginStarting() else { return }
-        defer { recovery.endStarting() }
+        guard isActivated, recovery.isWorking, recovery.enterDispatchLoop() else { return }
+        defer { recovery.leaveDispatchLoop() }
         while let queued = recovery.next() {
             guard isMissingOnAnyMember(queued), recovery.mayStart(queued) else {
                 recovery.dequeue()
@@ -50,7 +50,7 @@ extension PlacementGroup {
                 recovery.parkNext()
                 continue
             }
-            guard !isStopped(backfill: !recovery.missing.contains(object)), host.beginRecovery(for: slot) else {
+            guard !isSuspendedByFlags(backfill: !recovery.missing.contains(object)), host.beginRecovery(for: slot) else {
                 return
             }
             if object == queued { recovery.dequeue() }
@@ -59,13 +59,14 @@ extension PlacementGroup {
         guard recovery.isExhausted, backfills.current == nil else { return }
         if backfills.targets.isEmpty {
             // The last object's removal may still be withheld from members.
-            if !isWithholding, recovery.missing.isEmpty { recoveryDone() }
+            if !isWithholding, recovery.missing.isEmpty { finishRecovery() }
         } else if let next = backfills.next, mayBeginBackfill {
             beginBackfill(of: next)
         }
     }
 
-    /// An older version that is being recovered, or else the oldest one that can be. It may become the object's base.
+    /// The older version to recover first, so that it can be the object's base. This is a version already in recovery,
+    /// or else the oldest version that can start.
     private func olderVersion(toRecoverBefore object: ObjectID) -> ObjectID? {
         guard host.flags.level.supports(.deltaTransfers) else { return nil }
         return recovery.busyVersions(of: object).filter { $0.snap < object.snap }.min()
@@ -73,7 +74,7 @@ extension PlacementGroup {
     }
 
     /// True while an administrator has stopped this kind of work. Objects that clients wait for are still recovered.
-    private func isStopped(backfill: Bool) -> Bool {
+    private func isSuspendedByFlags(backfill: Bool) -> Bool {
         let flags = host.flags
         return flags.contains(.noRecover) || backfill && flags.contains(.noBackfill)
     }
@@ -82,7 +83,7 @@ extension PlacementGroup {
     /// few copies wait for the reservations that it holds.
     var mayBeginBackfill: Bool {
         let isRebalance = acting.count >= Int(intervals.current.size)
-        return !isStopped(backfill: true) && !(isRebalance && host.flags.contains(.noRebalance))
+        return !isSuspendedByFlags(backfill: true) && !(isRebalance && host.flags.contains(.noRebalance))
     }
 
     /// True when the object has to be sent to some member, so that it must not change meanwhile.
@@ -91,7 +92,7 @@ extension PlacementGroup {
     }
 
     /// True while versions of the object are being written.
-    func isWritten(_ object: ObjectID) -> Bool { requests.isWritten(object.head) }
+    func isBeingWritten(_ object: ObjectID) -> Bool { requests.isBeingWritten(object.head) }
 
     /// True when a write must wait for its object. If enough members have the object, a write need not wait: members
     /// that lack it get only the log entry, until the last part of the object is sent. The write is then as safe as in
@@ -103,7 +104,7 @@ extension PlacementGroup {
         if let work = recovery.inProgress[object], work.source != nil || work.isLocked || !isPlainDataWrite(request) {
             return true
         }
-        let awaitsCopies = !hasEnoughCopies(object) && (!isStarved(object) || copy.log.outcome(of: request.id) != nil)
+        let awaitsCopies = !hasEnoughCopies(object) && (!lacksSpaceForEnoughCopies(object) || copy.log.outcome(of: request.id) != nil)
         return awaitsCopies || isBackfillEnding(without: object)
             || members.contains { $0.isMissing(object) && !$0.mayMissAnotherWrite }
     }
@@ -166,12 +167,12 @@ extension PlacementGroup {
             return clone(neededBy: request).flatMap { copy.missing[$0] != nil ? $0 : nil }
         }
         if mustWait(request) { return object }
-        return clone(neededBy: request).flatMap { isAwaited($0) ? $0 : nil }
+        return clone(neededBy: request).flatMap { isRollbackSourceMissing($0) ? $0 : nil }
     }
 
     /// True while a rollback needs this clone, and some member that applies the write lacks it. Members that get only
     /// the log entry do not need it.
-    private func isAwaited(_ clone: ObjectID) -> Bool {
+    private func isRollbackSourceMissing(_ clone: ObjectID) -> Bool {
         guard isMissingOnAnyMember(clone) else { return false }
         return copy.missing[clone] != nil || backfills.isPending(clone)
             || members.contains { $0.isMissing(clone) && takesData($0, of: clone.head) }
@@ -193,11 +194,11 @@ extension PlacementGroup {
 
     /// Resumes recovery of an object and its clones, after the writes that it waited for have finished.
     func resumeRecovery(of head: ObjectID) {
-        for object in recovery.locking(of: head) {
+        for object in recovery.versionsAwaitingLock(of: head) {
             recovery.endLocking(of: object)
             for key in transfers.keys(of: object) where transfers[key]?.stage == .awaitingWrites { continuePush(key) }
         }
-        for object in recovery.delayed(of: head) {
+        for object in recovery.delayedVersions(of: head) {
             recover(object, isCounted: recovery.endDelay(of: object))
         }
     }
@@ -205,7 +206,7 @@ extension PlacementGroup {
     /// Pulls an object that this member lacks, or pushes it to the members that lack it.
     private func recover(_ object: ObjectID, isCounted: Bool) {
         recovery.markStarted(object)
-        if copy.missing[object] != nil, isWritten(object) {
+        if copy.missing[object] != nil, isBeingWritten(object) {
             if recovery.delay(object, isCounted: isCounted) { host.endRecovery() }
             return
         }
@@ -213,7 +214,7 @@ extension PlacementGroup {
             guard let source = source(of: object) else {
                 host.occurred(.unfound)
                 if isCounted { host.endRecovery() }
-                notFound(object)
+                markUnfound(object)
                 finishWindow()
                 queryPriorOSDs()
                 salvager.handOverToDamagedCopy(of: object)
@@ -227,16 +228,16 @@ extension PlacementGroup {
                 }
                 return wake(object.head)
             }
-            recovery.fetch(object, from: source, isCounted: isCounted, now: host.nowMilliseconds)
-            let isOnlyCopy = missingItem.have != .zero && !isHeld(object, besides: source)
+            recovery.recordPull(object, from: source, isCounted: isCounted, now: host.nowMilliseconds)
+            let isOnlyCopy = missingItem.have != .zero && !hasOtherSource(object, besides: source)
             let options = pushOptions(for: object, to: me)
             return send(.pull(object, need: missingItem.need, isOnlyCopy: isOnlyCopy, options: options), to: source)
         }
         let targets = members.filter { member in
             member.osd != me && (member.isMissing(object) || backfills.isPending(object, on: member.osd))
         }.map(\.osd)
-        recovery.send(object, to: Set(targets), isCounted: isCounted)
-        guard !targets.isEmpty else { return objectDone(object) }
+        recovery.recordPushes(object, to: Set(targets), isCounted: isCounted)
+        guard !targets.isEmpty else { return finishOrPushObject(object) }
         let deferred = targets.filter { awaitsOlderClone(object, on: $0) }
         for osd in targets.sorted() where !deferred.contains(osd) { pushOwnCopy(object, to: osd) }
         for osd in deferred { pushRefused(PushKey(target: osd, object: object)) }
@@ -248,21 +249,21 @@ extension PlacementGroup {
             (members[osd]?.missing[object]?.have ?? .zero) != .zero
             || backfills.current?.target == osd && (backfills.current?.reportedVersions[object] ?? .zero) != .zero
         startPush(
-            of: object, at: nil, isOnlyCopy: hasOlder && !isHeld(object, besides: osd),
+            of: object, at: nil, isOnlyCopy: hasOlder && !hasOtherSource(object, besides: osd),
             options: pushOptions(for: object, to: osd), to: osd)
     }
 
     /// Whether a member other than this one and `osd` should have the object, and has not failed to send it.
-    private func isHeld(_ object: ObjectID, besides osd: OSDID) -> Bool {
+    private func hasOtherSource(_ object: ObjectID, besides osd: OSDID) -> Bool {
         members.contains { member in
             member.osd != me && member.osd != osd && member.has(object)
                 && !recovery.hasFailed(member.osd, toSend: object)
         }
     }
 
-    /// An OSD to pull the object from, members first; nil if no reachable OSD should have it. OSDs whose copies are no
-    /// longer valid are the last choice: their object is correct if it has the needed version. It may exist nowhere
-    /// else, if its last members failed and came back after the log had continued without them.
+    /// Chooses an OSD to pull the object from; nil if no reachable OSD should have it. Members come first. OSDs with an
+    /// invalid PG copy come last: their object is still correct if it has the needed version. They may be the only
+    /// source, if the object's last holders were down while the log moved on.
     private func source(of object: ObjectID) -> OSDID? {
         func hasFailed(_ osd: OSDID) -> Bool { recovery.hasFailed(osd, toSend: object) }
         for member in members where member.osd != me && !hasFailed(member.osd) {
@@ -288,11 +289,11 @@ extension PlacementGroup {
     }
 
     /// Finishes an object's recovery, or pushes it to the members that still lack it.
-    func objectDone(_ object: ObjectID) {
+    func finishOrPushObject(_ object: ObjectID) {
         guard let work = recovery.end(object) else { return }
         if recovery.lacksSpace(for: object) {
             // The object is here, and could be read.
-            if copy.missing[object] == nil { recovery.found(object) }
+            if copy.missing[object] == nil { recovery.markFound(object) }
             if work.isCounted { host.endRecovery() }
             finishWindow()
             wake(object.head)
@@ -302,10 +303,10 @@ extension PlacementGroup {
             return recover(object, isCounted: work.isCounted)
         }
         if work.isCounted { host.endRecovery() }
-        if recovery.recovered(object) { host.occurred(.recoveredObject) }
+        if recovery.markRecovered(object) { host.occurred(.recoveredObject) }
         if object.snap != .head { host.occurred(.cloneRecovered) }
         // The other unfound objects may be readable now, too.
-        if recovery.found(object), recovery.unfound.isProbe(object) { recovery.searchForUnfound() }
+        if recovery.markFound(object), recovery.unfound.isProbe(object) { recovery.searchForUnfound() }
         finishWindow()
         wake(object.head)
         continueRecovery()
@@ -318,13 +319,13 @@ extension PlacementGroup {
         scrubber.copyReplaced(object, on: me)
         recovery.spaceFound(on: me)
         wake(object.head)
-        objectDone(object)
+        finishOrPushObject(object)
         reconsiderHolders()
     }
 
     func pullFailed(_ object: ObjectID, from osd: OSDID) {
         guard isActivated, recovery.inProgress[object]?.source == osd else { return }
-        recovery.fail(object, from: osd)
+        recovery.recordFailedSource(object, from: osd)
         restartPull(of: object)
     }
 
@@ -343,15 +344,15 @@ extension PlacementGroup {
         guard isActivated, transfers[PushKey(target: osd, object: object)] == nil,
             version == self.store.version(of: object), recovery.endSending(object, to: osd)
         else { return }
-        if let index = members.index(of: osd) { members[index].have(object) }
+        if let index = members.index(of: osd) { members[index].clearMissing(object) }
         let size = host.size(of: object) ?? 0
         host.recovered(bytes: size)
         scrubber.copyReplaced(object, on: osd)
-        backfills.have(object, on: osd)
+        backfills.markPushed(object, on: osd)
         // Members accept an object without data even if they are full.
         if size > 0 { recovery.spaceFound(on: osd) }
         sendHeldReplies(for: object.head)
-        if recovery.isSent(object) { objectDone(object) }
+        if recovery.hasFinishedPushes(object) { finishOrPushObject(object) }
     }
 
     /// Handles a failure to read an object that this member has to push. The members' copies are compared before any
@@ -368,7 +369,7 @@ extension PlacementGroup {
         if work.isCounted { host.endRecovery() }
         if !scrubber.beginReadErrorCheck(object) {
             host.occurred(.unfound)
-            notFound(object)
+            markUnfound(object)
             finishWindow()
             wake(object.head)
         }
@@ -406,8 +407,8 @@ extension PlacementGroup {
     }
 
     /// Marks an object unfound: no reachable OSD has it.
-    func notFound(_ object: ObjectID) {
-        recovery.notFound(object, now: host.nowMilliseconds)
+    func markUnfound(_ object: ObjectID) {
+        recovery.markUnfound(object, now: host.nowMilliseconds)
     }
 
     /// Searches again for unfound objects.
@@ -418,7 +419,7 @@ extension PlacementGroup {
     }
 
     /// Ends recovery, once no member lacks anything.
-    private func recoveryDone() {
+    private func finishRecovery() {
         precondition(
             members.allSatisfy { $0.withheld == nil }, "PG \(id) withholds writes from whole members: \(summary)")
         recovery.finish()

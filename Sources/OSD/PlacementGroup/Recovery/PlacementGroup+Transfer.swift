@@ -21,9 +21,9 @@ extension PlacementGroup {
 
     // MARK: Sending
 
-    /// Pushes an object. `need` is nil when the primary pushes its current state, which may be that the object does not
-    /// exist. With `isOnlyCopy`, it sends nothing before it has read all that it sends, because the target's older
-    /// version may be all that is left.
+    /// Pushes an object. `need` is nil when the primary pushes its current state, which may be a removal. With
+    /// `isOnlyCopy`, all data is checked for readability before any is sent. Otherwise a failed push could destroy the
+    /// target's older version, which may be the last readable copy.
     func startPush(of object: ObjectID, at need: Version?, isOnlyCopy: Bool, options: PushOptions?, to target: OSDID) {
         let version = store.version(of: object)
         if let need, need != version || missing[object] != nil {
@@ -44,7 +44,7 @@ extension PlacementGroup {
     }
 
     /// Reads a chunk to check that the object is readable before it is sent.
-    private func check(_ key: PushKey, _ push: OutgoingPush, _ range: Range<UInt64>) {
+    private func checkReadability(_ key: PushKey, _ push: OutgoingPush, _ range: Range<UInt64>) {
         let number = newRead(PendingRead(purpose: .push(key, serial: push.serial)))
         host.read(key.object, offset: range.lowerBound, length: range.count, number: number, for: slot)
     }
@@ -54,9 +54,9 @@ extension PlacementGroup {
         let limit = UInt64(host.tuning.part)
         if let range = push.nextCheck(limit: limit) {
             transfers.update(key, push)
-            return check(key, push, range)
+            return checkReadability(key, push, range)
         }
-        backfills.replace(key.object, on: key.target)
+        backfills.forgetReportedVersion(key.object, on: key.target)
         if !push.isLocked {
             push.resize(to: host.size(of: key.object) ?? 0)
             if push.isNearEnd(limit: limit) {
@@ -65,7 +65,7 @@ extension PlacementGroup {
                 return awaitWrites(key, push)
             }
         }
-        let range = push.read(limit: limit)
+        let range = push.takeNextRange(limit: limit)
         transfers.update(key, push)
         if let range {
             let number = newRead(PendingRead(purpose: .push(key, serial: push.serial)))
@@ -76,11 +76,11 @@ extension PlacementGroup {
         }
     }
 
-    /// True while the newest writes to the object may be withheld from the member. When it stores the first part, it
-    /// records which version it lacks, and its log must name that version. Otherwise, if this disk alone had the
-    /// version and is lost, the member would lack it permanently.
+    /// True while the object's newest writes may still be withheld from the member. The push must wait for them. With
+    /// the first part, the member records the pushed version as missing, so that version must be in its log. Otherwise,
+    /// if only this disk had the version and then failed, the object would stay missing permanently.
     private func isWithheld(_ key: PushKey) -> Bool {
-        isWritten(key.object) && members[key.target]?.withheld != nil
+        isBeingWritten(key.object) && members[key.target]?.withheld != nil
     }
 
     /// The push continues when the writes in progress on its object have finished.
@@ -95,7 +95,7 @@ extension PlacementGroup {
     /// object does not exist here, or the push has to wait.
     private func lock(_ key: PushKey, _ push: inout OutgoingPush) -> Bool {
         recovery.lock(key.object)
-        if isWritten(key.object) {
+        if isBeingWritten(key.object) {
             awaitWrites(key, push)
             return false
         }
@@ -138,7 +138,8 @@ extension PlacementGroup {
         return info
     }
 
-    /// The content of the chunk whose data was read. A write that has changed its holes since is sent again.
+    /// Splits a chunk that was read into data and holes. If a write has changed the holes since the read, its range is
+    /// resent later.
     private func pieces(of object: ObjectID, for push: OutgoingPush, _ read: Bytes) -> [ObjectPart.Piece] {
         guard let start = push.reading.ranges.first?.lowerBound, let end = push.reading.ranges.last?.upperBound else {
             return []

@@ -25,7 +25,7 @@ struct UnfoundResolution {
     var inProgress: Int { ordered.count }
 
     /// Records the new session of a resent request.
-    mutating func repeated(on session: SessionID) { client = session }
+    mutating func updateSession(on session: SessionID) { client = session }
 
     mutating func add(_ more: UnfoundCounts) {
         counts.removed += more.removed
@@ -34,13 +34,13 @@ struct UnfoundResolution {
         counts.left += more.left
     }
 
-    mutating func ordered(_ version: Version) { ordered.insert(version) }
+    mutating func recordSubmitted(_ version: Version) { ordered.insert(version) }
 
     /// When every member has stored this version, the local copy of the object takes it.
-    mutating func make(_ object: Restoration, at version: Version) { pendingObjects[version] = object }
+    mutating func restoreObject(_ object: Restoration, at version: Version) { pendingObjects[version] = object }
 
     /// Records that every member has stored the entry. False if it does not belong to this command.
-    mutating func stored(_ version: Version) -> Bool { ordered.remove(version) != nil }
+    mutating func recordCommitted(_ version: Version) -> Bool { ordered.remove(version) != nil }
 
     /// The object that takes this version now, if any.
     mutating func takeObject(at version: Version) -> Restoration? { pendingObjects.removeValue(forKey: version) }
@@ -71,7 +71,7 @@ extension PlacementGroup {
     }
 
     private func describeUnfound(_ object: ObjectID) -> UnfoundObject {
-        let need = needed(object)
+        let need = neededVersion(object)
         if let loss = salvager.loss(of: object), !loss.isTotal {
             var found = UnfoundObject(
                 object: object, need: need, have: need, holder: me, holders: salvager.absentHolders(ofBlocksOf: object))
@@ -92,7 +92,7 @@ extension PlacementGroup {
             object: object, need: need, have: have, holder: holder, holders: absentHolders(since: need.epoch))
     }
 
-    func needed(_ object: ObjectID) -> Version { missing[object]?.need ?? store.version(of: object) }
+    func neededVersion(_ object: ObjectID) -> Version { missing[object]?.need ?? store.version(of: object) }
 
     /// The version of an unfound object in this copy: an older one, none, or the needed one if it cannot be read.
     private func localVersion(of object: ObjectID) -> Version {
@@ -107,15 +107,15 @@ extension PlacementGroup {
     private func newestAvailable(of object: ObjectID) -> (Version, OSDID) {
         var newest = (localVersion(of: object), me)
         for member in members {
-            guard let have = member.missing[object]?.have, have > newest.0, have < needed(object) else { continue }
+            guard let have = member.missing[object]?.have, have > newest.0, have < neededVersion(object) else { continue }
             newest = (have, member.osd)
         }
         return newest
     }
 
-    private func hasOlder(_ object: ObjectID) -> Bool {
+    private func hasOlderVersion(_ object: ObjectID) -> Bool {
         let version = localVersion(of: object)
-        return version != .zero && version != needed(object)
+        return version != .zero && version != neededVersion(object)
     }
 
     /// Unreachable OSDs that may have data written in `epoch` or later. OSDs with invalid copies are included, because
@@ -133,7 +133,7 @@ extension PlacementGroup {
     func giveUpUnfound(_ decision: UnfoundDecision, _ request: OperationRequest, _ client: SessionID) {
         // The administrator's client repeats its request on its present session.
         guard unfoundResolution?.request != request.id else {
-            unfoundResolution?.repeated(on: client)
+            unfoundResolution?.updateSession(on: client)
             return
         }
         func tell(_ result: UnfoundReply) { self.sendUnfoundReply(result, request.id, client) }
@@ -141,8 +141,8 @@ extension PlacementGroup {
             let statistics = statistics
             return tell(.idle(statistics.state, waitingFor: statistics.waitingFor))
         }
-        let lost = decision == .revert ? firstLost(of: recovery.unfound.all) : [:]
-        let oldest = recovery.unfound.all.lazy.map { (lost[$0] ?? self.needed($0)).epoch }.min()
+        let lost = decision == .revert ? firstLostVersions(of: recovery.unfound.all) : [:]
+        let oldest = recovery.unfound.all.lazy.map { (lost[$0] ?? self.neededVersion($0)).epoch }.min()
         var absent = oldest.map { absentHolders(since: $0) } ?? []
         if let erasure, erasure.hasUnfoundBases { absent += erasure.downShardHolders }
         let salvaged = salvager.salvageableVersions
@@ -191,7 +191,7 @@ extension PlacementGroup {
 
     /// For each object, the first change that this copy does not have. If the log does not reach back to that change,
     /// the version that this copy has. Objects without a lost change have no entry.
-    private func firstLost(of objects: Set<ObjectID>) -> [ObjectID: Version] {
+    private func firstLostVersions(of objects: Set<ObjectID>) -> [ObjectID: Version] {
         var first: [ObjectID: Version] = [:]
         for entry in log.entries where entry.kind != .error && objects.contains(entry.object) {
             let here = localVersion(of: entry.object)
@@ -212,13 +212,13 @@ extension PlacementGroup {
         guard let firstLost, newestAvailable(of: object).1 == me else { return false }
         // The base of an older version may have been dropped.
         guard store.summary(of: object)?.base == nil else { return false }
-        if !hasOlder(object) {
+        if !hasOlderVersion(object) {
             guard store.version(of: object) == .zero, object.snap != .head || clones(of: object).isEmpty else {
                 return false
             }
         }
         // OSDs were asked only for the needed version, and may have one that came before it.
-        return firstLost == needed(object)
+        return firstLost == neededVersion(object)
             || peering.infos.allSatisfy { osd, remote in
                 remote.lastUpdate < firstLost || peering.lostOSDs.contains(osd)
                     || members[osd]?.position.covers(object) == true
@@ -250,7 +250,7 @@ extension PlacementGroup {
         let known = Set(clones(of: head)).union(lost.map(\.snap)).subtracting([.head]).sorted()
         var removed: Set<SnapID> = []
         for clone in versions where clone.snap != .head {
-            if decision == .revert, hasOlder(clone) {
+            if decision == .revert, hasOlderVersion(clone) {
                 recreate(clone)
                 counts.reverted += 1
             } else {
@@ -267,7 +267,7 @@ extension PlacementGroup {
             counts.removed += UInt32(removed.count)
         }
         if versions.last == head {
-            let isOlder = decision == .revert && hasOlder(head)
+            let isOlder = decision == .revert && hasOlderVersion(head)
             let exists = isOlder && !store.objectInfo(of: head).flags.contains(.isWhiteout)
             // Without clones, no whiteout is needed.
             if exists || !clones(of: head).isEmpty { recreate(head) } else { remove(head) }
@@ -290,7 +290,7 @@ extension PlacementGroup {
         for index in members.indices where members[index].osd != me && !members[index].isMissing(object) {
             let osd = members[index].osd
             if members[index].position.covers(object) {
-                let missingItem = MissingObject(object: object, need: needed(object), have: .zero)
+                let missingItem = MissingObject(object: object, need: neededVersion(object), have: .zero)
                 members[index].markMissing(missingItem)
                 send(.scrub(.spoiled(missingItem)), to: osd)
             } else {
@@ -307,24 +307,24 @@ extension PlacementGroup {
         _ kind: LogEntry.Kind, _ object: ObjectID, _ operations: [Transaction.Operation] = []
     ) -> Version {
         let version = nextVersion()
-        unfoundResolution?.ordered(version)
+        unfoundResolution?.recordSubmitted(version)
         let request = OperationRequest(id: .none, epoch: interval, group: id, object: object.head, steps: [])
         order(
-            operations, kind: kind, prior: needed(object), outputs: [], errno: 0, for: request,
+            operations, kind: kind, prior: neededVersion(object), outputs: [], errno: 0, for: request,
             from: SessionID(0), object: object)
         return version
     }
 
     private func remove(_ object: ObjectID) {
         submitInternalWrite(.delete, object)
-        recovery.markedLost(object)
+        recovery.recordGivenUp(object)
     }
 
     /// Logs a new version that every member records as missing. Once all have committed the entry, the local object
     /// is stamped with the new version.
     private func recreate(_ object: ObjectID, applying salvage: [Transaction.Operation]? = nil) {
         let version = submitInternalWrite(.modify, object)
-        unfoundResolution?.make((object, salvage), at: version)
+        unfoundResolution?.restoreObject((object, salvage), at: version)
     }
 
     /// Clears a clone's overlap, because it now follows a different older clone.
@@ -357,9 +357,9 @@ extension PlacementGroup {
 
     /// Handles an internal entry that every member has committed. Call this before requests for its object continue.
     func lostEntryCommitted(_ version: Version) {
-        guard unfoundResolution?.stored(version) == true else { return }
+        guard unfoundResolution?.recordCommitted(version) == true else { return }
         if let (object, salvage) = unfoundResolution?.takeObject(at: version) {
-            make(object, version, applying: salvage)
+            restoreObject(object, version, applying: salvage)
         }
         endUnfoundResolution()
     }
@@ -370,9 +370,9 @@ extension PlacementGroup {
         sendUnfoundReply(.done(done.counts), done.request, done.client)
     }
 
-    /// Turns this copy's object into the version that every member lacks. That is its older or readable data, or a
-    /// whiteout for its clones.
-    private func make(_ object: ObjectID, _ version: Version, applying salvage: [Transaction.Operation]?) {
+    /// Stamps the local object with the new version that every member has recorded as missing. The content is the
+    /// object's older data, its readable blocks, or a whiteout for its clones.
+    private func restoreObject(_ object: ObjectID, _ version: Version, applying salvage: [Transaction.Operation]?) {
         guard let missingItem = missing[object], missingItem.need == version else { return }
         let before = store.objectInfo(of: object)
         var steps = salvage ?? []
@@ -401,12 +401,12 @@ extension PlacementGroup {
             version: version, modified: modified, digests: store.digests(of: object, before: before, after: steps),
             flags: flags)
         steps.append(.setAttribute(object, name: ObjectInfo.attribute, value: info.encoded))
-        steps += copy.have(object)
+        steps += copy.clearMissing(object)
         commit(Transaction(steps), .unawaited)
-        // No client learns of this before it is on this disk: requests wait for the following entry, which is stored
-        // after it.
+        // Requests wait for this extra log entry, which is stored after the restored object. So no client sees the
+        // object before it is durable here.
         submitInternalWrite(.error, object)
-        recovery.markedLost(object)
+        recovery.recordGivenUp(object)
         continueRecovery()
     }
 
@@ -429,7 +429,7 @@ extension PlacementGroup {
         let before = store.objectInfo(of: head)
         var draft = ObjectDraft(head, exists: true, flags: before.flags)
         draft.append(.remove(head))
-        unfoundResolution?.ordered(nextVersion())
+        unfoundResolution?.recordSubmitted(nextVersion())
         finish(
             &draft, before: before, OperationRequest(id: .none, epoch: interval, group: id, object: head, steps: []),
             SessionID(0))

@@ -69,8 +69,8 @@ struct Recovery {
     /// How many of the OSD's recovery slots this PG holds.
     var counted: Int { inProgress.values.count(where: \.isCounted) + delayed.values.count { $0 } }
 
-    func fetches(from osd: OSDID) -> Bool { inProgress.values.contains { $0.source == osd } }
-    func sends(to osd: OSDID) -> Bool { inProgress.values.contains { $0.pushing.contains(osd) } }
+    func isPulling(from osd: OSDID) -> Bool { inProgress.values.contains { $0.source == osd } }
+    func isPushing(to osd: OSDID) -> Bool { inProgress.values.contains { $0.pushing.contains(osd) } }
 
     /// True when the OSD could not send the object.
     func hasFailed(_ osd: OSDID, toSend object: ObjectID) -> Bool { failed[object]?.contains(osd) == true }
@@ -86,7 +86,7 @@ struct Recovery {
     /// True when some member has no space for some object.
     var lacksSpace: Bool { !noSpace.isEmpty }
 
-    /// Like `lacksSpace`, but also while such an object is offered again.
+    /// Like `lacksSpace`, but also true while a push that was refused for lack of space is being retried.
     var awaitsSpace: Bool { lacksSpace || !fullMembers.isEmpty && missing.count > unfound.count }
 
     /// True when some member has no space for the object.
@@ -124,12 +124,12 @@ struct Recovery {
     // MARK: What comes next
 
     /// Enters the loop that starts objects; false if it is already running.
-    mutating func beginStarting() -> Bool {
+    mutating func enterDispatchLoop() -> Bool {
         defer { isStarting = true }
         return !isStarting
     }
 
-    mutating func endStarting() { isStarting = false }
+    mutating func leaveDispatchLoop() { isStarting = false }
 
     /// The next object in the queue, unless too many are being recovered.
     mutating func next() -> ObjectID? {
@@ -191,17 +191,17 @@ struct Recovery {
     }
 
     /// The object was written or removed, so it is no longer unfound.
-    mutating func changed(_ object: ObjectID) {
+    mutating func recordChange(_ object: ObjectID) {
         if unfound.remove(object) { queue.append(object) }
     }
 
     /// Queues a removed object one last time, since it no longer needs space on any member.
-    mutating func removed(_ object: ObjectID) {
+    mutating func recordRemoval(_ object: ObjectID) {
         if noSpace[object] != nil { retry(object) }
     }
 
     /// An unfound object was given up, and has another version now.
-    mutating func markedLost(_ object: ObjectID) {
+    mutating func recordGivenUp(_ object: ObjectID) {
         _ = unfound.remove(object)
         queue.append(object)
     }
@@ -210,12 +210,12 @@ struct Recovery {
     mutating func forget(unlessMissing objects: Set<ObjectID>) {
         for object in objects where !missing.contains(object) {
             noSpace[object] = nil
-            found(object)
+            markFound(object)
         }
     }
 
     /// No member lacks the object any more. True when some member did.
-    mutating func recovered(_ object: ObjectID) -> Bool {
+    mutating func markRecovered(_ object: ObjectID) -> Bool {
         failed[object] = nil
         scrubbed.remove(object)
         withoutBase.remove(object)
@@ -225,7 +225,7 @@ struct Recovery {
     /// This member's copy of an unfound object is all that is left of it, and no other member lacks it.
     mutating func acceptOwnCopy(of object: ObjectID) {
         missing.remove(object)
-        found(object)
+        markFound(object)
     }
 
     // MARK: Objects under way
@@ -237,14 +237,14 @@ struct Recovery {
     }
 
     /// Records a pull of the object from another OSD.
-    mutating func fetch(_ object: ObjectID, from source: OSDID, isCounted: Bool, now: UInt64) {
+    mutating func recordPull(_ object: ObjectID, from source: OSDID, isCounted: Bool, now: UInt64) {
         var work = Work(isCounted: isCounted)
         (work.source, work.partRequestedAt) = (source, now)
         inProgress[object] = work
     }
 
     /// Records pushes of the object to members.
-    mutating func send(_ object: ObjectID, to members: Set<OSDID>, isCounted: Bool) {
+    mutating func recordPushes(_ object: ObjectID, to members: Set<OSDID>, isCounted: Bool) {
         var work = Work(isCounted: isCounted)
         work.pushing = members
         inProgress[object] = work
@@ -256,7 +256,7 @@ struct Recovery {
     }
 
     /// True if the object is in recovery and has no pushes left.
-    func isSent(_ object: ObjectID) -> Bool { inProgress[object]?.pushing.isEmpty == true }
+    func hasFinishedPushes(_ object: ObjectID) -> Bool { inProgress[object]?.pushing.isEmpty == true }
 
     /// Ends the object's recovery and returns its state; nil if it was not being recovered.
     @discardableResult
@@ -276,7 +276,7 @@ struct Recovery {
     mutating func avoidBases(for object: ObjectID) { withoutBase.insert(object) }
 
     /// The OSD cannot send the object.
-    mutating func fail(_ object: ObjectID, from osd: OSDID) { failed[object, default: []].insert(osd) }
+    mutating func recordFailedSource(_ object: ObjectID, from osd: OSDID) { failed[object, default: []].insert(osd) }
 
     // MARK: Writes in progress
 
@@ -287,13 +287,13 @@ struct Recovery {
     mutating func awaitWrites(of object: ObjectID) { locking.insert(object) }
 
     /// The versions of an object whose pushes wait for the writes in progress, in order.
-    func locking(of head: ObjectID) -> [ObjectID] { locking.filter { $0.isSameObject(as: head) }.sorted() }
+    func versionsAwaitingLock(of head: ObjectID) -> [ObjectID] { locking.filter { $0.isSameObject(as: head) }.sorted() }
 
     /// Ends the wait that `awaitWrites` began.
     mutating func endLocking(of object: ObjectID) { locking.remove(object) }
 
     /// The versions of an object whose recovery waits for the writes in progress, in order.
-    func delayed(of head: ObjectID) -> [ObjectID] { delayed.keys.filter { $0.isSameObject(as: head) }.sorted() }
+    func delayedVersions(of head: ObjectID) -> [ObjectID] { delayed.keys.filter { $0.isSameObject(as: head) }.sorted() }
 
     /// Ends the delay of the object's recovery. True if it holds a recovery slot.
     mutating func endDelay(of object: ObjectID) -> Bool { delayed.removeValue(forKey: object) ?? false }
@@ -301,14 +301,14 @@ struct Recovery {
     // MARK: Unfound objects
 
     /// Marks the object unfound: no reachable OSD has it.
-    mutating func notFound(_ object: ObjectID, now: UInt64) {
+    mutating func markUnfound(_ object: ObjectID, now: UInt64) {
         unfound.add(object, now: now)
         noSpace[object] = nil
     }
 
     /// The object is present, or no longer exists. True when it was unfound.
     @discardableResult
-    mutating func found(_ object: ObjectID) -> Bool { unfound.remove(object) }
+    mutating func markFound(_ object: ObjectID) -> Bool { unfound.remove(object) }
 
     /// Call this every second: it may search again for one unfound object.
     mutating func searchForNextUnfound() {
@@ -340,7 +340,7 @@ struct Recovery {
         fullMembers.insert(osd)
     }
 
-    /// For each member, tries one of the objects that it had no space for. So a member that stays full delays no other.
+    /// Retries one refused object for each full member. So a member that stays full does not delay the others.
     mutating func retryFullMembers() {
         var tried = Set<OSDID>()
         for object in noSpace.keys.sorted() {
@@ -360,7 +360,8 @@ struct Recovery {
         }
     }
 
-    /// The next batch of objects that members had no space for. The objects may have lost their data by now.
+    /// The next batch of objects that were refused for lack of space. Clients may have removed their data since, so
+    /// that they now fit.
     mutating func nextDeferredForSpace() -> [ObjectID] {
         let objects = noSpace.keys.filter { object in lastChecked.map { $0 < object } ?? true }.sorted()
         let some = Array(objects.prefix(PGLimits.spaceChecksPerSecond))

@@ -49,10 +49,10 @@ struct Transfers {
     mutating func end(_ key: PushKey) { pushes[key] = nil }
 
     /// Records a write in the pushes of the objects that it changes.
-    mutating func changed(by operations: [Transaction.Operation], _ entries: [LogEntry]) {
+    mutating func recordWrite(by operations: [Transaction.Operation], _ entries: [LogEntry]) {
         guard !pushes.isEmpty else { return }
         for key in pushes.keys.filter({ key in entries.contains { $0.object == key.object } }) {
-            pushes[key]?.changed(by: operations, on: key.object)
+            pushes[key]?.recordWrite(by: operations, on: key.object)
         }
     }
 

@@ -48,9 +48,9 @@ struct UnfoundObjects {
 
     // MARK: Searches
 
-    /// Call this every second: it may search again for one object, each in turn. A disk that could not read for a
-    /// moment does not announce when it can. But a disk with bad sectors should not spend its time on them, so the wait
-    /// doubles with each search.
+    /// Returns the next unfound object to probe, if a probe is due. Call this every second. Probes are needed because a
+    /// disk does not announce the end of a temporary read failure. The delay doubles each time, so that a disk is not
+    /// kept busy with bad sectors.
     mutating func searchForNext() -> ObjectID? {
         guard !all.isEmpty, searching.isEmpty else { return nil }
         guard probeDelaySeconds.left == 0 else {

@@ -2,7 +2,7 @@ import Protocol
 import Storage
 import Wire
 
-/// Replies to writes that all members have logged, but that too few of them had space for.
+/// Write replies that are held back. All members have logged these writes, but too few had space for the data.
 struct HeldReplies {
     private var replies: [ObjectID: [(reply: OperationReply, client: SessionID)]] = [:]
 

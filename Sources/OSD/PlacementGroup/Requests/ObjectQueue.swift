@@ -78,7 +78,7 @@ struct ObjectQueue {
     func isIdle(_ object: ObjectID) -> Bool { activities[object] == nil }
 
     /// True while the object is being written.
-    func isWritten(_ object: ObjectID) -> Bool { activities[object]?.isWritten ?? false }
+    func isBeingWritten(_ object: ObjectID) -> Bool { activities[object]?.isWritten ?? false }
 
     /// True while a request reads the object, or holds it.
     func isInUse(_ object: ObjectID) -> Bool { activities[object].map { !$0.reads.isEmpty || $0.holds > 0 } ?? false }
@@ -151,7 +151,7 @@ struct ObjectQueue {
     mutating func waitForLease(_ object: ObjectID) { awaitingLease.insert(object) }
 
     /// The objects whose reads may continue with the lease, in storage order.
-    mutating func leaseRenewed() -> [ObjectID] {
+    mutating func takeObjectsAwaitingLease() -> [ObjectID] {
         defer { awaitingLease.removeAll() }
         return awaitingLease.sorted()
     }
@@ -178,7 +178,7 @@ struct ObjectQueue {
     mutating func endWaking(_ object: ObjectID) { activities[object]?.isWaking = false }
 
     /// Forgets an object that is idle. Returns the first request that waits for it, if any.
-    mutating func settle(_ object: ObjectID) -> OperationRequest? {
+    mutating func removeIfIdle(_ object: ObjectID) -> OperationRequest? {
         guard let activity = activities[object] else { return nil }
         if activity.isIdle { activities[object] = nil }
         return activity.waiting.first?.request

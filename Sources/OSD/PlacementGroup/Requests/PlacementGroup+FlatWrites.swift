@@ -12,7 +12,7 @@ extension PlacementGroup {
             data.count <= Overwrite.longest, request.dialect?.optionalSteps.isEmpty != false, takesFlatWrites
         else { return false }
         let object = request.object
-        guard isLoaded(.write(object, offset: offset, length: UInt64(data.count)), for: request, client) else {
+        guard loadIfNeeded(.write(object, offset: offset, length: UInt64(data.count)), for: request, client) else {
             return true
         }
         guard let size = host.size(of: object), offset + UInt64(data.count) <= size,
@@ -67,7 +67,7 @@ extension PlacementGroup {
                 digests.attributes &+= MetadataDigest.of(Name.snapshotsAttribute, encoded)
                 changedSet = encoded
                 if totals.covers(object) {
-                    totals.changed(
+                    totals.recordChange(
                         from: VersionBytes(whole: size, shared: shared),
                         to: VersionBytes(whole: size, shared: set.overlap.bytes(upTo: size)))
                 }

@@ -8,7 +8,7 @@ import Wire
 /// On the primary, such a request holds its object, and begins again when the store has loaded what it needs. On
 /// another member, the write and all later messages of the PG wait in the backlog.
 extension PlacementGroup {
-    /// True if what `need` names is in memory. Otherwise `loadCompleted` follows.
+    /// Returns true if the data for `need` is in memory. Otherwise starts a load, which ends with `loadCompleted`.
     func load(_ need: StoreNeed, for purpose: @autoclosure () -> PendingRead.Purpose) -> Bool {
         let number = freeReadNumber()
         if host.load(need, number: number, for: slot) { return true }
@@ -44,7 +44,7 @@ extension PlacementGroup {
     // MARK: The primary
 
     /// True if the request can proceed. Otherwise it has changed nothing, and is restarted after the load.
-    func isLoaded(_ need: StoreNeed, for request: OperationRequest, _ client: SessionID) -> Bool {
+    func loadIfNeeded(_ need: StoreNeed, for request: OperationRequest, _ client: SessionID) -> Bool {
         // Internal writes cannot be restarted.
         if request.id == .none || load(need, for: .load(request, client)) { return true }
         hold(request.object)
@@ -52,15 +52,15 @@ extension PlacementGroup {
     }
 
     /// True if everything that the request's steps need is in memory. Otherwise it is restarted after the load.
-    func isLoaded(for request: OperationRequest, _ client: SessionID) -> Bool {
-        guard isLoaded(.record(request.object), for: request, client) else { return false }
+    func loadIfNeeded(for request: OperationRequest, _ client: SessionID) -> Bool {
+        guard loadIfNeeded(.record(request.object), for: request, client) else { return false }
         var version = request.object
         if request.snap != .head, let clone = clone(neededBy: request) {
-            guard isLoaded(.record(clone), for: request, client) else { return false }
+            guard loadIfNeeded(.record(clone), for: request, client) else { return false }
             version = clone
         }
         for case .sparseRead(let offset, let length) in request.steps {
-            guard isLoaded(.extents(version, offset: offset, length: UInt64(length)), for: request, client) else {
+            guard loadIfNeeded(.extents(version, offset: offset, length: UInt64(length)), for: request, client) else {
                 return false
             }
         }
@@ -68,21 +68,21 @@ extension PlacementGroup {
         if isErasureCoded, request.isWrite, store.summary(of: version) == nil, let size = host.size(of: version),
             size > 0
         {
-            guard isLoaded(.extents(version, offset: 0, length: size), for: request, client) else { return false }
+            guard loadIfNeeded(.extents(version, offset: 0, length: size), for: request, client) else { return false }
         }
         // A full PG accepts only writes over existing data.
         for case .write(let offset, let data) in request.steps where !hasSpace {
-            guard isLoaded(.extents(version, offset: offset, length: UInt64(data.count)), for: request, client) else {
+            guard loadIfNeeded(.extents(version, offset: offset, length: UInt64(data.count)), for: request, client) else {
                 return false
             }
         }
         return true
     }
 
-    /// True if everything is in memory to apply the changes of a request that has read data. Otherwise the request
-    /// waits and keeps its results. If it were restarted, the store would evict what it has loaded while the data is
-    /// read again.
-    func isLoaded(changesOf execution: Execution) -> Bool {
+    /// Returns true if the changes of a request that has read data can be applied from memory. Otherwise the request
+    /// waits for a load, and keeps its results. It is not restarted, because the store would evict the loaded items
+    /// while the request read its data again.
+    func loadIfNeeded(changesOf execution: Execution) -> Bool {
         let (head, context) = (execution.draft.object, execution.request.context)
         let mayClone = !context.isNone && context.sequence > store.snapSet(of: head).sequence
         let operations = (mayClone ? [.clone(head, to: head.at(context.sequence))] : []) + execution.draft.operations
@@ -106,7 +106,7 @@ extension PlacementGroup {
     // MARK: Other members
 
     /// True if the message can be handled now. Otherwise it must wait at the front of the backlog.
-    func isLoaded(for message: PGMessage) -> Bool {
+    func loadIfNeeded(for message: PGMessage) -> Bool {
         switch message.body {
         case .replicate(_, let transaction, _), .replicateTogether(_, let transaction, _):
             load(.operations(transaction.operations), for: .backlog)
@@ -119,7 +119,7 @@ extension PlacementGroup {
     }
 
     private func continueBacklog() {
-        while let (from, message) = backlog.first, isLoaded(for: message) {
+        while let (from, message) = backlog.first, loadIfNeeded(for: message) {
             backlog.removeFirst()
             handle(message, from: from)
         }

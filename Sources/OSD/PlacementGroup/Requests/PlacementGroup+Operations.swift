@@ -14,7 +14,7 @@ extension PlacementGroup {
             sendReply(request, client, errno: errno)
             return wakeAfterNoOpWrite(request.object)
         }
-        if recovery.isWorking, isStarved(request.object), !leavesNothing(request) {
+        if recovery.isWorking, lacksSpaceForEnoughCopies(request.object), !removesWithoutClone(request) {
             return refuseForSpace(request, client)
         }
         if case .rollback(let snap)? = request.steps.first { return rollBack(to: snap, request, client) }
@@ -53,7 +53,7 @@ extension PlacementGroup {
         }
     }
 
-    /// Runs the steps and submits their result as a write, or returns what they need first.
+    /// Runs the steps and submits their result as a write. Returns the missing prerequisite instead, if there is one.
     private func run(_ execution: inout Execution) -> DraftNeed? {
         let (request, client, before) = (execution.request, execution.client, execution.before)
         while execution.step < request.steps.count {
@@ -63,7 +63,7 @@ extension PlacementGroup {
                 postpone(request, client, errno: Errno.awaitsSpace)
                 return nil
             case .failed(let errno):
-                if execution.toleratesFailure(errno) { continue }
+                if execution.skipIfOptional(errno) { continue }
                 // A resend must fail in the same way, whatever has changed by then. This includes requests that were
                 // refused for lack of space, since there may be space when the resend arrives. The log has reserved
                 // space, and the acknowledgements of the entry report which members are still full.
@@ -82,7 +82,7 @@ extension PlacementGroup {
             return nil
         }
         do { try erasure?.prepareWrite(&execution) } catch { return error }
-        if !execution.hasRead || isLoaded(changesOf: execution) {
+        if !execution.hasRead || loadIfNeeded(changesOf: execution) {
             finish(&execution.draft, before: before, request, client)
         }
         return nil
@@ -119,8 +119,8 @@ extension PlacementGroup {
                 sendReply(request, client, outputs: draft.outputs)
                 return wakeAfterNoOpWrite(draft.object)
             }
-            // There may be nothing to change because of writes that are not durable yet, and a resend must not find
-            // something to change. So the request is logged, like any other write.
+            // Log this no-op like any other write. It may be a no-op only because of writes that are not durable yet,
+            // and a resend must not have a different effect.
             return order(
                 [], kind: .error, prior: prior, outputs: draft.outputs, errno: 0, for: request, from: client)
         }
@@ -140,7 +140,7 @@ extension PlacementGroup {
 
     /// Whether the object's attributes stay within limits: they are in one record, and each change of it logs the whole
     /// record.
-    private func fits(_ name: Name, _ value: Bytes, in draft: ObjectDraft) -> Bool {
+    private func attributeFits(_ name: Name, _ value: Bytes, in draft: ObjectDraft) -> Bool {
         guard name.utf8.count <= StorageLimits.attributeName, value.count <= StorageLimits.attributeValue else {
             return false
         }
@@ -154,7 +154,7 @@ extension PlacementGroup {
     func applyStep(_ step: ObjectOperation, in execution: inout Execution) -> StepOutcome {
         let object = execution.draft.object
         let mayNeedSpace = step.addsData || (step.clearsPartialBlock && (execution.mayShareData || isErasureCoded))
-        if mayNeedSpace, !hasSpace, !overwrites(step, in: execution),
+        if mayNeedSpace, !hasSpace, !isInPlaceOverwrite(step, in: execution),
             !(step.needsLittleSpace && (execution.draft.exists || step.isCreation) && execution.request.triesWhenFull),
             !(host.hasReserve(id.pool) && execution.request.steps.contains(.tryWhenFull))
         {
@@ -169,7 +169,7 @@ extension PlacementGroup {
         case .write(let offset, let data):
             execution.draft.append(.write(object, offset: offset, data: data))
         case .writeFull(let data):
-            let isInPlace = !hasSpace && overwrites(step, in: execution)
+            let isInPlace = !hasSpace && isInPlaceOverwrite(step, in: execution)
             if !isInPlace { execution.draft.append(.truncate(object, size: 0)) }
             execution.draft.append(.write(object, offset: 0, data: data))
         case .append, .writeSame:
@@ -183,7 +183,7 @@ extension PlacementGroup {
             execution.draft.append(.remove(object))
         case .setAttribute(let name, let value):
             guard store.isClientAttribute(name) else { return .failed(errno: Errno.invalid) }
-            guard fits(name, value, in: execution.draft) else { return .failed(errno: Errno.tooLarge) }
+            guard attributeFits(name, value, in: execution.draft) else { return .failed(errno: Errno.tooLarge) }
             execution.draft.append(.setAttribute(object, name: name, value: value))
         case .removeAttribute(let name):
             guard store.isClientAttribute(name) else { return .failed(errno: Errno.invalid) }
@@ -208,10 +208,10 @@ extension PlacementGroup {
         return .done(.empty)
     }
 
-    /// True for a write over data that no snapshot shares, which needs no space here. A member whose copy is allocated
-    /// differently may still refuse it. Also true for creating an object that exists. An overwrite of an object with a
-    /// layout may need slots. So it passes a quota, but not a full OSD.
-    private func overwrites(_ step: ObjectOperation, in execution: Execution) -> Bool {
+    /// True if the step needs no new space here: it overwrites data that no snapshot shares, or creates an object that
+    /// exists. A member whose copy is allocated differently may still refuse it. In an object with a layout, an
+    /// overwrite may need overlay slots. It is then allowed at the pool's quota, but not on a full OSD.
+    private func isInPlaceOverwrite(_ step: ObjectOperation, in execution: Execution) -> Bool {
         let draft = execution.draft
         if case .create = step { return draft.exists }
         let range: Range<UInt64>
@@ -221,7 +221,7 @@ extension PlacementGroup {
         case .writeFull(let data) where store.size(in: draft) == UInt64(data.count): range = 0..<UInt64(data.count)
         default: return false
         }
-        // Each refusal adds to what a member lacks, which must fit into a message.
+        // Each refused write grows the member's missing set, which must fit into a message.
         guard !members.contains(where: { $0.isFull && $0.missing.count >= PGLimits.missingObjects / 2 }) else {
             return false
         }

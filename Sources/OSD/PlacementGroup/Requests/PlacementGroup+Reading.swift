@@ -54,7 +54,7 @@ struct Execution {
 
     /// Whether the request has waited for data or for a base.
     var hasRead = false
-    var directBase: DirectBase?
+    var directBase: DirectWriteOutcome?
 
     /// True if snapshots share data with the object, or may share some after the request.
     var mayShareData: Bool { !draft.flags.isEmpty || !request.context.isNone }
@@ -71,7 +71,7 @@ struct Execution {
 
     /// The current step has failed. Returns true if it is optional: the request then continues after its optional
     /// range.
-    mutating func toleratesFailure(_ errno: Int32) -> Bool {
+    mutating func skipIfOptional(_ errno: Int32) -> Bool {
         guard let run = request.dialect?.optionalRange(of: step) else { return false }
         draft.outputs += repeatElement(RequestDialect.output(.empty, errno: errno), count: run.upperBound - step)
         (step, fetched) = (run.upperBound, [])
@@ -213,7 +213,7 @@ extension PlacementGroup {
             switch evaluate(step, in: execution) {
             case .done(let output): execution.completeStep(output)
             case .failed(let errno):
-                if execution.toleratesFailure(errno) { continue }
+                if execution.skipIfOptional(errno) { continue }
                 sendReply(request, client, errno: errno, outputs: execution.outputsAfterFailure)
                 return endRead(request)
             case .reads(let offset, let length):

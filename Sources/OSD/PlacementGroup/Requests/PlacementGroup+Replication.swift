@@ -43,7 +43,7 @@ extension PlacementGroup {
         after earlier: [LogEntry] = []
     ) {
         precondition(!isPausedForMerge, "group \(id) writes although it is about to be merged")
-        guard isLoaded(.operations(operations), for: request, client) else { return }
+        guard loadIfNeeded(.operations(operations), for: request, client) else { return }
         var operations = operations
         widenWrite(of: request, in: &operations)
         let transaction = Transaction(operations)
@@ -84,7 +84,7 @@ extension PlacementGroup {
             let bytes = isCounted ? store.versionBytes(of: entry.object, changedBy: operations) : nil
             apply(transaction, CollectionOfOne(entry), trimTo: trimTo, .write(version, interval: interval))
             if isCounted {
-                totals.changed(from: bytes, to: store.versionBytes(of: entry.object, changedBy: operations))
+                totals.recordChange(from: bytes, to: store.versionBytes(of: entry.object, changedBy: operations))
             }
         } else {
             let entries = earlier + [entry]
@@ -92,7 +92,7 @@ extension PlacementGroup {
             let bytes = counted.map { store.versionBytes(of: $0) }
             apply(transaction, entries, trimTo: trimTo, .write(version, interval: interval))
             for (object, before) in zip(counted, bytes) {
-                totals.changed(from: before, to: store.versionBytes(of: object))
+                totals.recordChange(from: before, to: store.versionBytes(of: object))
             }
         }
         if let layouts { erasure?.layoutsChanged(from: layouts, by: operations) }
@@ -112,12 +112,11 @@ extension PlacementGroup {
         Version(epoch: interval, counter: copy.info.lastUpdate.counter + 1 + UInt64(others))
     }
 
-    /// Replicates a write during recovery. Members that do not have the objects yet get only the log entries. A
-    /// complete copy gets such entries only after the other members have the data on disk, and later writes wait behind
-    /// them. The reason is that its log may become authoritative in the next interval, and must not name data that no
-    /// disk has.
+    /// Replicates a write during recovery. Members that lack the objects get only the log entries. A complete copy gets
+    /// such entries only after the other members have the data on disk, and later writes wait behind them. Its log may
+    /// become authoritative in the next interval, so it must never refer to data that is on no disk.
     private func replicateDuringRecovery(_ message: PGMessage, _ entries: [LogEntry]) {
-        transfers.changed(by: message.body.operations, entries)
+        transfers.recordWrite(by: message.body.operations, entries)
         let last = writes.count - 1
         var whole: [OSDID] = []
         for index in members.indices where members[index].osd != me {
@@ -161,7 +160,7 @@ extension PlacementGroup {
                 }
                 send(write.message.body.withoutOperations, to: osd)
             }
-            // The member has ignored any backfill position that named a withheld version.
+            // Resend the backfill position. The member has ignored it if it referred to a withheld version.
             if members[index].withheld == nil, backfills.current?.target == osd { repeatBackfill() }
         }
     }
@@ -175,12 +174,12 @@ extension PlacementGroup {
     /// its backfill.
     func markMissing(_ entry: LogEntry, by index: Int) {
         let object = entry.object
-        recovery.changed(object)
+        recovery.recordChange(object)
         let isBackfillDone = backfills.current(of: members[index].osd, at: .storing) != nil
         if members[index].position.covers(object) || members[index].isMissing(object) || isBackfillDone {
             if entry.kind == .delete {
-                members[index].have(object)
-                recovery.removed(object)
+                members[index].clearMissing(object)
+                recovery.recordRemoval(object)
             } else {
                 let have = members[index].missing[object]?.have ?? entry.prior
                 members[index].markMissing(MissingObject(object: object, need: entry.version, have: have))
@@ -196,9 +195,9 @@ extension PlacementGroup {
         members.contains { $0.isFull && !getsLogOnly($0) } || erasure?.hasFullShardHolder == true
     }
 
-    /// True for a full member that gets only log entries: it is still being backfilled, so the PG does not depend on
-    /// its copy. The objects that it lacks for this reason must fit into a message. False at the end of its backfill,
-    /// when it must have what the others have.
+    /// True if the member gets only log entries because it is full. This applies only during its backfill, while the PG
+    /// does not depend on its copy, and only while its missing set fits into a message. False at the end of the
+    /// backfill, when the member must match the others.
     private func getsLogOnly(_ member: Member) -> Bool {
         guard member.isFull, !member.isComplete else { return false }
         if backfills.isEnding(on: member.osd) { return false }
@@ -252,7 +251,7 @@ extension PlacementGroup {
             if entry.kind == .delete {
                 transaction.operations += removalFromIndex(of: object)
                 transaction.operations.append(.remove(object))
-                transaction.operations += copy.have(object)
+                transaction.operations += copy.clearMissing(object)
             } else if copy.info.lastBackfill.covers(object) {
                 transaction.operations.append(copy.markMissing(resultOf: entry))
             }
@@ -297,7 +296,7 @@ extension PlacementGroup {
         guard isNext(entries, from: osd), let last = entries.last?.version, trimTo <= copy.info.lastUpdate,
             operations.operations.allSatisfy({ mayApply($0) })
         else { return }
-        guard takes(operations, of: entries.last?.object) || !refuseWrite(last, from: osd) else { return }
+        guard canAcceptWrite(operations, of: entries.last?.object) || !refuseWrite(last, from: osd) else { return }
         for entry in entries where entry.kind != .error {
             unconfirmed.add(entry.version, to: entry.object, span: .whole)
         }
@@ -374,7 +373,7 @@ extension PlacementGroup {
             }
             for listing in write.listings { host.reply(listing.reply, to: listing.client) }
             if write.request == .none { lostEntryCommitted(write.version) }
-            if write.watch != nil { watches.renewed(by: write) }
+            if write.watch != nil { watches.recordRenewal(by: write) }
             if !heldReplies.isEmpty, !writes.contains(where: { $0.object == write.object }) {
                 sendHeldReplies(for: write.object)
             }

@@ -58,13 +58,13 @@ extension PlacementGroup {
             host.occurred(.waitedForLease)
             requests.waitForLease(request.object)
         }
-        host.waits(request, from: client, for: cause(of: request))
+        host.waits(request, from: client, for: waitCause(of: request))
         if mayBlock, isBlocked(request) { expedite(request) }
         erasure?.requestQueued(for: request.object)
     }
 
     /// Why a request has to wait, for diagnostics.
-    private func cause(of request: OperationRequest) -> RequestTimes.Cause {
+    private func waitCause(of request: OperationRequest) -> RequestTimes.Cause {
         if mayBlock, isBlocked(request) { return scrubber.isBlocking ? .scrub : .recovery }
         return request.isWrite || mayRead() ? .object : .lease
     }
@@ -90,7 +90,7 @@ extension PlacementGroup {
     /// True unless the request needs an object that is missing or being compared, a fold, or a lease that has expired.
     private func mayProceed(_ request: OperationRequest) -> Bool {
         if mayBlock, isBlocked(request) { return false }
-        if let erasure, erasure.delays(request) { return false }
+        if let erasure, erasure.mustDelay(request) { return false }
         if request.isWrite || mayRead() { return true }
         requests.waitForLease(request.object)
         return false
@@ -124,7 +124,7 @@ extension PlacementGroup {
                 perform(next.request, next.client)
             }
         }
-        if let next = requests.settle(object), mayBlock, isBlocked(next) { expedite(next) }
+        if let next = requests.removeIfIdle(object), mayBlock, isBlocked(next) { expedite(next) }
     }
 
     /// Reports the client of each waiting request, and how many bytes the request carries.
@@ -133,7 +133,7 @@ extension PlacementGroup {
     }
 
     func perform(_ request: OperationRequest, _ client: SessionID) {
-        guard !writeFlat(request, client), isLoaded(for: request, client) else { return }
+        guard !writeFlat(request, client), loadIfNeeded(for: request, client) else { return }
         if request.isWrite {
             // Both the request and its resend may have waited here.
             if handleIfDuplicate(request, client) { return wakeAfterNoOpWrite(request.object) }
@@ -159,7 +159,7 @@ extension PlacementGroup {
     /// that has overtaken writes gets the version before them, because they may still be lost.
     private func versionSeen(by request: OperationRequest, errno: Int32) -> Version {
         let object = errno == 0 && request.snap != .head ? store.draft(of: request).object : request.object
-        guard !request.isWrite, requests.isWritten(object), let passed = writes.first(where: { $0.object == object })
+        guard !request.isWrite, requests.isBeingWritten(object), let passed = writes.first(where: { $0.object == object })
         else { return store.clientVersion(of: object) }
         return passed.prior
     }
@@ -169,8 +169,8 @@ extension PlacementGroup {
 
     func unhold(_ object: ObjectID) { release(.hold, of: object) }
 
-    /// True if the object's holder would miss a change to it. A write that waits for data begins again instead, once
-    /// its read is invalidated.
+    /// True if the object is locked, and the lock holder would not notice a change to the object. A write that is still
+    /// waiting for data does not count: it restarts when its read is invalidated.
     func isHeldWithDraft(_ head: ObjectID) -> Bool {
         requests.isHeld(head)
             && !reads.values.contains {

@@ -19,14 +19,14 @@ extension PlacementGroup {
 
     /// False if this replica has no space for a write to the object.
     @inline(__always)
-    func takes(_ transaction: Transaction, of object: ObjectID?) -> Bool {
+    func canAcceptWrite(_ transaction: Transaction, of object: ObjectID?) -> Bool {
         guard host.hasSpace(for: transaction) else { return false }
         guard let erasure, let object else { return true }
         return transaction.spaceNeeded.bytes == 0 || !erasure.declinesOverlay(of: object)
     }
 
     /// True if the request removes its object, and leaves no clone. That needs no copy of the data.
-    func leavesNothing(_ request: OperationRequest) -> Bool {
+    func removesWithoutClone(_ request: OperationRequest) -> Bool {
         guard request.steps.filter(\.mayWrite) == [.remove] else { return false }
         let set = store.snapSet(of: request.object)
         return set.clones.isEmpty && !request.context.snaps.contains { $0 > set.sequence && !isRemoved($0) }

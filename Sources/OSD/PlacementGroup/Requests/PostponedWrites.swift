@@ -10,19 +10,19 @@ struct PostponedWrites {
     }
 
     /// The first postponed write of a client to an object.
-    private struct First {
+    private struct FirstPostponedWrite {
         var number: UInt64
         var errno: Int32
         var since: UInt64
     }
 
-    private var firstWrites: [Key: First] = [:]
+    private var firstWrites: [Key: FirstPostponedWrite] = [:]
 
     /// After this many milliseconds without a new attempt, the client is assumed to be gone.
     private static let lifetime: UInt64 = 30_000
 
     mutating func add(_ request: OperationRequest, errno: Int32, now: UInt64) {
-        firstWrites[Key(object: request.object, client: request.id.client)] = First(
+        firstWrites[Key(object: request.object, client: request.id.client)] = FirstPostponedWrite(
             number: request.id.number, errno: errno, since: now)
     }
 

@@ -12,7 +12,8 @@ struct WatchKey: Hashable {
 
 /// What this primary knows of a watch.
 struct WatchState {
-    /// When the watch was registered or renewed. If that was with another primary, when this one first saw it.
+    /// When the watch was last registered or renewed. For a watch inherited from another primary, when this primary
+    /// first saw it.
     var seen: UInt64
     var timeout: UInt64
     /// The client's session; nil until the client has renewed its watch with this primary.
@@ -95,7 +96,7 @@ final class WatchRegistry<Host: PGHost> {
     }
 
     /// Restarts a watch's timeout when the reply to its renewal is sent.
-    func renewed(by write: PendingWrite) {
+    func recordRenewal(by write: PendingWrite) {
         guard let cookie = write.watch else { return }
         let key = WatchKey(object: write.object, client: write.request.client, cookie: cookie)
         watches[key]?.seen = host.nowMilliseconds

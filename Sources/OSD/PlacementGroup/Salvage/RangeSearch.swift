@@ -20,9 +20,9 @@ struct RangeSearch {
     /// The range to read; nil at the end.
     var next: Range<UInt64>? { pending.last }
 
-    mutating func succeeded() { pending.removeLast() }
+    mutating func recordReadSuccess() { pending.removeLast() }
 
-    mutating func failed() {
+    mutating func recordReadFailure() {
         let range = pending.removeLast()
         let middle = range.lowerBound + UInt64(range.count) / PGLimits.blockSize / 2 * PGLimits.blockSize
         guard middle > range.lowerBound else { return unreadable.insert(contentsOf: range) }

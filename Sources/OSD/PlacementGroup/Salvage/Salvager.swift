@@ -42,8 +42,8 @@ final class Salvager<Host: PGHost> {
     private var patched: Set<ObjectID> = []
     /// Versions whose unreadable blocks are given up at the end of their next search.
     private var confirmed: Set<ObjectID> = []
-    /// For versions that members lack: the changes that give up their blocks, and the version that they apply to. The
-    /// command's next step makes them.
+    /// The prepared operations that give up the lost blocks of objects that some members lack, each with the version
+    /// that it applies to. The next step of `mark_unfound_lost` applies them.
     private var prepared: [ObjectID: (version: Version, operations: [Transaction.Operation])] = [:]
     /// The writes that have given up blocks, until the command has reported them.
     private var givenUp: [Version] = []
@@ -167,7 +167,7 @@ final class Salvager<Host: PGHost> {
             // A short read may come from the cache, although its sectors are bad.
             search.hasPatched = true
         }
-        data == nil ? search.ranges.failed() : search.ranges.succeeded()
+        data == nil ? search.ranges.recordReadFailure() : search.ranges.recordReadSuccess()
         copySearches[object] = search
         continueCopySearch(of: object)
     }
@@ -189,7 +189,7 @@ final class Salvager<Host: PGHost> {
         }
     }
 
-    /// An OSD that does not answer may still have the blocks, so these searches have no result.
+    /// Ends searches that an OSD has not answered. They are inconclusive, because that OSD may still have the blocks.
     private func endUnansweredCopySearches() {
         for (object, search) in copySearches.sorted(by: { $0.key < $1.key }) {
             let isOverdue = host.nowMilliseconds - search.read.since >= SalvageLimits.readTimeout
@@ -197,7 +197,8 @@ final class Salvager<Host: PGHost> {
         }
     }
 
-    /// - Parameter unreadable: what no copy has, at the store's offsets; nil if the search has no result.
+    /// - Parameter unreadable: the ranges that are unreadable in every copy, at the store's offsets; nil if the search
+    /// was inconclusive.
     private func endCopySearch(of object: ObjectID, _ unreadable: RangeSet<UInt64>?) {
         guard let search = copySearches.removeValue(forKey: object) else { return }
         var hasWritten = false

@@ -36,7 +36,7 @@ struct KnownDamage {
     // MARK: The list
 
     /// Adds findings to the list and removes objects from it.
-    mutating func list(_ findings: [InconsistentObject], forget gone: [ObjectID]) -> [Transaction.Operation] {
+    mutating func updateFindings(_ findings: [InconsistentObject], forget gone: [ObjectID]) -> [Transaction.Operation] {
         for object in gone { objects[object] = nil }
         for finding in findings { objects[finding.object] = finding }
         record.serial += 1
@@ -78,7 +78,7 @@ struct KnownDamage {
     }
 
     /// Records a completed scrub.
-    mutating func scrubbed(
+    mutating func recordScrub(
         _ stamp: ScrubRecord.Stamp, isDeep: Bool, unlisted: UInt32, in interval: Epoch
     ) -> Transaction.Operation {
         record.last = stamp
@@ -121,7 +121,8 @@ struct KnownDamage {
 }
 
 extension InconsistentObject {
-    /// True if a copy is good, and each bad one fails its own checksums or cannot be read. It does not merely differ.
+    /// True if there is a good copy, and every bad copy is unreadable or fails its own checksums. False if copies
+    /// merely differ.
     var isCertainDamage: Bool {
         let certain: ScrubErrors = [.readError, .infoCorrupted, .attributesMismatchInfo, .omapMismatchInfo]
         return good != nil && errors.isEmpty && shards.allSatisfy { certain.isSuperset(of: $0.errors) }

@@ -7,7 +7,7 @@ import Wire
 /// it with one that verifies.
 extension PlacementGroup {
     /// Marks the object missing on these members. Recovery restores it from other members, but not from `bad`.
-    func replace(_ osds: [OSDID], of object: ObjectID, need: Version, bad: Set<OSDID>, afterDeepScrub: Bool) {
+    func replaceCopies(_ osds: [OSDID], of object: ObjectID, need: Version, bad: Set<OSDID>, afterDeepScrub: Bool) {
         var isMissingOnAnyMember = false
         for osd in osds {
             if osd == me {
@@ -51,8 +51,9 @@ extension PlacementGroup {
         _ = markOwnCopyCorrupt(object, need: version)
     }
 
-    /// Call this when the copy becomes valid only up to `position`, so that missing objects beyond it are forgotten. A
-    /// bad object there would keep its version, and be mistaken for a good one.
+    /// Invalidates the versions of missing objects beyond `position`. Call this when the copy becomes valid only up to
+    /// there, which drops these objects from the missing set. Otherwise a bad object would keep its version, and
+    /// backfill would treat it as good.
     func invalidateVersions(of missing: MissingSet, beyond position: BackfillPosition) {
         let bad = missing.values.filter { !position.covers($0.object) && store.version(of: $0.object) == $0.need }
         invalidateVersions(of: bad.map(\.object).sorted())
@@ -75,7 +76,7 @@ extension PlacementGroup {
         else {
             return false
         }
-        commit(Transaction(copy.have(object)), .unawaited)
+        commit(Transaction(copy.clearMissing(object)), .unawaited)
         return true
     }
 
@@ -100,7 +101,7 @@ extension PlacementGroup {
         if isReadable {
             recovery.enqueue(object)
         } else {
-            notFound(object)
+            markUnfound(object)
             finishWindow()
         }
     }

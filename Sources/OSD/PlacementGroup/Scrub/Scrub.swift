@@ -174,8 +174,8 @@ struct Scrub {
         return readErrorChecks.contains { $0.value.window.touches(object) }
     }
 
-    /// Begins the comparisons whose writes are on every member, and returns them. The PG then has to name the OSDs
-    /// that are asked.
+    /// Begins and returns the comparisons whose writes every member has committed. The caller must then call
+    /// `awaitScrubMaps` with the OSDs that it queries.
     ///
     /// - Parameter committed: the version up to which every member has everything on disk.
     mutating func beginComparisons(committed: Version) -> [Comparison] {
@@ -208,12 +208,12 @@ struct Scrub {
     // MARK: Replies
 
     /// What is ready to compare, once all members have replied.
-    enum Compared { case window, object(ObjectID) }
+    enum ReadyComparison { case window, object(ObjectID) }
 
     /// Adds a member's scrub map. Returns what can be compared now.
     mutating func addScrubMap(
         _ serial: UInt32, _ entries: [ScrubEntry], through: ObjectID?, from osd: OSDID
-    ) -> Compared? {
+    ) -> ReadyComparison? {
         if window?.serial == serial {
             return window?.add(entries, through: through, from: osd) == true ? .window : nil
         }
@@ -247,7 +247,7 @@ struct Scrub {
         return comparison
     }
 
-    /// Writes to what has been compared may continue.
+    /// Stops blocking writes if no comparison is left.
     mutating func unblock() { isBlocking = window != nil || !readErrorChecks.isEmpty }
 
     // MARK: Objects that cannot be read
@@ -260,7 +260,7 @@ struct Scrub {
 
     // MARK: Repair
 
-    mutating func repair(_ object: ObjectID) { repairing.insert(object) }
+    mutating func markRepairing(_ object: ObjectID) { repairing.insert(object) }
 
     /// No bad copy of the object is being replaced any more.
     mutating func endRepair(of object: ObjectID) { repairing.remove(object) }

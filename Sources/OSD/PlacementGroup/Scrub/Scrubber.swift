@@ -215,7 +215,7 @@ final class Scrubber<Host: PGHost> {
             switch message {
             case .reserved: if scrub.stage == .reserving(osd) { reserve(after: osd) }
             case .examined(let serial, let entries, let through):
-                examined(serial: serial, entries, through: through, by: osd)
+                receivedScrubMap(serial: serial, entries, through: through, by: osd)
             case .state(let record, let inconsistent):
                 if pg.others.contains(osd) { receivedDamage(record, inconsistent, from: osd) }
             case .blocks(let serial, let data): pg.salvager.blocksRead(serial: serial, data, by: osd)
@@ -243,10 +243,10 @@ final class Scrubber<Host: PGHost> {
     /// Runs a scrub step when the OSD has time: continues this member's scrub maps, or starts the next window.
     func resume() {
         maps.resume()
-        if scrub.stage == .pausing { nextWindow() }
+        if scrub.stage == .pausing { startNextWindow() }
     }
 
-    private func nextWindow() {
+    private func startNextWindow() {
         guard mayScrub, let run = scrub.pass, mayContinue(run) else { return releaseReservations() }
         guard pg.erasure?.scanShards(for: run) ?? true else { return }
         let limit = host.tuning.scrubObjects
@@ -278,7 +278,7 @@ final class Scrubber<Host: PGHost> {
     }
 
     /// Handles a member's scrub map.
-    func examined(serial: UInt32, _ entries: [ScrubEntry], through: ObjectID?, by osd: OSDID) {
+    func receivedScrubMap(serial: UInt32, _ entries: [ScrubEntry], through: ObjectID?, by osd: OSDID) {
         let own = entries.filter { pg.range.contains($0.object) }
         switch scrub.addScrubMap(serial, own, through: through, from: osd) {
         case .window?: compareWindow()
@@ -314,7 +314,7 @@ final class Scrubber<Host: PGHost> {
         // The requests that continue may have ended this comparison.
         guard scrub.stage == .comparing else { return }
         pauseBetweenWindows(took: host.nowMilliseconds - comparison.since)
-        if reached == nil { scrubDone(run) }
+        if reached == nil { finishScrub(run) }
     }
 
     /// A shallow scrub cannot see the damage that a deep one found: it stays listed until the object is rewritten.
@@ -347,12 +347,12 @@ final class Scrubber<Host: PGHost> {
     }
 
     /// The whole PG is compared. Its reservations are released after the pause.
-    private func scrubDone(_ run: Scrub.Pass) {
+    private func finishScrub(_ run: Scrub.Pass) {
         let stamp = ScrubRecord.Stamp(version: run.version, seconds: host.wallNanoseconds / 1_000_000_000)
         scrub.finish()
         pg.erasure?.resetScrubProgress()
         pg.startCounting()
-        let step = damage.scrubbed(stamp, isDeep: run.kind.isDeep, unlisted: run.unlisted, in: pg.interval)
+        let step = damage.recordScrub(stamp, isDeep: run.kind.isDeep, unlisted: run.unlisted, in: pg.interval)
         pg.commit(Transaction([step]))
         shareDamage()
         host.occurred(damage.objects.isEmpty ? .scrubbedClean : .scrubFoundDamage)
@@ -377,7 +377,7 @@ final class Scrubber<Host: PGHost> {
     /// end of a scrub.
     func recordDamage(_ findings: [InconsistentObject], forget gone: [ObjectID]) {
         guard !findings.isEmpty || !gone.isEmpty else { return }
-        pg.commit(Transaction(damage.list(findings, forget: gone)))
+        pg.commit(Transaction(damage.updateFindings(findings, forget: gone)))
     }
 
     /// A damaged copy that has left the PG needs no repair. But its damage may have been copied to a new member, so
@@ -437,7 +437,7 @@ final class Scrubber<Host: PGHost> {
             {
                 return
             }
-            return pg.replace(bad, of: object, need: .zero, bad: [], afterDeepScrub: afterDeepScrub)
+            return pg.replaceCopies(bad, of: object, need: .zero, bad: [], afterDeepScrub: afterDeepScrub)
         }
         var need = finding.version ?? .zero
         if let newest = pg.log.entries.last(where: { $0.object == object && $0.kind != .error }) {
@@ -445,7 +445,7 @@ final class Scrubber<Host: PGHost> {
             need = newest.version
         }
         guard finding.good != nil, need != .zero else { return }
-        pg.replace(bad, of: object, need: need, bad: Set(bad), afterDeepScrub: afterDeepScrub)
+        pg.replaceCopies(bad, of: object, need: need, bad: Set(bad), afterDeepScrub: afterDeepScrub)
     }
 
     /// Clears a member's errors for an object, once it has a copy that was verified at its source.
@@ -572,7 +572,7 @@ final class Scrubber<Host: PGHost> {
     func readCompleted(_ number: UInt32, _ outcome: ReadOutcome) { maps.readCompleted(number, outcome) }
 
     /// Recovery begins to replace the object's bad copies.
-    func beginRepair(of object: ObjectID) { scrub.repair(object) }
+    func beginRepair(of object: ObjectID) { scrub.markRepairing(object) }
 
     /// Continues a scrub that waited for the shards to be scanned.
     func shardScanEnded() {

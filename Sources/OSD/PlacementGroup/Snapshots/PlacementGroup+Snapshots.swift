@@ -28,7 +28,7 @@ extension PlacementGroup {
 
     /// Selects the heads of the objects that exist now, or existed at a snapshot. For `.none`, selects all that have
     /// any version. Objects that this copy lacks count as existing.
-    func existing(_ objects: [ObjectID], at snap: SnapID) -> [ObjectID] {
+    func existingHeads(_ objects: [ObjectID], at snap: SnapID) -> [ObjectID] {
         if snap == .none { return objects.filter { $0.snap == .head } }
         let hasClones = !host.pgKeys(
             id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd, limit: 1
@@ -58,9 +58,9 @@ extension PlacementGroup {
         let size = draft.isStored ? store.size(of: head) ?? 0 : 0
         // The clone that this write may create.
         let clone = head.at(request.context.sequence)
-        guard request.context.sequence <= set.sequence || isLoaded(.record(clone), for: request, client) else { return }
+        guard request.context.sequence <= set.sequence || loadIfNeeded(.record(clone), for: request, client) else { return }
         var versions = VersionChanges()
-        if let errno = keep(head, size, exists: draft.isStored, for: request, in: &set, &versions) {
+        if let errno = cloneIfNeeded(head, size, exists: draft.isStored, for: request, in: &set, &versions) {
             return refuse(request, client, errno: errno, prior: prior)
         }
         let hasRemoved = Self.recordChanges(draft.clientOperations ?? draft.operations, size, in: &set)
@@ -97,7 +97,7 @@ extension PlacementGroup {
 
     /// Creates the clone that a write requires. Returns an errno if that is impossible: EAGAIN while there are too many
     /// clones, since trimming will remove some; EFBIG when the object's omap is too large for one record.
-    private func keep(
+    private func cloneIfNeeded(
         _ head: ObjectID, _ size: UInt64, exists: Bool, for request: OperationRequest, in set: inout SnapSet,
         _ changes: inout VersionChanges
     ) -> Int32? {
@@ -185,7 +185,7 @@ extension PlacementGroup {
             let clone = head.at(id)
             var changes = VersionChanges()
             let size = store.size(of: head) ?? 0
-            if let errno = keep(head, size, exists: exists, for: request, in: &set, &changes) {
+            if let errno = cloneIfNeeded(head, size, exists: exists, for: request, in: &set, &changes) {
                 return refuse(request, client, errno: errno, prior: prior)
             }
             host.occurred(.rolledBack)
@@ -251,7 +251,7 @@ extension PlacementGroup {
     }
 
     /// The snapshot and the clone of a key of the snapshot index. A key that cannot be read means a broken store.
-    func indexed(by key: Bytes) -> (snap: SnapID, clone: ObjectID) {
+    func decodeIndexKey(by key: Bytes) -> (snap: SnapID, clone: ObjectID) {
         do {
             return try PGKeys.clone(ofIndex: key)
         } catch {
@@ -275,8 +275,7 @@ extension PlacementGroup {
         return !recovery.isWorking || mayTrimDuringRecovery(clone.head)
     }
 
-    /// A member that lacks one of the versions that a trim changes gets only the log entries. Enough others must
-    /// remain.
+    /// True if enough members have all versions that the trim changes. The other members get only the log entries.
     private func mayTrimDuringRecovery(_ head: ObjectID) -> Bool {
         guard recovery.busyVersions(of: head).isEmpty, backfills.current?.isEnding != true,
             members.allSatisfy(\.mayMissAnotherWrite)

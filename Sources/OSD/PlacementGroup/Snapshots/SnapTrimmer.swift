@@ -30,9 +30,9 @@ final class SnapTrimmer<Host: PGHost> {
         return wanted.subtracting(trimmed)
     }
 
-    /// Deleted snapshots that are fully trimmed here, up to the limit of one report, because they pile up while any PG
-    /// recovers. Every PG trims the oldest first, so eventually all PGs report the same ones. Once the map records
-    /// those, the next ones are reported.
+    /// The fully trimmed snapshots to report. The list is capped, because it keeps growing while any PG recovers. Every
+    /// PG trims the oldest snapshots first, so eventually all PGs report the same list. Once the map records these
+    /// snapshots, the next are reported.
     var snapsTrimmed: SnapIntervals {
         guard pg.isPrimary, let wanted = pg.snapshots?.trimming, !wanted.isEmpty else { return SnapIntervals() }
         return wanted.intersection(trimmed).prefix(MonitorLimits.trimmedRanges)
@@ -54,7 +54,7 @@ final class SnapTrimmer<Host: PGHost> {
             let entries = host.pgKeys(
                 pg.id, from: PGKeys.snap(snap.rawValue), to: PGKeys.snap(snap.rawValue + 1),
                 limit: SnapLimits.trimsInFlight * 8)
-            guard let clone = entries.lazy.map({ self.pg.indexed(by: $0.key).clone }).first(where: { mayBegin($0) }),
+            guard let clone = entries.lazy.map({ self.pg.decodeIndexKey(by: $0.key).clone }).first(where: { mayBegin($0) }),
                 host.beginRecovery(for: pg.slot)
             else { return }
             trimClone(clone, snap)
@@ -74,7 +74,7 @@ final class SnapTrimmer<Host: PGHost> {
         for run in left.runs.prefix(SnapLimits.rangesPerCheck) {
             let rest = host.pgKeys(
                 pg.id, from: PGKeys.snap(run.lowerBound), to: PGKeys.snap(run.upperBound + 1), limit: 1)
-            next = rest.first.map { pg.indexed(by: $0.key).snap }
+            next = rest.first.map { pg.decodeIndexKey(by: $0.key).snap }
             let end = next?.rawValue ?? run.upperBound + 1
             if end > run.lowerBound { emptied.append(run.lowerBound...end - 1) }
             if next != nil { break }
@@ -133,7 +133,7 @@ final class SnapTrimmer<Host: PGHost> {
             guard set != before else { return order(changes, .delete, clone, prior: prior) }
             changes.entries.append(
                 LogEntry(kind: .delete, object: clone, version: pg.nextVersion(), prior: prior, request: .none))
-            if let newer, let next { change(head.at(newer), next, &changes) }
+            if let newer, let next { updateCloneRecord(head.at(newer), next, &changes) }
         }
         if set.clones.isEmpty, flags.contains(.isWhiteout) {
             changes.operations.append(.remove(head))
@@ -145,7 +145,7 @@ final class SnapTrimmer<Host: PGHost> {
     }
 
     /// Updates the record of a clone that now follows a different older clone.
-    private func change(_ clone: ObjectID, _ record: CloneRecord, _ changes: inout VersionChanges) {
+    private func updateCloneRecord(_ clone: ObjectID, _ record: CloneRecord, _ changes: inout VersionChanges) {
         changes.operations.append(.setAttribute(clone, name: Name.snapshotsAttribute, value: record.encoded))
         pg.setInfo(of: clone, [.hasSnapshots], &changes, modified: store.objectInfo(of: clone).modified)
         changes.entries.append(

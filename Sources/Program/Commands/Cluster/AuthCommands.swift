@@ -23,7 +23,7 @@ struct AuthCommand: AsyncParsableCommand {
                 """)
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.administrate {
+            try await clientOptions.withAdministration {
                 try await $0.enableAuthentication(
                     keyring: clientOptions.identity.keyring, cluster: clientOptions.cluster.cluster)
             }
@@ -34,6 +34,6 @@ struct AuthCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "disable", abstract: "Stop requiring keys, in a cluster on one host.")
         @OptionGroup var clientOptions: ClientOptions
-        func run() async throws { try await clientOptions.administrate { try await $0.disableAuthentication() } }
+        func run() async throws { try await clientOptions.withAdministration { try await $0.disableAuthentication() } }
     }
 }

@@ -6,13 +6,13 @@ import Reports
 package struct CrashDirectory: Sendable {
     package let path: String
 
-    /// That of the package's services.
+    /// The crash directory of the packaged services.
     package static let ofServices = CrashDirectory(path: "/var/log/nacre/crash")
     private static let ending = ".crash"
-    /// A daemon that keeps crashing must not fill the disk.
+    /// The maximum number of reports, so that a daemon that keeps crashing cannot fill the disk.
     private static let fileLimit = 100
 
-    /// That of this process; nil if it has none.
+    /// The crash directory of this process; nil if it has none.
     package static var current: CrashDirectory? {
         func variable(_ name: String) -> String? {
             getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
@@ -24,7 +24,8 @@ package struct CrashDirectory: Sendable {
         return (variable("NACRE_CRASH_DIR") ?? parent.map { $0 + "/crash" }).map(CrashDirectory.init)
     }
 
-    /// Creates the directory, and removes the oldest reports beyond the limit. False if it cannot take reports.
+    /// Creates the directory, and removes the oldest reports beyond the limit. Returns false if reports cannot be
+    /// written there.
     package func prepare() -> Bool {
         for end in path.indices.dropFirst().filter({ path[$0] == "/" }) + [path.endIndex] {
             mkdir(String(path[..<end]), 0o750)

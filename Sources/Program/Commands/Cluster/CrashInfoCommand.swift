@@ -15,7 +15,7 @@ struct CrashInfoCommand: AsyncParsableCommand {
     @OptionGroup var clientOptions: ClientOptions
 
     func run() async throws {
-        try await clientOptions.administrate { administration in
+        try await clientOptions.withAdministration { administration in
             let reply: CephReport = try await administration.report(CrashCommands.Info.entry.words, crash.arguments)
             var report = try CrashReport(json: Bytes(reply.json))
             let named = Symbols(ofBuild: report.buildId)?.resolve(report.backtrace)
@@ -28,12 +28,12 @@ struct CrashInfoCommand: AsyncParsableCommand {
     }
 }
 
-/// The names and lines of one build of the program.
+/// The debug symbols of one build of the program: function names and source lines.
 private struct Symbols {
     private let path: String
     private static let module = "nacre+"
 
-    /// Nil if neither a package of symbols nor this program is of that build.
+    /// Nil if neither a debug symbol package nor this executable has that build id.
     init?(ofBuild id: String) {
         guard id.count > 2, id.allSatisfy(\.isHexDigit) else { return nil }
         let folder = "/usr/lib/debug/.build-id/\(id.prefix(2))"

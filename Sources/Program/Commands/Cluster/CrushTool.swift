@@ -71,7 +71,7 @@ struct CrushTool: Sendable {
         var map = try read()
         var isModified = if case .file = source { false } else { true }
         do throws(CRUSHError) {
-            try set(&map, &isModified)
+            try applyTunables(&map, &isModified)
             for change in changes {
                 try apply(change, to: &map)
                 isModified = true
@@ -108,7 +108,7 @@ struct CrushTool: Sendable {
             }
         case .layers(let devices, let arguments):
             do throws(CRUSHError) {
-                let map = try CRUSHMap.layered(devices: devices, try Self.layers(arguments))
+                let map = try CRUSHMap.layered(devices: devices, try Self.parseLayers(arguments))
                 if map.roots.count > 1 {
                     printError(
                         "The rule takes the first of \(map.roots.count) roots; "
@@ -130,7 +130,7 @@ struct CrushTool: Sendable {
         }
     }
 
-    private static func layers(_ arguments: [String]) throws(CRUSHError) -> [CRUSHMap.Layer] {
+    private static func parseLayers(_ arguments: [String]) throws(CRUSHError) -> [CRUSHMap.Layer] {
         guard arguments.count % 3 == 0 else {
             throw CRUSHError("layers are given by three words each, NAME KIND SIZE: '\(arguments.joined(separator: " "))'")
         }
@@ -149,7 +149,7 @@ struct CrushTool: Sendable {
 
     // MARK: Changing
 
-    private func set(_ map: inout CRUSHMap, _ isModified: inout Bool) throws(CRUSHError) {
+    private func applyTunables(_ map: inout CRUSHMap, _ isModified: inout Bool) throws(CRUSHError) {
         guard !tunables.isEmpty else { return }
         var changed = map.tunables
         for (name, value) in tunables { try changed.set(name, to: value) }
@@ -160,7 +160,7 @@ struct CrushTool: Sendable {
     private func apply(_ change: Change, to map: inout CRUSHMap) throws(CRUSHError) {
         switch change {
         case .addItem(let id, let weight, let name):
-            try map.add(OSDID(id), named: name, weight: try Self.weight(weight), at: try crushLocation(in: map))
+            try map.add(OSDID(id), named: name, weight: try Self.parseWeight(weight), at: try crushLocation(in: map))
         case .addBucket(let name, let type):
             try map.addBucket(named: name, type: try Self.type(type, of: map), at: try crushLocation(in: map))
         case .move(let name):
@@ -171,7 +171,7 @@ struct CrushTool: Sendable {
             guard let item = map.item(named: name) else { throw CRUSHError("the CRUSH map has no item '\(name)'") }
             if let osd = item.osd { try map.remove(osd) } else { try map.removeBucket(named: name) }
         case .reweightItem(let name, let text):
-            let weight = try Self.weight(text)
+            let weight = try Self.parseWeight(text)
             write("crushtool reweighting item \(name) to \(text)\n")
             guard let osd = map.item(named: name)?.osd else {
                 throw CRUSHError("the CRUSH map has no device '\(name)'")
@@ -205,7 +205,7 @@ struct CrushTool: Sendable {
     }
 
     /// Parses a decimal weight. Throws if a map cannot hold it.
-    static func weight(_ text: String) throws(CRUSHError) -> CRUSHWeight {
+    static func parseWeight(_ text: String) throws(CRUSHError) -> CRUSHWeight {
         guard let weight = CRUSHWeight(text: text), weight <= CRUSHLimits.weight else {
             throw CRUSHError("weight '\(text)': give a number from 0 to \(CRUSHLimits.weight)")
         }

@@ -26,7 +26,7 @@ struct HostCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await clientOptions.administrate { monitor in
+            try await clientOptions.withAdministration { monitor in
                 guard !undo else {
                     return clientOptions.output.printMessage(
                         try await monitor.sendChange("host drain", ["host": host, "undo": "true"]))
@@ -78,7 +78,7 @@ struct HostCommand: AsyncParsableCommand {
             var isUnfinished = true
             while isUnfinished {
                 do {
-                    try await clientOptions.administrate { isUnfinished = try await steps.next($0, key: key()) }
+                    try await clientOptions.withAdministration { isUnfinished = try await steps.performNextStep($0, key: key()) }
                 } catch let error as CommandError {
                     guard steps.isTransient(error) else { throw error }
                 }
@@ -115,7 +115,7 @@ struct HostRemovalSteps: Sendable {
 
     /// Performs the next step, and returns false if none is left. `key` is the key with which the connection has
     /// authenticated.
-    mutating func next(_ asked: Administration, key: KeySource) async throws(CommandError) -> Bool {
+    mutating func performNextStep(_ asked: Administration, key: KeySource) async throws(CommandError) -> Bool {
         var arguments = ["host": host]
         if isForced { arguments["yes-i-really-mean-it"] = "true" }
         let report: HostRemovalReport = try await asked.report("host rm", arguments)

@@ -31,7 +31,7 @@ struct MonitorCommandAdapter<Command: ClusterCommand>: AsyncParsableCommand {
 
     func run() async throws {
         let files = CommandFiles(input: input, output: output)
-        try await clientOptions.administrate { administration in
+        try await clientOptions.withAdministration { administration in
             // A long command reports its progress, and is then sent again.
             while true {
                 do throws(CommandError) { return try await administration.run(command, files: files) } catch {

@@ -24,7 +24,7 @@ struct PGActions: Sendable {
     }
 
     /// The kinds of scrub that can be requested for a PG.
-    enum Order: String, Sendable {
+    enum ScrubMode: String, Sendable {
         /// Compares the replicas' object lists and metadata.
         case scrub
         /// Also compares their data.
@@ -42,7 +42,7 @@ struct PGActions: Sendable {
     }
 
     /// Schedules a scrub or repair of a PG. It starts as soon as the OSDs have capacity for it.
-    func order(_ order: Order, _ name: String) async throws(CommandError) {
+    func requestScrub(_ order: ScrubMode, _ name: String) async throws(CommandError) {
         let pg = try await resolve(name)
         _ = try await send(pg, order.command)
         output.printMessage("pg \(pg.id) is instructed to \(order.rawValue) by its primary osd.\(pg.primary)")
@@ -50,7 +50,7 @@ struct PGActions: Sendable {
 
     /// Schedules a scrub or repair of all PGs of a pool, or of all PGs whose primary is an OSD. The name `all` selects
     /// every OSD.
-    func orderAll(_ order: Order, of name: String, isPool: Bool) async throws(CommandError) {
+    func requestScrubOfAll(_ order: ScrubMode, of name: String, isPool: Bool) async throws(CommandError) {
         let dump = try await Administration(monitor: connection, output: output).pgs()
         let pools: [Pool]
         do throws(RADOSError) { pools = try await connection.cluster.pools() } catch { throw CommandError(error) }
@@ -94,7 +94,7 @@ struct PGActions: Sendable {
             let output = Invocation.current.program.isOfCeph ? output.asStructured : output
             output.show(PGQuery(try PGReport(decoding: reply), sets: pg.erasureSets)) { $0.text }
         } catch {
-            throw unreadable(pg, error)
+            throw invalidReplyError(pg, error)
         }
     }
 
@@ -110,7 +110,7 @@ struct PGActions: Sendable {
                 found += part.objects
                 hasMore = part.hasMore && !part.objects.isEmpty
             } catch {
-                throw unreadable(pg, error)
+                throw invalidReplyError(pg, error)
             }
         }
         let report = InconsistencyReport(found, primary: pg.primary, epoch: pg.epoch)
@@ -120,12 +120,12 @@ struct PGActions: Sendable {
     /// Lists the unfound objects of a PG, with the OSDs that may still have them.
     func listUnfound(_ name: String) async throws(CommandError) {
         let pg = try await resolve(name)
-        output.show(try await unfound(in: pg)) {
+        output.show(try await fetchUnfound(in: pg)) {
             $0.objects.isEmpty ? "No unfound objects in pg \(pg.id)\n" : $0.text
         }
     }
 
-    private func unfound(in pg: PG) async throws(CommandError) -> UnfoundReport {
+    private func fetchUnfound(in pg: PG) async throws(CommandError) -> UnfoundReport {
         var found: [UnfoundObject] = []
         var hasMore = true
         while hasMore, found.count < PGLimits.missingObjects {
@@ -135,7 +135,7 @@ struct PGActions: Sendable {
                 found += part.objects
                 hasMore = part.hasMore && !part.objects.isEmpty
             } catch {
-                throw unreadable(pg, error)
+                throw invalidReplyError(pg, error)
             }
         }
         var report = UnfoundReport(found, epoch: pg.epoch)
@@ -171,10 +171,10 @@ struct PGActions: Sendable {
     private static let maxAttempts = 240
 
     /// Marks the unfound objects of a PG as lost, in batches. Throws if an OSD that is down may still have them.
-    func giveUpUnfound(_ name: String, _ remedy: Remedy, isConfirmed: Bool) async throws(CommandError) {
+    func markUnfoundLost(_ name: String, _ remedy: Remedy, isConfirmed: Bool) async throws(CommandError) {
         let pg = try await resolve(name)
         var done = UnfoundOutcome(pgid: pg.id.description, decision: remedy.rawValue)
-        let objects = try await searchedUnfound(in: pg)
+        let objects = try await waitForBlockSearch(in: pg)
         if remedy == .delete, !isConfirmed { try await refuseToRemoveReadableData(of: objects, in: pg) }
         done.recordLosses(in: objects)
         func show() { output.show(done) { $0.text } }
@@ -185,14 +185,14 @@ struct PGActions: Sendable {
             do throws(WireError) {
                 counts = try done.add(UnfoundReply(decoding: reply))
             } catch {
-                throw unreadable(pg, error)
+                throw invalidReplyError(pg, error)
             }
             if let refusal = done.refusal {
                 if done.removed + done.reverted > 0 { show() }
                 throw CommandError(errno: EBUSY, refusal)
             }
             guard counts.left > 0 else {
-                done.recordWholeLosses(in: objects, except: done.kept > 0 ? try await unfound(in: pg).objects : [])
+                done.recordWholeLosses(in: objects, except: done.kept > 0 ? try await fetchUnfound(in: pg).objects : [])
                 return show()
             }
             attempt = counts.removed + counts.reverted == 0 ? attempt + 1 : 0
@@ -204,14 +204,15 @@ struct PGActions: Sendable {
                     "pg \(pg.id): \(counts.left) unfound objects are in use or being searched for again: try again")
             }
             try await Poller(every: .milliseconds(500)).wait()
-            done.recordLosses(in: try await unfound(in: pg).objects)
+            done.recordLosses(in: try await fetchUnfound(in: pg).objects)
         }
     }
 
-    /// The unfound objects, once the primary knows their unreadable blocks. No block may be given up without being named.
-    private func searchedUnfound(in pg: PG) async throws(CommandError) -> [UnfoundReport.Object] {
+    /// Waits until the primary has identified the unreadable blocks, and returns the unfound objects. Every block that
+    /// is marked lost must be reported to the user.
+    private func waitForBlockSearch(in pg: PG) async throws(CommandError) -> [UnfoundReport.Object] {
         for _ in 0..<Self.maxAttempts {
-            let objects = try await unfound(in: pg).objects
+            let objects = try await fetchUnfound(in: pg).objects
             guard objects.contains(where: { $0.searching && $0.mightHave.isEmpty }) else { return objects }
             try await Poller(every: .milliseconds(500)).wait()
         }
@@ -222,7 +223,7 @@ struct PGActions: Sendable {
     private func refuseToRemoveReadableData(of objects: [UnfoundReport.Object], in pg: PG)
         async throws(CommandError)
     {
-        // The primary refuses by itself while an OSD that is down may have an object.
+        // If a down OSD may still have an object, the primary refuses the command itself.
         guard objects.allSatisfy(\.mightHave.isEmpty) else { return }
         let outdated = objects.filter { $0.have != nil }
         if let first = outdated.first {
@@ -307,7 +308,7 @@ struct PGActions: Sendable {
         }
     }
 
-    private func unreadable(_ pg: PG, _ error: WireError) -> CommandError {
+    private func invalidReplyError(_ pg: PG, _ error: WireError) -> CommandError {
         CommandError(
             errno: EPROTO,
             """

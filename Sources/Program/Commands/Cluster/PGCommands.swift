@@ -20,7 +20,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Option(help: "Only PGs of this pool.") var pool: Name?
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.administrate { try await $0.pgList(pool: pool, states: states) }
+            try await clientOptions.withAdministration { try await $0.pgList(pool: pool, states: states) }
         }
     }
 
@@ -31,7 +31,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Argument(help: "States; a PG in any of them is shown. Default: all.") var states: [String] = []
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.administrate { try await $0.pgList(pool: pool, states: states) }
+            try await clientOptions.withAdministration { try await $0.pgList(pool: pool, states: states) }
         }
     }
 
@@ -42,7 +42,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Argument(help: "States; a PG in any of them is shown. Default: all.") var states: [String] = []
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.administrate { try await $0.pgList(states: states, on: osd) }
+            try await clientOptions.withAdministration { try await $0.pgList(states: states, on: osd) }
         }
     }
 
@@ -53,7 +53,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Argument(help: "States; a PG in any of them is shown. Default: all.") var states: [String] = []
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.administrate { try await $0.pgList(states: states, on: osd, isPrimary: true) }
+            try await clientOptions.withAdministration { try await $0.pgList(states: states, on: osd, isPrimary: true) }
         }
     }
 
@@ -71,7 +71,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             abstract: "Compare which objects the copies of a PG have, and their metadata.")
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         @OptionGroup var clientOptions: ClientOptions
-        func run() async throws { try await clientOptions.actOnPGs { try await $0.order(.scrub, pgid) } }
+        func run() async throws { try await clientOptions.actOnPGs { try await $0.requestScrub(.scrub, pgid) } }
     }
 
     struct DeepScrub: AsyncParsableCommand {
@@ -79,7 +79,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
             commandName: "deep-scrub", abstract: "Compare the data of all copies of a PG.")
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         @OptionGroup var clientOptions: ClientOptions
-        func run() async throws { try await clientOptions.actOnPGs { try await $0.order(.deepScrub, pgid) } }
+        func run() async throws { try await clientOptions.actOnPGs { try await $0.requestScrub(.deepScrub, pgid) } }
     }
 
     struct Repair: AsyncParsableCommand {
@@ -92,7 +92,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
                 """)
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         @OptionGroup var clientOptions: ClientOptions
-        func run() async throws { try await clientOptions.actOnPGs { try await $0.order(.repair, pgid) } }
+        func run() async throws { try await clientOptions.actOnPGs { try await $0.requestScrub(.repair, pgid) } }
     }
 
     struct ListInconsistent: AsyncParsableCommand {
@@ -133,7 +133,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             try await clientOptions.actOnPGs {
-                try await $0.giveUpUnfound(pgid, remedy, isConfirmed: yesIReallyMeanIt)
+                try await $0.markUnfoundLost(pgid, remedy, isConfirmed: yesIReallyMeanIt)
             }
         }
     }
@@ -163,15 +163,15 @@ struct BulkScrubCommand<Kind: ScrubKind, Scope: ScrubScope>: AsyncParsableComman
 
     func run() async throws {
         try await clientOptions.actOnPGs { actions in
-            for name in names { try await actions.orderAll(Kind.order, of: name, isPool: Scope.isPool) }
+            for name in names { try await actions.requestScrubOfAll(Kind.order, of: name, isPool: Scope.isPool) }
         }
     }
 }
 
-protocol ScrubKind: Sendable { static var order: PGActions.Order { get } }
+protocol ScrubKind: Sendable { static var order: PGActions.ScrubMode { get } }
 protocol ScrubScope: Sendable { static var isPool: Bool { get } }
-enum Shallow: ScrubKind { static let order = PGActions.Order.scrub }
-enum Deep: ScrubKind { static let order = PGActions.Order.deepScrub }
-enum Repairing: ScrubKind { static let order = PGActions.Order.repair }
-enum OfOSD: ScrubScope { static let isPool = false }
-enum OfPool: ScrubScope { static let isPool = true }
+enum Shallow: ScrubKind { static let order = PGActions.ScrubMode.scrub }
+enum Deep: ScrubKind { static let order = PGActions.ScrubMode.deepScrub }
+enum Repairing: ScrubKind { static let order = PGActions.ScrubMode.repair }
+enum OSDScrubScope: ScrubScope { static let isPool = false }
+enum PoolScrubScope: ScrubScope { static let isPool = true }

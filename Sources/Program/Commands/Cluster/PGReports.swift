@@ -107,13 +107,14 @@ struct UnfoundReport: Report {
         var searching: Bool
         /// The OSDs that may still have the object, but cannot be queried now.
         var mightHave: [Int32]
-        /// The bytes of the object that cannot be read; absent unless the others can.
+        /// The unreadable extents of the object; present only if the rest of it is readable.
         var unreadable: [Extent]?
-        /// The image that has the object, and the bytes of it that are affected; absent for other objects.
+        /// The image that the object belongs to, and the affected extents of that image. Absent if the object belongs
+        /// to no image.
         var image: String?
         var imageExtents: [Extent]?
 
-        /// What is affected, in the terms of the image if there is one.
+        /// A description of the affected data. It refers to the image if the object belongs to one.
         var loss: String? {
             guard let extents = imageExtents ?? unreadable else { return nil }
             let formatted = extents.prefix(8).map { "\($0.offset) to \($0.offset + $0.length - 1)" }
@@ -195,7 +196,7 @@ struct UnfoundOutcome: Report {
         if !added.isEmpty { salvaged = (salvaged ?? []) + added }
     }
 
-    /// Records the other objects of a listing, without those that are still unfound.
+    /// Records the listed objects that are not partly readable, except those that are still unfound.
     mutating func recordWholeLosses(in objects: [UnfoundReport.Object], except remaining: [UnfoundReport.Object]) {
         let known = Set(((salvaged ?? []) + remaining).map { [$0.name, $0.snap] })
         let added = objects.filter { !known.contains([$0.name, $0.snap]) }
@@ -290,7 +291,8 @@ struct PGQuery: Report {
     var scrub: Scrubs
     var members: [Peer]
 
-    /// The primary of an erasure-coded PG reports its copies as up and acting, so `sets` replaces these.
+    /// The primary of an erasure-coded PG reports the OSDs in `copies` as its up and acting sets. `sets` supplies the
+    /// real sets instead.
     init(_ report: PGReport, sets: (up: [Int32], acting: [Int32])? = nil) {
         pgid = report.info.group.description
         state = report.statistics.state.text

@@ -32,7 +32,7 @@ package enum Redaction {
     }
 
     private static func redacted(_ line: ArraySlice<UInt8>) -> [UInt8] {
-        // A name such as `secrets`, with nothing behind it, stays.
+        // Keep a word such as `secrets` if no value follows it.
         guard let length = lengthThroughSecretName(line),
             !line.dropFirst(length).allSatisfy({ isalpha(Int32($0)) != 0 })
         else {
@@ -66,7 +66,7 @@ package enum Redaction {
         var (result, rest) = ([UInt8](), line)
         while !rest.isEmpty {
             let token = rest.prefix(while: isBase64)
-            // An escape stays whole, with the four digits that follow `\u`.
+            // Keep an escape sequence intact, including the four digits after `\u`.
             let after = rest.dropFirst(token.count)
             let gap = after.starts(with: #"\u"#.utf8) ? 6 : after.first == UInt8(ascii: "\\") ? 2 : 1
             result += looksLikeKey(token) ? removed[...] : token
@@ -80,10 +80,10 @@ package enum Redaction {
         byte < 0x80 && isalnum(Int32(byte)) != 0 || byte == UInt8(ascii: "+") || byte == UInt8(ascii: "/")
     }
 
-    /// The keys of disks are hexadecimal. Other keys are Base64, which has capitals, unlike most paths. The long symbols of
-    /// backtraces stay.
+    /// Disk keys are hexadecimal. Other keys are Base64, and so contain uppercase letters, unlike most paths. Long
+    /// symbol names in backtraces do not count as keys.
     private static func looksLikeKey(_ token: ArraySlice<UInt8>) -> Bool {
-        // The keys of clients begin like this, and a message may have cut one off.
+        // Client keys have this prefix. Match short tokens too, because a message may contain a truncated key.
         if token.count >= 16, token.starts(with: "AQ".utf8) { return true }
         guard token.count >= keyLength else { return false }
         if token.allSatisfy({ isxdigit(Int32($0)) != 0 }) { return true }

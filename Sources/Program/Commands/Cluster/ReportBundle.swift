@@ -64,7 +64,7 @@ struct ReportBundle {
                     Bytes(JSONLayout.pretty(Array(json.utf8))))
             } catch {
                 recordMissing("`\(words)`", error.description)
-                // Each further command would wait as long.
+                // Stop, because each remaining command would time out too.
                 if error.errno == ETIMEDOUT { return }
             }
         }
@@ -73,7 +73,8 @@ struct ReportBundle {
         files["cluster/settings.txt"] = settings?.map { "\($0.section) \($0.name) = \($0.value)\n" }.joined()
     }
 
-    /// Adds what the pools know of schedules and mirrors. `options` say how this program reaches the cluster.
+    /// Adds the schedules and the mirroring state of the pools. `options` are the command-line options for reaching the
+    /// cluster.
     mutating func addPools(_ pools: [String], options: [String]) {
         let commands =
             [

@@ -32,14 +32,14 @@ struct TellCommand: AsyncParsableCommand {
             guard let format = OutputFormat(rawValue: name) else { throw ValidationError("unknown format '\(name)'") }
             clientOptions.format = format
         }
-        try await clientOptions.administrate { [asked] in try await $0.sendChange(who, asked) }
+        try await clientOptions.withAdministration { [asked] in try await $0.tellDaemon(who, asked) }
     }
 }
 
 /// `ceph tell` and `ceph daemon`: the monitors answer queries about a daemon, and store its settings.
 extension Administration {
     /// Queries a daemon, or changes its options.
-    package func sendChange(_ who: String, _ words: [String]) async throws(CommandError) {
+    package func tellDaemon(_ who: String, _ words: [String]) async throws(CommandError) {
         let name = Self.daemon(who)
         switch words.first {
         case nil: throw CommandError(errno: EINVAL, "give a command for \(name), such as `version`", isUsage: true)

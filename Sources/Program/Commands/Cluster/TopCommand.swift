@@ -13,7 +13,7 @@ struct TopCommand: AsyncParsableCommand {
         guard let screen = KeyScreen(write: Terminal.show) else {
             throw CommandError(errno: 25, "there is no terminal to draw on: see `nacre overview`")
         }
-        try await clientOptions.administrate { try await $0.top(on: screen) }
+        try await clientOptions.withAdministration { try await $0.top(on: screen) }
     }
 }
 
@@ -42,7 +42,7 @@ extension Administration {
                 screen.draw(
                     lines + overview.screen(width: size.width, height: rows, by: order)
                         + [ScreenLine(text: String(help.prefix(max(1, size.width - 1))), tone: .title)])
-                guard let key = screen.key(within: left) else { break }
+                guard let key = screen.readKey(within: left) else { break }
                 if ["q", "Q", "\u{3}", "\u{4}"].contains(key) { return }
                 if let selected = ImageOrder(rawValue: key) { order = selected }
                 left = Self.refreshMilliseconds - Int32((ContinuousClock.now - now) / .milliseconds(1))
@@ -88,7 +88,7 @@ struct KeyScreen: Sendable {
     }
 
     /// The next key; nil if none is pressed within the timeout.
-    func key(within milliseconds: Int32) -> Character? {
+    func readKey(within milliseconds: Int32) -> Character? {
         var event = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         guard poll(&event, 1, milliseconds) > 0 else { return nil }
         var byte: UInt8 = 0

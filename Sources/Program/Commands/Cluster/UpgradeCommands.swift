@@ -61,7 +61,7 @@ struct MaintenanceLockOptions: ParsableArguments {
     @OptionGroup var clientOptions: ClientOptions
 
     func administrate(_ purpose: String, _ body: (OwnMaintenanceLock, Output) async throws -> Void) async throws {
-        try await clientOptions.administrate { asked in
+        try await clientOptions.withAdministration { asked in
             let own = OwnMaintenanceLock(
                 host: HostName.current, purpose: purpose, administration: asked, isForced: yesIReallyMeanIt
             ) { () throws(CommandError) in

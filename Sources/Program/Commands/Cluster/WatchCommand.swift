@@ -14,12 +14,12 @@ struct WatchCommand: AsyncParsableCommand {
 
     /// Returns only with an error.
     func run() async throws {
-        try await clientOptions.administrate { monitor in
+        try await clientOptions.withAdministration { monitor in
             let status: ClusterStatus = try await monitor.report("status")
             clientOptions.output.show(status) { $0.text }
-            var last = try await Self.newest(monitor).last?.seq
+            var last = try await Self.fetchRecentLog(monitor).last?.seq
             while try await Poller(every: .seconds(1)).wait() {
-                for line in try await Self.newest(monitor) where last.map({ line.seq > $0 }) ?? true {
+                for line in try await Self.fetchRecentLog(monitor) where last.map({ line.seq > $0 }) ?? true {
                     clientOptions.output.show(line) { $0.text }
                     last = line.seq
                 }
@@ -27,7 +27,7 @@ struct WatchCommand: AsyncParsableCommand {
         }
     }
 
-    private static func newest(_ monitor: Administration) async throws -> [LogReport] {
+    private static func fetchRecentLog(_ monitor: Administration) async throws -> [LogReport] {
         try await monitor.report("log last", ["num": "100", "level": "debug"])
     }
 }

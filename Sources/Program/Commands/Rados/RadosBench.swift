@@ -110,22 +110,22 @@ package enum ObjectBench {
             seconds: UInt32, mode: Mode, concurrency: Int, blockSize: Int, objectSize: Int, isCleaned: Bool,
             runName: String
         ) throws(CommandError) {
-            func refuse(_ what: String) -> CommandError { CommandError(errno: EINVAL, what) }
+            func invalidArgumentError(_ what: String) -> CommandError { CommandError(errno: EINVAL, what) }
             guard (1...86_400).contains(seconds) else {
-                throw refuse("bench takes \(seconds) seconds: give 1 to 86400")
+                throw invalidArgumentError("bench takes \(seconds) seconds: give 1 to 86400")
             }
             guard (1...1024).contains(concurrency) else {
-                throw refuse("-t is \(concurrency): give 1 to 1024 requests at a time")
+                throw invalidArgumentError("-t is \(concurrency): give 1 to 1024 requests at a time")
             }
             guard (1...StorageLimits.writeSize).contains(blockSize) else {
-                throw refuse("-b is \(blockSize): give 1 to \(StorageLimits.writeSize) bytes")
+                throw invalidArgumentError("-b is \(blockSize): give 1 to \(StorageLimits.writeSize) bytes")
             }
             guard (blockSize...Int(StorageLimits.objectSize)).contains(objectSize), objectSize % blockSize == 0 else {
-                throw refuse(
+                throw invalidArgumentError(
                     "-O is \(objectSize): give a multiple of the block size up to \(StorageLimits.objectSize) bytes")
             }
             guard !runName.isEmpty, runName.utf8.count <= ObjectName.limit else {
-                throw refuse("--run-name has to have 1 to \(ObjectName.limit) bytes")
+                throw invalidArgumentError("--run-name has to have 1 to \(ObjectName.limit) bytes")
             }
             (self.seconds, self.mode, self.concurrency, self.blockSize) = (seconds, mode, concurrency, blockSize)
             (self.objectSize, self.isCleaned, self.runName) = (objectSize, isCleaned, runName)
@@ -216,11 +216,11 @@ final class BenchDriver: ReplyReceiver, @unchecked Sendable {
     /// Completes when all requests that started before the deadline have completed.
     func run() -> EventLoopFuture<Void> {
         show("  sec Cur ops   started  finished  avg MB/s  cur MB/s last lat(s)  avg lat(s)\n")
-        row(0)
+        printProgressRow(0)
         ticker = loop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { [weak self] _ in
             guard let self else { return }
             perSecond.append(finishedCount - lastFinished)
-            row(perSecond.count)
+            printProgressRow(perSecond.count)
             lastFinished = finishedCount
         }
         for _ in 0..<plan.concurrency { begin() }
@@ -280,7 +280,7 @@ final class BenchDriver: ReplyReceiver, @unchecked Sendable {
     private var elapsed: Double { max(1e-9, Double(((end ?? .now()) - start).nanoseconds) / 1e9) }
     private var blockMegabytes: Double { Double(record.blockSize) / 1_048_576 }
 
-    private func row(_ second: Int) {
+    private func printProgressRow(_ second: Int) {
         let current = Double(finishedCount - lastFinished) * blockMegabytes
         let average = second == 0 ? 0 : Double(finishedCount) / elapsed * blockMegabytes
         let cells = [
@@ -338,7 +338,7 @@ extension RadosAdministration {
             output.show(report) { $0.text(plan.mode) }
             guard plan.mode == .write else { return }
             if plan.isCleaned {
-                try await clean(made, pool)
+                try await removeBenchObjects(made, pool)
                 printLine("Removed \(made.objects) objects\n")
             } else {
                 try await pool.perform([.writeFull(data: made.encoded)], on: ObjectName(plan.runName))
@@ -368,7 +368,7 @@ extension RadosAdministration {
             errno: Self.status, "Must write data before running a read benchmark: use bench write --no-cleanup")
     }
 
-    private func clean(_ record: ObjectBench.Record, _ pool: RADOSPool) async throws {
+    private func removeBenchObjects(_ record: ObjectBench.Record, _ pool: RADOSPool) async throws {
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             for number in 0..<record.objects {
                 if number >= UInt64(ClientLimits.administrativeRequests) { try await tasks.next() }

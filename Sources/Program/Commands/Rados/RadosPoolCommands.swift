@@ -58,7 +58,7 @@ extension RadosCommand {
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             try await clientOptions.rados(name) { rados in
-                try await clientOptions.administrate { try await $0.listInconsistentPGs(of: rados) }
+                try await clientOptions.withAdministration { try await $0.listInconsistentPGs(of: rados) }
             }
         }
     }

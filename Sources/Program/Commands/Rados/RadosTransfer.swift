@@ -102,7 +102,7 @@ extension RadosAdministration {
 
     /// Writes all objects of the pool to a file, or standard output for `-`.
     fileprivate func export(to file: String) async throws(CommandError) {
-        let pool = try await wholePool()
+        let pool = try await openWholePool()
         // An existing file remains until the new one is complete.
         let isStandard = file == "-", new = isStandard ? file : file + LocalFile.newEnding
         if !isStandard { unlink(new) }
@@ -148,18 +148,18 @@ extension RadosAdministration {
 
     /// Writes the objects in a file to the pool. Objects with the same names are replaced, others stay.
     fileprivate func importObjects(from file: String) async throws(CommandError) {
-        let pool = try await wholePool()
+        let pool = try await openWholePool()
         let input = try ImportFile(file)
         do {
             // A truncated file is rejected before anything is written.
             guard try input.read(Self.exportMagic.count) == Self.exportMagic else {
                 throw CommandError(errno: Self.status, "\(file) is no export of `nacre rados export`")
             }
-            while let part = try Self.next(input, file) { if case .end = part { break } }
+            while let part = try Self.readPart(input, file) { if case .end = part { break } }
             try input.rewind()
             _ = try input.read(Self.exportMagic.count)
             var current: (name: ObjectName, offset: UInt64)?
-            while let part = try Self.next(input, file) {
+            while let part = try Self.readPart(input, file) {
                 switch part {
                 case .object(let name, let attributes):
                     current = (name, 0)
@@ -194,7 +194,7 @@ extension RadosAdministration {
                 errno: Self.status,
                 "this DESTROYS all objects of pool '\(poolName)', images among them: add --yes-i-really-really-mean-it")
         }
-        let pool = try await wholePool()
+        let pool = try await openWholePool()
         do {
             if let use = try await cluster.uses(ofPool: poolName).first {
                 throw CommandError(
@@ -219,11 +219,11 @@ extension RadosAdministration {
     // MARK: Parts
 
     /// Opens the pool across all namespaces, so that objects have their full names.
-    private func wholePool() async throws(CommandError) -> RADOSPool {
+    private func openWholePool() async throws(CommandError) -> RADOSPool {
         try await RadosAdministration(cluster: cluster, pool: poolName, output: output, write: write).openPool()
     }
 
-    private static func next(_ input: ImportFile, _ file: String) throws -> Part? {
+    private static func readPart(_ input: ImportFile, _ file: String) throws -> Part? {
         var reader = ByteReader(try input.read(4))
         guard reader.remaining == 4 else { throw WireError("\(file) ends too early: it was not exported to its end") }
         let length = Int(try reader.readU32())

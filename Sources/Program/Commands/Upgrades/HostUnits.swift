@@ -2,10 +2,10 @@ import CommandSupport
 import Glibc
 import Wire
 
-/// The systemd services of a host that has one for each daemon.
+/// The systemd services of a host that runs each daemon as a separate service.
 ///
-/// A drop-in turns `nacre.service` into a switch that starts and stops `nacre.target`. The drop-in is a link to a file
-/// of the package. So after a downgrade it has no effect, and `nacre.service` runs all daemons again.
+/// A drop-in makes `nacre.service` only start and stop `nacre.target`. The drop-in is a link to a file of the package.
+/// So after a downgrade it has no effect, and `nacre.service` runs all daemons again.
 package enum HostUnits {
     /// The directory with all data of the services.
     package static let directory = "/var/lib/nacre"
@@ -20,7 +20,7 @@ package enum HostUnits {
     /// True if the package with these services is installed.
     package static var areAvailable: Bool { access(packagedDropIn, F_OK) == 0 }
 
-    /// True if this host uses them.
+    /// True if this host runs each daemon as a separate service.
     package static var areInstalled: Bool { access(dropIn, F_OK) == 0 }
 
     /// Makes `nacre.service` control the separate services, from its next start on.
@@ -45,8 +45,8 @@ package enum HostUnits {
         try reload()
     }
 
-    /// Puts the daemons of this host under the target. A directory of `nacre up` lists them. On other hosts, they are
-    /// the services that were enabled.
+    /// Adds this host's daemons to `nacre.target`. On a host set up with `nacre up`, the data directory lists the
+    /// daemons. On other hosts, the enabled services are added.
     package static func update(servesS3: Bool = false) throws(CommandError) {
         func units(in directory: String) -> [String] {
             ((try? LocalFile.entries(of: directory)) ?? []).filter { name in
@@ -57,7 +57,7 @@ package enum HostUnits {
         let (present, enabled) = (Set(units(in: wanted)), units(in: wantedAtBoot))
         var needed = present.union(enabled)
         if let member = try Membership(in: directory) {
-            // An OSD that was removed exits at once, unless the monitors know it again.
+            // Removed OSDs are included. Such an OSD exits at once, unless it has reappeared in the monitors' map.
             let parts =
                 [HostPart.monitor, .nbd] + HostPart.services + member.known.stores.values.map { .osd($0.osd) }
                 + (servesS3 ? [.s3] : [])
@@ -65,7 +65,7 @@ package enum HostUnits {
         }
         for unit in needed.union([timer]) { try add(unit) }
         for unit in present.subtracting(needed) { unlink("\(wanted)/\(unit)") }
-        // From now on, `systemctl disable nacre` also applies to these.
+        // Start these units only through the target, so that `systemctl disable nacre` also applies to them.
         for unit in enabled { unlink("\(wantedAtBoot)/\(unit)") }
         if needed != present || !enabled.isEmpty { try reload() }
     }
@@ -84,7 +84,7 @@ package enum HostUnits {
             return
         }
         for part in HostPart.services where !isActive(part.unit) {
-            // An administrator has masked it.
+            // Skip a service that an administrator has masked.
             if LocalFile.target(ofLink: "\(configuration)/\(part.unit)") != "/dev/null" { try enable(part) }
         }
     }

@@ -65,13 +65,13 @@ package struct HostUpgrade: Sendable {
                     errno: error.errno, "\(error.description). All other daemons of this host are as they were")
             }
         }
-        if !done.isEmpty { try await lock.end(try services.daemons()) }
+        if !done.isEmpty { try await lock.releaseWhenHealthy(try services.daemons()) }
         output.printMessage(Self.upToDateMessage)
     }
 
     private func restart(_ service: HostService, _ all: HostDaemons) async throws(CommandError) {
-        let before = service.daemons.isEmpty ? [:] : try await lock.starts()
-        try await lock.keep(all) { [services] () throws(CommandError) in try await services.restart(service) }
+        let before = service.daemons.isEmpty ? [:] : try await lock.fetchUpEpochs()
+        try await lock.withLockHeld(all) { [services] () throws(CommandError) in try await services.restart(service) }
         var missing: [String] = [], absences = 0
         for _ in 0..<Self.timeoutSeconds {
             let isThere = try services.running().contains { $0.name == service.name }
@@ -83,7 +83,7 @@ package struct HostUpgrade: Sendable {
             if service.daemons.isEmpty, isThere { return }
             missing = try await lock.missing(service.daemons, since: before)
             if missing.isEmpty, isThere { return }
-            try await lock.report(all)
+            try await lock.renewAndPause(all)
         }
         throw CommandError(
             errno: ETIMEDOUT,

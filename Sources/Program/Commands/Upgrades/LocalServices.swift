@@ -41,7 +41,7 @@ package struct LocalServices: HostServices {
     /// A process that serves the cluster.
     private struct Process: Sendable {
         let number: pid_t
-        let call: DaemonCall
+        let call: DaemonCommandLine
         let name: String
         /// The process's systemd service.
         let unit: String?
@@ -51,7 +51,7 @@ package struct LocalServices: HostServices {
         /// being on another host.
         init?(_ number: pid_t) throws(CommandError) {
             proc = "/proc/\(number)"
-            guard let call = DaemonCall(LocalServices.text("\(proc)/cmdline").split(separator: "\0").map(String.init))
+            guard let call = DaemonCommandLine(LocalServices.text("\(proc)/cmdline").split(separator: "\0").map(String.init))
             else { return nil }
             for space in ["net", "pid"] {
                 guard let own = LocalFile.target(ofLink: "/proc/self/ns/\(space)") else { return nil }
@@ -68,7 +68,8 @@ package struct LocalServices: HostServices {
             name = unit ?? "`\(call.command)`" + (call.directory.map { " in \($0)" } ?? "") + " (process \(number))"
         }
 
-        /// The service whose main process this is. A process started from a shell may be in the service of that shell.
+        /// The systemd service that has this process as its main process. The cgroup alone is not enough: a process
+        /// started from a shell may be in that shell's service.
         private static func unit(of number: pid_t, _ groups: String) -> String? {
             guard
                 let unit = groups.split(whereSeparator: \.isNewline).last?.split(separator: "/").last.map(String.init),

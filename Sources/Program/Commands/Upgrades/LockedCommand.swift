@@ -18,16 +18,17 @@ package struct LockedCommand: Sendable {
     package func run(_ arguments: [String]) async throws(CommandError) -> Int32 {
         let all = try services.daemons()
         if !all.isEmpty { try await lock.wait(toStop: all, of: all, called: "this host") }
-        let status = try await lock.keep(all, restarts: true) { () async throws(CommandError) -> Int32? in
+        let status = try await lock.withLockHeld(all, restarts: true) { () async throws(CommandError) -> Int32? in
             await runBlocking { Self.run(arguments) }
         }
         if let status, Self.isHostStopping {
-            // From now on, only the reboot counts, and not the daemons that the command has already restarted.
-            try await lock.keep(all, restarts: true) { () throws(CommandError) in }
+            // Renew the lock, so that the monitors wait for the reboot, and ignore the daemon restarts that the command
+            // has already caused.
+            try await lock.withLockHeld(all, restarts: true) { () throws(CommandError) in }
             output.printMessage("this host has the turn until it is back and all its daemons are serving")
             return status
         }
-        try await lock.end(try services.daemons().union(all))
+        try await lock.releaseWhenHealthy(try services.daemons().union(all))
         guard let status else { throw CommandError(errno: ENOENT, "'\(arguments[0])' cannot be started: is it installed?") }
         return status
     }

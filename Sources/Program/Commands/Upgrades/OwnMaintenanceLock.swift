@@ -113,7 +113,7 @@ package struct OwnMaintenanceLock: Sendable {
             if !part.monitors.isDisjoint(with: all), all.count > 1, left.count * 2 <= all.count {
                 return "only \(left.count) of \(all.count) monitors would be left"
             }
-            let up = Set(try await starts().keys), stopping = up.intersection(part.osds)
+            let up = Set(try await fetchUpEpochs().keys), stopping = up.intersection(part.osds)
             guard !stopping.isEmpty, stopping != up else { return nil }
             _ = try await administration.sendChange("osd ok-to-stop", ["ids": Self.list(stopping)])
             return nil
@@ -123,7 +123,7 @@ package struct OwnMaintenanceLock: Sendable {
         }
     }
 
-    /// Why `part` may not stop while the leader does not support the lock.
+    /// The reasons why the daemons in `part` must keep running. Used while the leader does not support the lock.
     private func blockers(ofOlderMonitorsTo part: HostDaemons) async throws(CommandError) -> [String] {
         let quorum: Quorum = try await administration.report("quorum_status")
         guard part.monitors.contains(quorum.quorumLeaderName) else {
@@ -143,48 +143,48 @@ package struct OwnMaintenanceLock: Sendable {
     // MARK: While daemons stop
 
     /// Holds the lock until `body` has returned. With `restarts`, the whole host may reboot.
-    func keep<Value: Sendable>(
+    func withLockHeld<Value: Sendable>(
         _ all: HostDaemons, restarts: Bool = false, _ body: @escaping @Sendable () async throws(CommandError) -> Value
     ) async throws(CommandError) -> Value {
         if restarts, !all.isEmpty { _ = try await requestLock(all, restarts: true) }
-        let end = End<Value>()
+        let end = TaskResult<Value>()
         Task {
             do throws(CommandError) { end.set(.success(try await body())) } catch { end.set(.failure(error)) }
         }
         while true {
             if let result = end.result { return try result.get() }
-            try await report(all)
+            try await renewAndPause(all)
         }
     }
 
     /// Renews the lock, and pauses briefly.
-    func report(_ all: HostDaemons) async throws(CommandError) {
+    func renewAndPause(_ all: HostDaemons) async throws(CommandError) {
         // If this renewal fails, the next one may still be in time.
         if !all.isEmpty { _ = try? await requestLock(all) }
         try await pause()
     }
 
     /// The result of a task.
-    private final class End<Value: Sendable>: Sendable {
+    private final class TaskResult<Value: Sendable>: Sendable {
         private let value = Mutex<Result<Value, CommandError>?>(nil)
         var result: Result<Value, CommandError>? { value.withLock { $0 } }
         func set(_ result: Result<Value, CommandError>) { value.withLock { $0 = result } }
     }
 
     /// The epoch in which each running OSD came up.
-    func starts() async throws(CommandError) -> [Int32: UInt32] {
+    func fetchUpEpochs() async throws(CommandError) -> [Int32: UInt32] {
         let map: OSDs = try await administration.report("osd dump")
         return Dictionary(map.osds.filter { $0.up == 1 }.map { ($0.osd, $0.upFrom) }) { $1 }
     }
 
-    /// The daemons in `part` that do not serve yet after a restart. `before` is the result of `starts` before the
-    /// restart.
+    /// The daemons in `part` that are not serving yet after a restart. `before` is the result of `fetchUpEpochs` before
+    /// the restart.
     func missing(_ part: HostDaemons, since before: [Int32: UInt32]) async throws(CommandError) -> [String] {
         do throws(CommandError) {
             let quorum: Quorum = try await administration.report("quorum_status")
             let known = Set(quorum.monmap.mons.map(\.name))
             let monitors = part.monitors.intersection(known).subtracting(quorum.quorumNames).sorted()
-            let now = try await starts()
+            let now = try await fetchUpEpochs()
             // OSDs that were down before may stay down.
             let osds = part.osds.filter { osd in before[osd].map { now[osd, default: 0] <= $0 } ?? false }.sorted()
             return monitors.map { "mon.\($0)" } + osds.map { "osd.\($0)" }
@@ -195,7 +195,7 @@ package struct OwnMaintenanceLock: Sendable {
     }
 
     /// Waits until the cluster is healthy, and releases the lock.
-    func end(_ all: HostDaemons) async throws(CommandError) {
+    func releaseWhenHealthy(_ all: HostDaemons) async throws(CommandError) {
         var printed = Set<String>()
         while !all.isEmpty {
             var reasons: [String]

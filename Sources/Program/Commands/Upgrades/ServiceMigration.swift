@@ -26,11 +26,11 @@ struct ServiceMigration {
             output.printMessage("restarts nacre.service as separate services")
             // The daemons must come back even if the terminal closes.
             for number in [SIGHUP, SIGINT] { signal(number, SIG_IGN) }
-            try await lock.keep(all) { () async throws(CommandError) in
+            try await lock.withLockHeld(all) { () async throws(CommandError) in
                 try await runBlocking { Result { () throws(CommandError) in try Self.restart() } }.get()
             }
             for number in [SIGHUP, SIGINT] { signal(number, SIG_DFL) }
-            try await lock.end(all)
+            try await lock.releaseWhenHealthy(all)
         } else {
             let wasInstalled = HostUnits.areInstalled
             try HostUnits.install()

@@ -14,7 +14,7 @@ package enum DiskKeys: Sendable {
 
     /// The key of an existing disk.
     func key(of id: UniqueID) async throws(CommandError) -> String {
-        guard case .file(let path) = self else { return try await ask("disk key get", ["id": "\(id)"]) }
+        guard case .file(let path) = self else { return try await requestKey("disk key get", ["id": "\(id)"]) }
         guard let keys = DiskKeyFile.keys(in: try LocalFile.text(path, atMost: 16 << 20, what: "a file of keys")) else {
             throw CommandError(errno: EINVAL, "\(path) is not a file of `nacre disk key export`")
         }
@@ -27,10 +27,10 @@ package enum DiskKeys: Sendable {
     /// The key for a disk that is about to be formatted. The monitors have committed it when this returns.
     @discardableResult
     func newKey(of id: UniqueID, for device: String) async throws(CommandError) -> String {
-        try await ask("disk key create", ["id": "\(id)", "origin": "\(HostName.current) \(device)"])
+        try await requestKey("disk key create", ["id": "\(id)", "origin": "\(HostName.current) \(device)"])
     }
 
-    private func ask(_ command: String, _ arguments: [String: String]) async throws(CommandError) -> String {
+    private func requestKey(_ command: String, _ arguments: [String: String]) async throws(CommandError) -> String {
         guard case .monitors(let monitors, let key) = self else {
             throw CommandError(errno: ENOKEY, "its disk is encrypted, and only the monitors have its key")
         }

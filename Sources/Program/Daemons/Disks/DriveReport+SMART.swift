@@ -42,10 +42,10 @@ extension DriveReport {
         "Wear_Leveling_Count", "Media_Wearout_Indicator", "Percent_Lifetime_Remain", "SSD_Life_Left",
         "Percent_Life_Remaining", "Remaining_Lifetime_Perc", "Lifetime_Remaining", "Perc_Rated_Life_Remain",
     ]
-    /// Western Digital gives this attribute one of these names, but its value rises.
+    /// On Western Digital drives, this attribute has a name from `lifeAttributes`, but its value rises with wear.
     private static let risingAttribute = 230
 
-    /// Asks a drive. The report is empty if smartctl is missing, or the drive does not support it.
+    /// Reads a drive's SMART data. The report is empty if smartctl is missing, or if the drive does not support SMART.
     init(of device: String) {
         // The exit status also encodes findings, so only the output counts.
         let arguments = [

@@ -18,7 +18,7 @@ struct EmptyDisk {
     /// Refuses a disk that is in use or not empty, and reports its contents. Also refuses a disk that is too small for
     /// this many OSDs.
     func check(for osds: Int = 1) throws(CommandError) {
-        guard let content = try content(for: osds) else { return }
+        guard let content = try describeContents(for: osds) else { return }
         throw CommandError(
             errno: EEXIST,
             "the disk \(path) \(content): nothing was changed. "
@@ -27,8 +27,9 @@ struct EmptyDisk {
         )
     }
 
-    /// What the disk has, as the end of a sentence; nil if it is empty. Refuses a disk that is in use or too small.
-    func content(for osds: Int = 1) throws(CommandError) -> String? {
+    /// Describes the disk's contents in a phrase that ends a sentence; nil if the disk is empty. Throws if the disk is
+    /// in use or too small.
+    func describeContents(for osds: Int = 1) throws(CommandError) -> String? {
         let descriptor = open(path, O_RDONLY | O_EXCL | O_CLOEXEC)
         guard descriptor >= 0 else {
             guard errno == EBUSY else { throw failure("cannot be opened") }
@@ -40,7 +41,7 @@ struct EmptyDisk {
         try Self.checkSpace(size, for: osds, at: "the disk \(path)")
         if owner != nil { return "belongs to an OSD" }
         if let signatures { return "holds \(signatures)" }
-        return try data(descriptor, size).map { "holds \($0)" }
+        return try findNonzeroData(descriptor, size).map { "holds \($0)" }
     }
 
     /// Refuses a disk or directory with too little space for this many OSDs.
@@ -71,7 +72,7 @@ struct EmptyDisk {
     }
 
     /// Looks for nonzero data at the beginning, at the end, and at sampled offsets in between.
-    private func data(_ descriptor: Int32, _ size: UInt64) throws(CommandError) -> String? {
+    private func findNonzeroData(_ descriptor: Int32, _ size: UInt64) throws(CommandError) -> String? {
         let part = Self.sampleBytes
         var buffer = [UInt8](repeating: 0, count: part)
         for offset in Self.sampleOffsets(size) {
@@ -90,7 +91,7 @@ struct EmptyDisk {
         return (first + (1..<samples).map { size / samples * $0 & ~4095 } + last).sorted()
     }
 
-    /// Makes the disk count as empty, without overwriting most of it. The mark goes last.
+    /// Overwrites just enough of the disk that it counts as empty. The ownership mark is erased last.
     func clear(_ id: UniqueID) throws(CommandError) {
         guard let size else { throw failure("cannot be opened") }
         try wipe(for: id)
@@ -108,7 +109,8 @@ struct EmptyDisk {
         return line.hasPrefix(Self.title) ? UniqueID(String(line.dropFirst(Self.title.count))).map { .device($0) } : nil
     }
 
-    /// The id of its ext4 file system. Unlike the mark, it is still found after the disk has grown.
+    /// The UUID of the disk's ext4 file system. Unlike the ownership mark, it can still be found after the disk has
+    /// grown.
     var fileSystemID: UniqueID? {
         // `s_uuid`.
         let bytes = read(at: 1024 + 104, 16)
@@ -142,17 +144,17 @@ struct EmptyDisk {
         try Subprocess.require(["wipefs", "--all", path], from: "util-linux")
         // This covers the keys in a LUKS header.
         try zero(0..<32 << 20)
-        try mark(id)
+        try writeMark(id)
     }
 
     /// Overwrites the disk with zeros, apart from its mark. So the disk is still found after an interruption.
     func erase(keeping id: UniqueID) throws(CommandError) {
         guard let size else { throw failure("cannot be opened") }
-        try mark(id)
+        try writeMark(id)
         try zero(0..<size - Self.tail)
     }
 
-    /// Makes an erased disk empty.
+    /// Removes the ownership mark from an erased disk, so that the disk counts as empty.
     func eraseMark() throws(CommandError) {
         guard let size else { throw failure("cannot be opened") }
         try zero(size - Self.tail..<size)
@@ -163,9 +165,9 @@ struct EmptyDisk {
         try Subprocess.require(["blkdiscard", "--force", "--zeroout"] + extent + [path], from: "util-linux")
     }
 
-    /// Creates a file system with this id, unless it exists. An earlier attempt can only have been interrupted on a new
-    /// disk. A used disk that now has another file system, or none, was changed from outside, and is refused.
-    func make(_ id: UniqueID, isNew: Bool, for directory: String) throws(CommandError) {
+    /// Creates a file system with this id, unless it exists. Only a new disk can be left over from interrupted
+    /// formatting. If a used disk has another file system or none, something else has changed it, so this throws.
+    func formatIfNeeded(_ id: UniqueID, isNew: Bool, for directory: String) throws(CommandError) {
         let known = Subprocess.run(["blkid", "-p", "-o", "export", path], includesStderr: false)
         if known?.text.split(whereSeparator: \.isNewline).contains("UUID=\(id)") == true { return }
         try claim(for: id, isNew: isNew)
@@ -175,7 +177,7 @@ struct EmptyDisk {
     /// Marks a disk that is about to be formatted. It must be empty, or have only the mark of an interrupted attempt.
     func claim(for id: UniqueID, isNew: Bool) throws(CommandError) {
         if belongs(to: id) { try requireUnformatted(isNew: isNew) } else { try check() }
-        try mark(id)
+        try writeMark(id)
     }
 
     /// Refuses to format a disk that was in use before, or that has a file system.
@@ -189,7 +191,7 @@ struct EmptyDisk {
         }
     }
 
-    private func mark(_ id: UniqueID, isMounted: Bool = false) throws(CommandError) {
+    private func writeMark(_ id: UniqueID, isMounted: Bool = false) throws(CommandError) {
         let descriptor = open(path, O_RDWR | O_CLOEXEC | (isMounted ? 0 : O_EXCL))
         guard descriptor >= 0 else { throw failure("cannot be opened") }
         defer { close(descriptor) }
@@ -232,8 +234,8 @@ struct EmptyDisk {
     /// Extends the mounted file system over the disk. The mark with `id` moves to the new end first.
     func grow(marking id: UniqueID?) throws(CommandError) {
         guard let size else { throw failure("cannot be opened") }
-        // Some kernels forbid writes to a mounted device. The file system has the id, too.
-        if let id { try? mark(id, isMounted: true) }
+        // Ignore a failure: some kernels forbid writes to a mounted device, and the file system also stores the id.
+        if let id { try? writeMark(id, isMounted: true) }
         try Subprocess.require(["resize2fs", path, "\((size - Self.tail) >> 10)K"], from: "e2fsprogs")
     }
 

@@ -65,8 +65,8 @@ struct EncryptedDisk {
         try Subprocess.require(["cryptsetup", "close", "--deferred", "\(prefix)\(id)"], from: "cryptsetup-bin")
     }
 
-    /// Refuses to begin on a host that cannot encrypt.
-    static func requireProgram() throws(CommandError) {
+    /// Throws if cryptsetup is not available on this host.
+    static func requireCryptsetup() throws(CommandError) {
         try Subprocess.require(["cryptsetup", "--version"], from: "cryptsetup-bin")
     }
 

@@ -29,7 +29,7 @@ package struct HostDevice: Report {
         size = bytes
         model = (try? LocalFile.text(details + "/device/model", atMost: 4096, what: "a model"))?
             .split(whereSeparator: \.isWhitespace).joined(separator: " ")
-        do { obstacle = try disk.content() } catch {
+        do { obstacle = try disk.describeContents() } catch {
             obstacle = error.errno == EBUSY ? "in use" : error.errno == ENOSPC ? "too small" : error.description
         }
         available = obstacle == nil

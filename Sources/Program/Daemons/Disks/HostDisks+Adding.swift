@@ -20,7 +20,8 @@ package struct NewDiskOptions: Sendable {
     package var journal: String?
     package var journalSize: ByteCount?
     package var capacity: ByteCount?
-    /// Gets a disk and what it holds, and throws unless the user lets it be wiped. With nil, no disk is wiped.
+    /// Asks the user to confirm wiping a disk with the described contents, and throws if the user declines. If nil, no
+    /// disk is wiped.
     package var confirmWipe: (@Sendable (_ disk: String, _ content: String) throws(CommandError) -> Void)?
 
     package init() {}
@@ -29,12 +30,12 @@ package struct NewDiskOptions: Sendable {
 extension HostDisks {
     /// A disk that the user has named, after all checks.
     fileprivate enum Candidate {
-        /// This host has it under this name.
+        /// This host has already recorded the disk under this name.
         case known(String)
         case empty(OSDDisks.Disk)
-        /// Its data may be destroyed.
+        /// The disk has data, and the user has agreed to wipe it.
         case wiped(OSDDisks.Disk)
-        /// It comes from another host, with OSDs of this cluster.
+        /// The disk comes from another host, and holds OSDs of this cluster.
         case moved(OSDDisks.Disk, UsedDisk)
     }
 
@@ -76,8 +77,8 @@ extension HostDisks {
             let isJournal = resolved.count == paths.count
             resolved.append(real)
             if let rebuilt, !isJournal {
-                _ = try EmptyDisk(path: real).content(for: count)
-                candidates.append(try wiped(real, which: "holds \(rebuilt.title)", encrypts: encrypts, options))
+                _ = try EmptyDisk(path: real).describeContents(for: count)
+                candidates.append(try confirmWiping(real, which: "holds \(rebuilt.title)", encrypts: encrypts, options))
             } else {
                 candidates.append(
                     try await examine(real, isJournal: isJournal, encrypts: encrypts, options, disks, map))
@@ -112,7 +113,7 @@ extension HostDisks {
             return .known(name)
         }
         guard SysfsDevice(node: path) != nil else {
-            guard !encrypts else { throw OSDDisks.cannotEncrypt(path) }
+            guard !encrypts else { throw OSDDisks.cannotEncryptError(path) }
             try Up.checkVisibleToService(path)
             // The journals of several OSDs share a directory.
             if isJournal, (try? LocalFile.entries(of: path)) != nil {
@@ -121,10 +122,11 @@ extension HostDisks {
             return .empty(.init(path: path, kind: try disks.kind(of: path, for: count)))
         }
         let device = EmptyDisk(path: path)
-        guard var content = try device.content(for: count) else {
+        guard var content = try device.describeContents(for: count) else {
             return .empty(Self.newDisk(path, encrypts: encrypts))
         }
-        // A disk that has grown has lost its mark, so every ext4 is examined.
+        // After a disk has grown, its ownership mark is no longer at the end. So examine every disk with an ext4 file
+        // system.
         if let kind = device.owner ?? device.fileSystemID.map(OSDDisks.Kind.device) {
             let isMarked = device.owner != nil
             var used: UsedDisk?
@@ -144,19 +146,19 @@ extension HostDisks {
                     : "holds an OSD that was removed, or one of another cluster"
             }
         }
-        return try wiped(path, which: content, encrypts: encrypts, options)
+        return try confirmWiping(path, which: content, encrypts: encrypts, options)
     }
 
     /// Refuses a disk with data, unless the user confirms.
-    private func wiped(_ path: String, which content: String, encrypts: Bool, _ options: NewDiskOptions)
+    private func confirmWiping(_ path: String, which content: String, encrypts: Bool, _ options: NewDiskOptions)
         throws(CommandError) -> Candidate
     {
-        guard let confirmWipe = options.confirmWipe else { throw Self.needsWipe(path, which: content) }
+        guard let confirmWipe = options.confirmWipe else { throw Self.wipeRequiredError(path, which: content) }
         try confirmWipe(path, content)
         return .wiped(Self.newDisk(path, encrypts: encrypts))
     }
 
-    static func needsWipe(_ path: String, which content: String) -> CommandError {
+    static func wipeRequiredError(_ path: String, which content: String) -> CommandError {
         CommandError(
             errno: EEXIST, "the disk \(path) \(content): nothing was changed. If nobody needs that, add --wipe")
     }
@@ -205,7 +207,7 @@ extension HostDisks {
         }
     }
 
-    /// Refuses a moved disk without the device of its journals.
+    /// Refuses a disk from another host if its journal device is missing.
     private func checkJournals(of candidates: [Candidate], _ disks: OSDDisks) throws(CommandError) {
         var present = Set(disks.disks.keys)
         for case .moved(let disk, let used) in candidates where !used.journals.isEmpty {
@@ -233,7 +235,7 @@ extension HostDisks {
         case .known, .moved: return
         case .empty(let disk), .wiped(let disk):
             if case .encrypted(let id) = disk.kind {
-                try EncryptedDisk.requireProgram()
+                try EncryptedDisk.requireCryptsetup()
                 try await keys.newKey(of: id, for: disk.path)
             }
             guard case .wiped = candidate, let id = disk.kind.id else { return }
@@ -308,7 +310,7 @@ extension HostDisks {
         guard try Membership(in: directory)?.known.stores[name] == nil else { return }
         let isComplete = access(path + "/formatting", F_OK) != 0
         if StoreDirectory.identity(in: path) != nil, isComplete {
-            // The user of the services may have another number on the former host.
+            // The service user may have had a different UID on the disk's former host.
             let owner = ["chown", "--recursive", "--reference", directory, path + "/"]
             try Subprocess.require(
                 owner + (access(path + "/fast", F_OK) == 0 ? [path + "/fast/", path + "/fast/.."] : []),
@@ -321,7 +323,7 @@ extension HostDisks {
             (configuration.key, configuration.fastDirectory) = (key.entry, fastDirectory)
             configuration.waivesEncryption = options.encrypts == false
             let names = Set(try await localDisks().flatMap(\.osds).map(\.name) + others + [name])
-            disks.share(&configuration, of: name, among: Array(names))
+            disks.assignCapacityShare(&configuration, of: name, among: Array(names))
             if let fastDirectory { nacre_give_to_owner(directory, fastDirectory) }
             try await RunningDaemon.createOSD(configuration)
         }
@@ -329,14 +331,14 @@ extension HostDisks {
             throw CommandError(errno: EIO, "the new store in \(path) cannot be read")
         }
         try Membership.change(in: directory) {
-            $0.changeKnown { $0.add(.init(id: store.store, osd: store.osd), in: name) }
+            $0.updateKnownDaemons { $0.add(.init(id: store.store, osd: store.osd), in: name) }
         }
         printMessage("\(store.osd) is on \(disks.currentPath(of: disks.sharedDisk(of: name) ?? name) ?? path)")
     }
 }
 
 extension OSDDisks {
-    static func cannotEncrypt(_ directory: String) -> CommandError {
+    static func cannotEncryptError(_ directory: String) -> CommandError {
         CommandError(
             errno: EINVAL,
             "\(directory) is not a block device, so it cannot be encrypted: give a device, or --no-encrypt")
@@ -344,10 +346,11 @@ extension OSDDisks {
 }
 
 extension Administration {
-    /// The cluster's setting. If it cannot be read, the monitors still refuse an OSD that breaks it.
+    /// Whether the cluster's setting requires encrypted disks. Even if the setting cannot be read here, the monitors
+    /// refuse an OSD that violates it.
     var encryptsNewDisks: Bool {
         get async {
-            let reply: Bare<String>? = try? await report("config get", ["who": "mon", "key": "osd_encrypt_disks"])
+            let reply: SingleValueReport<String>? = try? await report("config get", ["who": "mon", "key": "osd_encrypt_disks"])
             return reply?.value == "true"
         }
     }

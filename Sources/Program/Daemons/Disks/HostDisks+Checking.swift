@@ -19,7 +19,7 @@ extension HostDisks {
         var failure: CommandError?
         for var disk in try await localDisks() {
             disk.osds = disk.osds.filter(map.has)
-            // The directory of a missing disk is on the system's.
+            // Skip a missing disk: its empty mount point would resolve to the system disk.
             guard let first = disk.osds.first, access("\(directory)/\(first.name)/block", F_OK) == 0,
                 let device = SysfsDevice(holding: "\(directory)/\(first.name)")
             else { continue }
@@ -65,7 +65,8 @@ extension HostDisks {
         try fileSystem.grow(marking: kind.isEncrypted ? nil : id)
         let poller = Poller(every: .seconds(1), timeout: Self.growthTimeout)
         repeat {
-            // A report may be from the middle of the resizing, so it only shows that the OSD grows with its disk.
+            // The OSD may report its capacity in the middle of the resize. So the report only confirms that the OSD
+            // grows, and the file system's size determines the weight.
             if let after = try await capacity(of: osd), after > before + (64 << 20) {
                 return try await scaleWeight(of: osd, by: Double(newSize) / Double(oldSize), size: newSize)
             }
@@ -78,7 +79,7 @@ extension HostDisks {
         return lines.first { $0.osd == osd.rawValue }?.bytes
     }
 
-    /// A weight that the administrator has chosen keeps its proportion to the size.
+    /// Scales the OSD's weight, so that a manually chosen weight stays proportional to the disk's size.
     private func scaleWeight(of osd: OSDID, by factor: Double, size: UInt64) async throws(CommandError) {
         guard let before = try await newestMap().crush.weight(of: osd) else { return }
         let weight = TextFormat.decimal(Double(before.rawValue) / Double(CRUSHWeight.one.rawValue) * factor, 6)

@@ -16,7 +16,7 @@ extension HostDisks {
                 errno: ENODEV, "the disk of \(disk.title) is not in use here: add it first, or leave out --wipe")
         }
         try await drain(disk)
-        try await retire(disk, wipes: wipes)
+        try await removeWhenDrained(disk, wipes: wipes)
     }
 
     /// `nacre disk eject`: releases a disk whose OSDs stay in the cluster.
@@ -41,8 +41,8 @@ extension HostDisks {
 
     static func list(_ osds: [OSDID]) -> String { osds.map { "\($0.rawValue)" }.joined(separator: " ") }
 
-    /// The OSDs of the disk that the cluster still has. Refuses those that have moved to another host.
-    func members(of disk: LocalDisk) async throws(CommandError) -> [OSDID] {
+    /// The disk's OSDs that are still in the cluster. Throws if one of them has moved to another host.
+    func registeredOSDs(of disk: LocalDisk) async throws(CommandError) -> [OSDID] {
         let map = try await newestMap(), osds = disk.osds.filter(map.has).map(\.id)
         let isHere = try OSDDisks(in: directory).currentPath(of: disk.name) != nil
         for osd in osds where map.isUp(osd) || !isHere {
@@ -54,15 +54,15 @@ extension HostDisks {
     }
 
     func drain(_ disk: LocalDisk) async throws(CommandError) {
-        let osds = try await members(of: disk)
+        let osds = try await registeredOSDs(of: disk)
         if !osds.isEmpty { printMessage(try await administration.sendChange("disk drain", ["ids": Self.list(osds)])) }
     }
 
     /// Waits until the data is complete elsewhere, and then removes the OSDs and the disk.
-    func retire(_ disk: LocalDisk, wipes: Bool) async throws(CommandError) {
+    func removeWhenDrained(_ disk: LocalDisk, wipes: Bool) async throws(CommandError) {
         try await waitUntilDrained(disk)
         try await stop(disk)
-        while case let osds = try await members(of: disk), !osds.isEmpty {
+        while case let osds = try await registeredOSDs(of: disk), !osds.isEmpty {
             do throws(CommandError) {
                 _ = try await administration.sendChange("osd purge", ["ids": Self.list(osds)])
             } catch {
@@ -89,7 +89,7 @@ extension HostDisks {
         if kind?.id != nil, isMissing {
             throw CommandError(errno: ENODEV, "the disk of \(disk.title) is not there, so it was not wiped")
         }
-        // A directory that the user has given stays.
+        // Keep a directory that the user has supplied.
         if kind == nil, let location, rmdir(location) == 0 {
             try Membership.change(in: directory) { $0.known.stores[disk.name] = nil }
         }
@@ -113,7 +113,7 @@ extension HostDisks {
                     throw CommandError(errno: ECANCELED, "\(back) was marked in again, so it is not removed")
                 }
                 guard let reason = try await administration.reasonToKeep(osds.map(\.rawValue)) else { return }
-                try await refuseIfNeeded(disk, down: osds.filter { !map.isUp($0) })
+                try await refuseIfDataAtRisk(disk, down: osds.filter { !map.isUp($0) })
                 let left = map.poolsInOrder.flatMap(map.placements(of:)).count {
                     ($0.acting + ($0.copies == nil ? [] : $0.up)).contains(where: osds.contains)
                 }
@@ -128,8 +128,8 @@ extension HostDisks {
         }
     }
 
-    /// Throws if data that no running OSD has may be on these. Waiting would not help then.
-    private func refuseIfNeeded(_ disk: LocalDisk, down: [OSDID]) async throws(CommandError) {
+    /// Throws if the `down` OSDs may hold the only copy of some data. Waiting for the drain would not help then.
+    private func refuseIfDataAtRisk(_ disk: LocalDisk, down: [OSDID]) async throws(CommandError) {
         guard !down.isEmpty else { return }
         let status: PGStateCounts = try await administration.report("status")
         let stuck: Set<Substring> = ["down", "incomplete", "recovery_unfound", "backfill_unfound"]
@@ -144,7 +144,7 @@ extension HostDisks {
     }
 
     func stop(_ disk: LocalDisk) async throws(CommandError) {
-        // A removed OSD may have the number, and so the service, of a newer one.
+        // A newer OSD may have reused a removed OSD's id, and so its service name. That service must keep running.
         let others = Set(
             try await localDisks().filter { $0.name != disk.name }.flatMap(\.osds).filter(try await newestMap().has)
                 .map(\.part))
@@ -153,12 +153,14 @@ extension HostDisks {
         }
     }
 
-    /// Mounts the devices for journals that are there. Otherwise only a working data disk causes that.
+    /// Mounts all journal devices that are present. Normally, a journal device is mounted only together with a working
+    /// data disk.
     func mountJournals(_ disks: OSDDisks) async {
         for name in disks.journalDisks { try? await disks.attach(name, keys: keys) }
     }
 
-    /// The recorded device with the journals of a disk. It is known while one of the two is mounted.
+    /// The recorded device that holds a disk's journals. It can be determined only while the disk or the journal device
+    /// is mounted.
     func journalDisk(of disk: LocalDisk, _ disks: OSDDisks) -> String? {
         disk.osds.lazy.compactMap { disks.journalDisk(of: $0.name) }.first
             ?? disks.journalDisks.first { name in
@@ -175,8 +177,9 @@ extension HostDisks {
         return path?.hasSuffix("/\(osd.store)") == true ? path : nil
     }
 
-    /// Unmounts and forgets a disk, and the devices for journals that no other OSD uses. Returns the paths of those that
-    /// are there. They stay recorded while they are wiped, so that the command can be repeated.
+    /// Unmounts a disk and removes its record. Does the same for journal devices that no other OSD uses. Returns the
+    /// paths of the released devices that are present. The records remain until wiping has finished, so that an
+    /// interrupted command can be repeated.
     private func release(_ disk: LocalDisk, wipes: Bool) async throws(CommandError) -> [String] {
         let lock = try lock()
         defer { withExtendedLifetime(lock) {} }
@@ -193,10 +196,11 @@ extension HostDisks {
                 && (areAllKnown || DiskMount.isMounted("\(directory)/\(name)") || name == own && !wipes)
         }
         let names = [disk.name] + unused, paths = names.compactMap(disks.currentPath(of:))
-        // The record of a directory stays while it exists, so that `nacre up` does not take it for a new OSD.
+        // Keep the record of a directory as long as the directory exists, so that `nacre up` does not mistake it for a
+        // new OSD.
         let isRecorded = disks.disks[disk.name] != nil
         try Membership.change(in: directory) {
-            $0.changeKnown { for osd in disk.osds { $0.stores[osd.name]?.isRemoved = true } }
+            $0.updateKnownDaemons { for osd in disk.osds { $0.stores[osd.name]?.isRemoved = true } }
         }
         var erased: [EmptyDisk] = []
         for name in names.reversed() where wipes {

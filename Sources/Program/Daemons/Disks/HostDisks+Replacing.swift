@@ -17,13 +17,13 @@ extension HostDisks {
         guard !old.osds.isEmpty else {
             throw CommandError(errno: EINVAL, "\(text) has no OSD: name one, as `nacre disk ls` shows it")
         }
-        _ = try await members(of: old)
+        _ = try await registeredOSDs(of: old)
         var options = options
         if try await isEncrypted(old, disks) { options.encrypts = options.encrypts ?? true }
         options.osdsPerDisk = options.osdsPerDisk ?? old.osds.count
         if options.journal == nil { options.journal = await inheritedJournal(of: old, disks) }
         if isInPlace {
-            try await abandon(old, at: path, options, disks)
+            try await releaseForReformat(old, at: path, options, disks)
         } else if let known {
             try await checkUnused(known, at: path, replacing: old)
         }
@@ -33,7 +33,7 @@ extension HostDisks {
             throw CommandError(
                 errno: EEXIST, "\(path) is the disk of \(old.title), which runs again: nothing was replaced")
         }
-        try await keepClass(of: old, for: new)
+        try await inheritDeviceClass(of: old, for: new)
         // The new OSDs must run even if the old ones cannot be drained.
         var refusal: CommandError?
         do throws(CommandError) { try await drain(old) } catch { refusal = error }
@@ -42,7 +42,7 @@ extension HostDisks {
             throw CommandError(
                 errno: error.errno, "\(path) was added, but is not enough to replace \(old.title): \(error)")
         }
-        try await retire(old, wipes: false)
+        try await removeWhenDrained(old, wipes: false)
     }
 
     private func isEncrypted(_ disk: LocalDisk, _ disks: OSDDisks) async throws(CommandError) -> Bool {
@@ -80,7 +80,7 @@ extension HostDisks {
     }
 
     /// Stops using a disk that is to be formatted again. All data must be available without it.
-    private func abandon(_ old: LocalDisk, at path: String, _ options: NewDiskOptions, _ disks: OSDDisks)
+    private func releaseForReformat(_ old: LocalDisk, at path: String, _ options: NewDiskOptions, _ disks: OSDDisks)
         async throws(CommandError)
     {
         guard disks.disks[old.name]?.kind.id != nil else {
@@ -93,7 +93,7 @@ extension HostDisks {
                 "\(up.id) runs on \(path): give a new disk. To rebuild this one from the other copies, stop \(up.part.unit) first"
             )
         }
-        guard options.confirmWipe != nil else { throw Self.needsWipe(path, which: "holds \(old.title)") }
+        guard options.confirmWipe != nil else { throw Self.wipeRequiredError(path, which: "holds \(old.title)") }
         // An erasure-coded PG can be active although too few of its shards are available.
         for pool in map.poolsInOrder {
             guard let needed = pool.erasure?.dataShards,
@@ -118,8 +118,8 @@ extension HostDisks {
         try disks.unmount(old.name)
     }
 
-    /// Rules that select the old disk's class must find the new one.
-    private func keepClass(of old: LocalDisk, for new: [LocalDisk]) async throws(CommandError) {
+    /// Gives the new OSDs the old disk's device class if CRUSH rules select that class.
+    private func inheritDeviceClass(of old: LocalDisk, for new: [LocalDisk]) async throws(CommandError) {
         let map = try await newestMap(), ids = new.flatMap(\.osds).map(\.id)
         guard let name = old.osds.first(where: map.has).flatMap({ map.crush.device($0.id)?.deviceClass }),
             map.crush.hasRule(forClass: name), ids.contains(where: { map.crush.device($0)?.deviceClass != name })

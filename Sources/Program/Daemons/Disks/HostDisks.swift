@@ -27,7 +27,7 @@ package struct HostDisks: Sendable {
         /// The name of its mount point, or of the directory of its only OSD.
         var name: String
         var osds: [LocalOSD]
-        /// True if only the map knows it.
+        /// True if the disk's OSDs are in the OSD map, but this host has no record of the disk.
         var isAbsent = false
 
         var title: String { osds.isEmpty ? "the unused disk" : osds.map(\.id.description).joined(separator: ", ") }
@@ -70,7 +70,7 @@ package struct HostDisks: Sendable {
         return try FileLock(path)
     }
 
-    /// The map after all changes that have been answered so far.
+    /// Fetches an OSD map that includes all changes acknowledged so far.
     func newestMap() async throws(CommandError) -> OSDMap {
         struct Stat: Report { var epoch: UInt32 }
         let newest: Stat = try await administration.report("osd stat")
@@ -126,8 +126,8 @@ package struct HostDisks: Sendable {
         }
     }
 
-    /// The disk that a user names by an OSD, a device or a directory. The disk called `other` is chosen only if no other
-    /// one fits.
+    /// Finds a disk by an OSD, a device path or a directory that the user has typed. The disk called `other` is chosen
+    /// only if no other disk matches.
     func find(_ text: String, besides other: String? = nil, mayBeAbsent: Bool = true) async throws(CommandError)
         -> LocalDisk
     {
@@ -164,7 +164,7 @@ package struct HostDisks: Sendable {
         }
         let path = LocalFile.resolved(text) ?? text, name = disks.name(ofDisk: path)
         let present = all.first { $0.name == name || LocalFile.resolved("\(directory)/\($0.name)") == path }
-        // A dead disk has only its former name.
+        // A dead disk can be matched only by its former name.
         let dead = all.filter { disk in
             disks.disks[disk.name]?.path == path && !disk.osds.contains { map.has($0) && map.isUp($0.id) }
         }
@@ -188,7 +188,7 @@ package struct HostDisks: Sendable {
             guard let known = member.known.name(of: id) else {
                 throw CommandError(errno: ENOENT, "\(id) is not on this host")
             }
-            // Nobody waits for the disk of a removed OSD.
+            // Do not wait for the disk of a removed OSD.
             if member.known.stores[known]?.isRemoved == true {
                 try? await OSDDisks(in: directory).attach(known, keys: keys)
                 return

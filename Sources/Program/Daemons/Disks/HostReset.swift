@@ -22,7 +22,7 @@ package struct HostReset {
             throw CommandError(
                 errno: EOPNOTSUPP, "this host was not set up with `nacre up --setup`: remove its daemons by hand")
         }
-        if let member { try await refuseIfNeeded(member) }
+        if let member { try await refuseIfStillMember(member) }
         let paths = disks.disks.keys.sorted().compactMap(disks.currentPath(of:))
         try confirm("all data and keys in " + Set([directory] + paths).sorted().joined(separator: ", "))
         try HostUnits.uninstall()
@@ -30,10 +30,10 @@ package struct HostReset {
         where disks.disks[disks.sharedDisk(of: name) ?? name]?.kind.id == nil {
             // Another file system may be mounted at the recorded path by now.
             let path = "\(directory)/\(name)"
-            if StoreDirectory.identity(in: path)?.store == store.id { try empty(path) }
+            if StoreDirectory.identity(in: path)?.store == store.id { try removeContents(path) }
         }
         for (name, disk) in disks.disks { if let id = disk.kind.id { try clear(name, id, of: disks) } }
-        try empty(directory, except: disks.disks.values.filter { $0.kind == .mounted }.map(\.path))
+        try removeContents(directory, except: disks.disks.values.filter { $0.kind == .mounted }.map(\.path))
         // A new cluster would warn of these crashes.
         for (name, _) in CrashDirectory.ofServices.reports { CrashDirectory.ofServices.remove(name) }
         for link in [MonitorAddresses.defaultFile(), KeyFiles.defaultFile]
@@ -41,10 +41,11 @@ package struct HostReset {
         printMessage("this host can be set up again")
     }
 
-    /// A cluster that lives on other hosts must give this one up first.
-    private func refuseIfNeeded(_ member: Membership) async throws(CommandError) {
+    /// Refuses the reset if this host still belongs to a cluster with other hosts. It must be removed from that cluster
+    /// first.
+    private func refuseIfStillMember(_ member: Membership) async throws(CommandError) {
         guard !member.isSingleHost else { return }
-        guard let map = try await map(of: member) else {
+        guard let map = try await fetchMap(of: member) else {
             return printMessage(
                 "no monitor admits this host. If its cluster lives and is only out of reach, it loses the disks and the vote of this host"
             )
@@ -60,9 +61,10 @@ package struct HostReset {
                 + "and `nacre host rm \(HostName.current)` on another one. \(Self.advice)")
     }
 
-    /// Nil if no monitor answers, or if they refuse this host's key, as they do after its removal. Each one is asked alone,
-    /// so that a dead one does not hide one that waits for a quorum.
-    private func map(of member: Membership) async throws(CommandError) -> OSDMap? {
+    /// Fetches the OSD map. Nil if no monitor answers, or if the monitors refuse this host's key, as they do after the
+    /// host's removal. Each monitor is queried separately, so that a dead monitor does not hide a live monitor that
+    /// waits for a quorum.
+    private func fetchMap(of member: Membership) async throws(CommandError) -> OSDMap? {
         let key = Membership.key(in: directory)
         for monitor in member.monitors {
             var map: OSDMap?
@@ -90,8 +92,8 @@ package struct HostReset {
         printMessage("cleared \(path)")
     }
 
-    /// `kept` are mount points.
-    private func empty(_ path: String, except kept: [String] = []) throws(CommandError) {
+    /// Deletes the contents of a directory, except for the mount points in `kept`.
+    private func removeContents(_ path: String, except kept: [String] = []) throws(CommandError) {
         let filter = kept.flatMap { ["!", "-path", $0] }
         try Subprocess.require(
             ["find", "-H", path, "-xdev", "-mindepth", "1"] + filter + ["-delete"], from: "findutils")

@@ -35,29 +35,29 @@ package enum MountPoints {
 
     /// The mount point for this absolute path if its disk is not mounted. Nil when none is missing.
     package static func missing(for path: String, fstab: String, mounts: String) -> String? {
-        let mounted = Set(mounted(mounts).map(\.place))
+        let mounted = Set(parseMounts(mounts).map(\.place))
         let wanted = fstab.split(separator: "\n").compactMap { line -> String? in
             let fields = line.split(whereSeparator: \.isWhitespace)
             guard fields.count >= 3, !fields[0].hasPrefix("#"), fields[1].hasPrefix("/") else { return nil }
-            return trimmed(plain(fields[1]))
+            return trimmed(unescape(fields[1]))
         }
         return ancestors(of: path).first { $0 != "/" && wanted.contains($0) && !mounted.contains($0) }
     }
 
     /// The mount points, with the types of their file systems.
-    private static func mounted(_ text: String) -> [(place: String, type: Substring)] {
+    private static func parseMounts(_ text: String) -> [(place: String, type: Substring)] {
         text.split(separator: "\n").compactMap { line in
             // 36 35 98:0 / /mnt/b rw,noatime shared:1 - ext4 /dev/sdb rw
             let fields = line.split(separator: " ")
             guard fields.count > 6, let dash = fields.firstIndex(of: "-"), dash + 1 < fields.count else { return nil }
-            return (plain(fields[4]), fields[dash + 1])
+            return (unescape(fields[4]), fields[dash + 1])
         }
     }
 
     /// Writes the marker file underneath the mount that holds this directory. Does nothing if the directory is on the
     /// root file system, or without root privileges.
     static func writeMarker(for directory: String) {
-        let path = absolute(directory), mounted = mounted(text(of: "/proc/self/mountinfo"))
+        let path = absolute(directory), mounted = parseMounts(text(of: "/proc/self/mountinfo"))
         guard let place = ancestors(of: path).first(where: { place in mounted.contains { $0.place == place } }),
             place != "/", let type = mounted.last(where: { $0.place == place })?.type,
             // File systems in memory do not survive being unmounted.
@@ -90,8 +90,8 @@ package enum MountPoints {
         path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
     }
 
-    /// Blanks and similar characters are encoded in these files, such as `\040`.
-    private static func plain(_ field: Substring) -> String {
+    /// Decodes the escapes in a field of a mount table, such as `\040` for a space.
+    private static func unescape(_ field: Substring) -> String {
         let bytes = Array(field.utf8)
         var result: [UInt8] = [], index = 0
         while index < bytes.count {

@@ -23,7 +23,7 @@ extension OSDDisks {
     /// The names of the devices for journals.
     var journalDisks: [String] { disks.keys.filter { $0.hasPrefix(Self.journalPrefix) }.sorted() }
 
-    /// The name of the recorded device that has the journal of an OSD whose disk is mounted.
+    /// The name of the recorded device that holds an OSD's journal. The OSD's data disk must be mounted.
     func journalDisk(of osd: String) -> String? {
         Self.journalName(inStore: "\(directory)/\(osd)").flatMap { disks[$0] == nil ? nil : $0 }
     }
@@ -67,7 +67,7 @@ extension OSDDisks {
                 // The directory is created after the file system.
                 let isNew = access(location, F_OK) != 0
                 let source = try encrypted.map { disk throws(CommandError) in try open(disk, key: key, isNew: isNew) }
-                if source == nil { try device.make(id, isNew: isNew, for: directory) }
+                if source == nil { try device.formatIfNeeded(id, isNew: isNew, for: directory) }
                 try Self.makeMountPoint(location)
                 try DiskMount.mount((source ?? device).path, at: location)
             }
@@ -84,14 +84,14 @@ extension OSDDisks {
         }
         guard mapping.fileSystemSize == nil else { return mapping }
         try mapping.requireUnformatted(isNew: isNew)
-        // The disk's own id would make its name in /dev/disk/by-uuid ambiguous.
+        // The file system gets a new UUID. Reusing the disk's id would make the name in /dev/disk/by-uuid ambiguous.
         var random = SystemRandomNumberGenerator()
         try mapping.format(UniqueID(using: &random), for: directory)
         return mapping
     }
 
-    /// Creates the directory durably, because it shows that the disk is in use. Its marker keeps a daemon from creating
-    /// a new OSD there while the disk is missing.
+    /// Creates the mount point durably, because its existence shows that the disk is in use. A marker file in it
+    /// prevents daemons from creating a new OSD there while the disk is missing.
     static func makeMountPoint(_ location: String) throws(CommandError) {
         try make(location)
         let marker = "\(location)/\(MountPoints.mark)"
@@ -118,7 +118,7 @@ extension OSDDisks {
         guard let disk = disks[name] else { return }
         let (location, users) = ("\(directory)/\(name)", osds(on: name))
         try unmount(name)
-        // A recorded device without its directory would count as unused, so the record goes first.
+        // Remove the record first, because a recorded device without a mount point would count as unused.
         for osd in users + [name] { try forget(osd) }
         for link in users + (disk.kind.id == nil ? [name] : ["\(name)/\(MountPoints.mark)"]) {
             unlink("\(directory)/\(link)")

@@ -5,7 +5,7 @@ import Wire
 /// Divides a file system among the OSDs that share it.
 extension OSDDisks {
     /// Gives the OSD in the directory `name` its part of its disk. `names` are the directories of all OSDs of the host.
-    func share(_ configuration: inout OSDConfiguration, of name: String, among names: [String]) {
+    func assignCapacityShare(_ configuration: inout OSDConfiguration, of name: String, among names: [String]) {
         if let disk = sharedDisk(of: name) {
             configuration.disk = disk
             configuration.capacity = configuration.capacity ?? capacityOfEach(on: disk)
@@ -20,7 +20,8 @@ extension OSDDisks {
         configuration.neighbours = names.count { device($0) ?? (disks[$0] == nil ? common : nil) == own }
     }
 
-    /// Space that the OSDs have already allocated counts too, so all get the same.
+    /// The capacity of each OSD on a shared disk. It includes space that the OSDs have already allocated, so that all
+    /// get equal shares.
     private func capacityOfEach(on disk: String) -> ByteCount? {
         var space = statvfs()
         guard statvfs("\(directory)/\(disk)", &space) == 0 else { return nil }

@@ -72,14 +72,14 @@ package struct OSDDisks: Sendable {
         guard access(path, F_OK) == 0 else { return }
         let text = try LocalFile.text(path, atMost: 1 << 20, what: "a list of disks")
         for line in text.split(whereSeparator: \.isNewline) {
-            guard let (osd, disk) = Self.disk(line) else {
+            guard let (osd, disk) = Self.parseLine(line) else {
                 throw CommandError(errno: EINVAL, "\(path): '\(line.prefix(80))' names no disk")
             }
             disks[osd] = disk
         }
     }
 
-    private static func disk(_ line: Substring) -> (osd: String, disk: Disk)? {
+    private static func parseLine(_ line: Substring) -> (osd: String, disk: Disk)? {
         let fields = line.split(separator: " ", maxSplits: 2)
         guard fields.count == 3 else { return nil }
         let osd = String(fields[0]), rest = String(fields[2])
@@ -175,13 +175,14 @@ package struct OSDDisks: Sendable {
         return Self.device([disk.path, "/dev/disk/by-uuid/\(id)"], id, for: "\(directory)/\(name)")
     }
 
-    /// The path of a recorded disk today; nil if its device is missing. The recorded path may name another disk by now.
+    /// The current path of a recorded disk; nil if its device is missing. The recorded path may refer to another disk
+    /// by now.
     func currentPath(of name: String) -> String? {
         guard let disk = disks[name] else { return nil }
         return disk.kind.id == nil ? disk.path : device(of: name).flatMap { LocalFile.resolved($0.path) }
     }
 
-    /// The device of an OSD, which has one of these names.
+    /// Finds an OSD's device among the candidate paths in `names`.
     private static func device(_ names: [String], _ id: UniqueID, for location: String) -> EmptyDisk? {
         let devices = names.map { EmptyDisk(path: $0) }
         if let own = devices.first(where: { $0.belongs(to: id) }) { return own }
@@ -223,7 +224,7 @@ package struct OSDDisks: Sendable {
             disks[osds[0]] = disk
         } else {
             let names = (0...).lazy.map { "\(Self.sharedPrefix)\($0)" }
-            // The name of a link is taken, even if the link's target does not exist.
+            // An existing symlink makes its name unavailable, even if the link is dangling.
             let name = names.first { [disks, directory] name in
                 var status = stat()
                 return disks[name] == nil && lstat("\(directory)/\(name)", &status) != 0
@@ -250,7 +251,7 @@ package struct OSDDisks: Sendable {
         return Array(names.prefix(count))
     }
 
-    /// Gives OSDs that are not created yet the names of `freeNames`, and returns these.
+    /// Renames the records of OSDs that have not been created yet, using `freeNames`. Returns the new names.
     mutating func rename(new osds: [String], in map: OSDMap) throws(CommandError) -> [String] {
         let records = osds.map { disks.removeValue(forKey: $0) }
         let names = try freeNames(osds.count, in: map)
@@ -262,7 +263,7 @@ package struct OSDDisks: Sendable {
     }
 
     /// Records that a device which is not formatted yet is to be encrypted.
-    mutating func encrypt(_ name: String) throws(CommandError) {
+    mutating func markForEncryption(_ name: String) throws(CommandError) {
         guard case .device(let id) = disks[name]?.kind else { return }
         disks[name]?.kind = .encrypted(id)
         try save()

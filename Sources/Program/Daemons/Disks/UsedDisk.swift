@@ -4,7 +4,7 @@ import Glibc
 import ObjectStore
 import Wire
 
-/// What a disk that Nacre has formatted holds.
+/// The contents of a disk that Nacre has formatted.
 struct UsedDisk {
     /// The OSDs of the cluster that have their stores on it. `folder` is their directory on a shared disk.
     private(set) var stores: [(folder: String?, osd: OSDID, journal: String?)] = []

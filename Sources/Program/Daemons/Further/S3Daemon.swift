@@ -107,7 +107,7 @@ private actor S3Daemon {
             let (run, endpoint) = try await serve(encryption, masterKeys, cluster)
             configuration.listen = endpoint
             self.instance = run
-            if ended.contains(run.store.instance) { ended(run.store.instance) }
+            if ended.contains(run.store.instance) { handleBlocklisting(run.store.instance) }
             return endpoint
         } catch {
             await cluster.shutdown()
@@ -142,7 +142,7 @@ private actor S3Daemon {
         let watches: [ObjectWatch]
         do {
             let own = try await pools.index.watch(try await store.contentTracker.beginInstance()) { [weak self] event in
-                if case .ended = event { Task { [weak self] in await self?.ended(number) } }
+                if case .ended = event { Task { [weak self] in await self?.handleBlocklisting(number) } }
                 return .empty
             }
             let shared = try await pools.index.watch(BucketCatalog.announcements) { [weak self] event in
@@ -151,7 +151,7 @@ private actor S3Daemon {
                 } else {
                     store.catalog.invalidate(nil)
                 }
-                if case .ended = event { Task { [weak self] in await self?.ended(number) } }
+                if case .ended = event { Task { [weak self] in await self?.handleBlocklisting(number) } }
                 return .empty
             }
             watches = [own, shared]
@@ -189,7 +189,7 @@ private actor S3Daemon {
     }
 
     /// Handles the blocklisting of a client instance.
-    private func ended(_ number: UInt64) {
+    private func handleBlocklisting(_ number: UInt64) {
         ended.insert(number)
         guard !isStopped, restart == nil, instance?.store.instance == number else { return }
         logger.warning("other gateways blocklisted this one while it was unreachable: it restarts")

@@ -17,8 +17,8 @@ package struct MetricsRequest: Sendable {
         (self.path, self.isLocal, self.host, self.authorization) = (path, isLocal, host, authorization)
     }
 
-    /// Why the request may not see the status page; nil if it may. The host name is checked against DNS rebinding, in
-    /// which a foreign page sends requests through a local browser.
+    /// Why the request is denied access to the status page; nil if access is allowed. The host name is checked to
+    /// prevent DNS rebinding, in which a foreign page sends requests through a local browser.
     package func denial(on machine: String) -> String? {
         guard isLocal else {
             return "this page is only for this host: run `ssh -L 9283:127.0.0.1:9283 \(machine)`, and open "

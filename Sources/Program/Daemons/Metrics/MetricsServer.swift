@@ -16,7 +16,7 @@ package actor MetricsServer {
     package static let port: UInt16 = 9283
     /// The port of gateways that run on the same host as a monitor.
     package static let gatewayPort: UInt16 = 9284
-    /// The same for an S3 gateway.
+    /// The port of an S3 gateway that runs on the same host as a monitor.
     package static let s3Port: UInt16 = 9285
 
     /// The listen address.

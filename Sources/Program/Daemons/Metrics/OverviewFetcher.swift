@@ -80,12 +80,12 @@ actor OverviewFetcher {
             return other.cluster
         }
         viewers[key] = Viewer(cluster: cluster, last: .now)
-        if sweeping == nil { sweeping = Task { await self.sweep() } }
+        if sweeping == nil { sweeping = Task { await self.closeIdleConnections() } }
         return cluster
     }
 
     /// Closes idle connections.
-    private func sweep() async {
+    private func closeIdleConnections() async {
         while !viewers.isEmpty, await Poller(every: Self.idleTimeout).next() {
             for (key, visit) in viewers where visit.last + Self.idleTimeout < .now {
                 viewers[key] = nil

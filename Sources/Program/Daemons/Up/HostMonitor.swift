@@ -7,7 +7,8 @@ import Logging
 import Monitor
 import RADOS
 
-/// The monitor of a host in a multi-host cluster. It follows the other monitors, and gets a vote when there are enough.
+/// The monitor of a host in a multi-host cluster. It follows the other monitors, and becomes a voter once the cluster
+/// has enough monitors.
 struct HostMonitor {
     /// The directory of `nacre up`.
     let directory: String
@@ -37,7 +38,7 @@ struct HostMonitor {
             if name == nil, let known = member.known.monitor { try await checkRemoved(known, others, key) }
             guard var configuration = try await configuration(listen, others, key) else { return nil }
             configuration.join = others
-            let (daemon, place) = try await RunningDaemon.monitorServing(configuration)
+            let (daemon, place) = try await RunningDaemon.startMonitorWithInfo(configuration)
             serving(isAlone ? daemon : toleratingFailure(daemon))
             return (configuration.name, place.endpoint)
         } catch {

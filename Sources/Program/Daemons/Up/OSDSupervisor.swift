@@ -37,16 +37,17 @@ package actor OSDSupervisor {
             ready: osd.ready,
             failed: {
                 guard let error = await osd.failed() else { return nil }
-                return await self.hasEnded(id, in: directory, error)
+                return await self.handleFailure(id, in: directory, error)
             },
             stop: { await self.stop(directory) })
     }
 
     /// If too few OSDs are left, the process exits, so that the service manager restarts everything. Otherwise, clients
     /// would wait forever.
-    private func hasEnded(_ id: OSDID, in directory: String, _ error: CommandError) async -> CommandError? {
+    private func handleFailure(_ id: OSDID, in directory: String, _ error: CommandError) async -> CommandError? {
         ended.insert(id)
-        // Open sockets would keep its peers waiting. A refused connection shows them that it is gone.
+        // Stop the failed OSD, because its open sockets would keep its peers waiting. Refused connections tell them
+        // that it is down.
         await stop(directory)
         let last: CommandError?
         if await isRemoved(directory) {
@@ -65,7 +66,7 @@ package actor OSDSupervisor {
     }
 
     /// Handles an OSD that cannot start. Returns the error if no OSD is left.
-    func cannotStart(_ directory: String, _ error: CommandError) async -> CommandError? {
+    func handleStartFailure(_ directory: String, _ error: CommandError) async -> CommandError? {
         await isRemoved(directory) ? dropOSD(directory, error) : proceed(without: directory, error)
     }
 

@@ -9,8 +9,9 @@ import RADOS
 import Reports
 import Tasks
 
-/// The metadata server, and the backup and mirror services of a host. Each starts, and gets its key, only when the cluster has work for it. So
-/// nothing is stored for it until the cluster has the format level of that work.
+/// The metadata server, and the backup and mirror services of a host. Each service starts, and gets its key, only when
+/// the cluster has work for it. So nothing is stored for a service before the cluster reaches the format level that the
+/// service requires.
 extension Up {
     /// The time between two requests for work, and between two attempts to start.
     private static let servicePeriod: Duration = .seconds(2)
@@ -21,7 +22,7 @@ extension Up {
         async
     {
         let logger = DaemonLog.logger(service.rawValue), name = Self.entity(of: service)
-        // A service that ended would be started again.
+        // A disabled metadata server idles instead of exiting, because it would be restarted.
         while service == .mds, !hasMetadataServer {
             guard await Poller(every: .seconds(3600)).next() else { return }
         }
@@ -43,7 +44,7 @@ extension Up {
                 let key = try await key(of: name, service.capabilities, current, isRefused: isRefused)
                 if service == .mds {
                     try await FurtherServices.startMetadataServer(
-                        metadataServer(current), monitors: current.monitors, key: key, logger)()
+                        metadataServerConfiguration(current), monitors: current.monitors, key: key, logger)()
                     continue
                 }
                 let cluster = try await RunningDaemon.connect(to: current.monitors, key, logger, as: service.rawValue)
@@ -58,15 +59,15 @@ extension Up {
         } while await Poller(every: Self.servicePeriod).next()
     }
 
-    /// The jobs that keep the host's files up to date. They end before the connection, and nothing waits for a request that
-    /// has no quorum.
-    func maintenanceJobs(through cluster: Cluster, _ clusterContext: ClusterContext) -> RunningDaemon {
-        let tasks = [Task { await keepMonitors(of: cluster) }, Task { await keepKeys(of: cluster, clusterContext) }]
+    /// Starts the jobs that keep the host's files up to date. They are cancelled before the connection closes. Stopping
+    /// does not wait for them, because their requests block without a quorum.
+    func startMaintenanceJobs(through cluster: Cluster, _ clusterContext: ClusterContext) -> RunningDaemon {
+        let tasks = [Task { await trackMonitorAddresses(of: cluster) }, Task { await trackKeyChanges(of: cluster, clusterContext) }]
         return RunningDaemon(ready: nil, failed: { nil }, stop: { for task in tasks { task.cancel() } })
     }
 
-    /// It listens at the address of this host's OSDs, in their range of ports.
-    private func metadataServer(_ clusterContext: ClusterContext) throws(CommandError) -> MetadataServerConfiguration {
+    /// The metadata server's configuration. The server uses the address and the port range of this host's OSDs.
+    private func metadataServerConfiguration(_ clusterContext: ClusterContext) throws(CommandError) -> MetadataServerConfiguration {
         var configuration = MetadataServerConfiguration(name: Self.machine)
         configuration.listen = Endpoint(host: clusterContext.host, port: 0)
         if let ports = try Membership(in: directory)?.ports { configuration.ports = try HostAddresses.ports(ports) }

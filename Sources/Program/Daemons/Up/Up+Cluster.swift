@@ -43,7 +43,7 @@ extension Up {
             joiningHost = try await JoiningHost(token: token, in: directory)
             member = try Membership(in: directory)
         }
-        guard let member, !member.isSingleHost else { return try await begin(plan, serving) }
+        guard let member, !member.isSingleHost else { return try await startFirstMonitor(plan, serving) }
         var clusterContext = try await rejoin(as: member, plan, serving)
         if joiningHost == nil { joiningHost = try JoiningHost(unfinishedIn: directory) }
         if let joiningHost {
@@ -69,18 +69,18 @@ extension Up {
         member.monitors = others + member.monitors.filter { !others.contains($0) }
         if let monitorListen { member.move(to: monitorListen) }
         return ClusterContext(
-            monitors: member.monitors, key: ownKey, host: try await address(of: member), isOfSeveral: true)
+            monitors: member.monitors, key: ownKey, host: try await waitForAddress(of: member), isOfSeveral: true)
     }
 
-    /// Refuses an address that this host does not have, before anything is created. An address that it had before is
-    /// accepted, because it may appear after the start of this process.
+    /// Refuses an address that does not belong to this host, before anything is created. A previously used address is
+    /// accepted, because the network may come up after this process starts.
     func checkAddress(for member: Membership?) throws(CommandError) {
         guard others.isEmpty || token != nil || member?.isSingleHost == false else {
             throw CommandError(
                 errno: EINVAL, "--mon is for a host that has joined others: for the first time, give --join TOKEN")
         }
         guard let monitorListen, member?.monitor != .at(monitorListen) else { return }
-        if monitorListen.isName, !LocalAddress.isKnown(monitorListen.host) {
+        if monitorListen.isName, !LocalAddress.isResolvable(monitorListen.host) {
             throw CommandError(errno: EADDRNOTAVAIL, "--mon-listen \(monitorListen): the host name is not known")
         }
         if let address = LocalAddress.loopback(of: monitorListen) {
@@ -99,7 +99,7 @@ extension Up {
     // MARK: A single-host cluster
 
     /// Starts the only monitor of a cluster that is new, or that was only for this host until now.
-    private func begin(
+    private func startFirstMonitor(
         _ plan: Plan, _ serving: @Sendable (RunningDaemon) -> Void
     ) async throws(CommandError) -> ClusterContext {
         guard hasMonitor else {
@@ -118,7 +118,7 @@ extension Up {
         if !isOpen, Membership.key(in: directory).entry != nil { warnOfLoopback(listen) }
         let makesKeys = isOpen && plan.isNew
         if makesKeys { try await makeKeys(monitorDirectory) }
-        let (monitor, address) = try await RunningDaemon.monitorServing(
+        let (monitor, address) = try await RunningDaemon.startMonitorWithInfo(
             MonitorConfiguration(directory: monitorDirectory, listen: listen))
         serving(monitor)
         var clusterContext = ClusterContext(
@@ -140,7 +140,7 @@ extension Up {
             clusterContext.settled = { [clusterContext] () async throws(CommandError) in
                 printClientSetup()
                 printMessage(
-                    try await Self.clientOptions(clusterContext) { asked throws(CommandError) in
+                    try await Self.withAdministration(clusterContext) { asked throws(CommandError) in
                         try await asked.invitation()
                     })
             }
@@ -171,11 +171,11 @@ extension Up {
         let asked = ClusterContext(monitors: clusterContext.monitors, key: administrator, host: clusterContext.host)
         let entry: Keyring.Entry
         do throws(CommandError) {
-            entry = try await Self.clientOptions(asked) { asked throws(CommandError) in
+            entry = try await Self.withAdministration(asked) { asked throws(CommandError) in
                 try await asked.key(of: name, capabilities)
             }
         } catch {
-            // A key that may not create other keys may still open images.
+            // A key without permission to create keys can still be allowed to open images.
             guard error.errno == EACCES else { throw error }
             return administrator
         }
@@ -190,14 +190,14 @@ extension Up {
 
     /// Enables authentication in a new cluster before any other host can reach it. This is idempotent.
     private func makeKeys(_ monitorDirectory: String) async throws(CommandError) {
-        let (monitor, address) = try await RunningDaemon.monitorServing(
+        let (monitor, address) = try await RunningDaemon.startMonitorWithInfo(
             MonitorConfiguration(directory: monitorDirectory, listen: Endpoint(host: "127.0.0.1", port: 0)))
         let result: Result<Void, CommandError>
         do throws(CommandError) {
             let path = "\(directory)/\(Membership.keyring)"
             // The key exists already if an earlier attempt was interrupted here.
             let clusterContext = ClusterContext(monitors: [address.endpoint], key: ownKey, host: address.endpoint.host)
-            try await Self.clientOptions(clusterContext) { administration throws(CommandError) in
+            try await Self.withAdministration(clusterContext) { administration throws(CommandError) in
                 try await administration.enableAuthentication(keyring: path, cluster: nil)
             }
             result = .success(())
@@ -208,7 +208,7 @@ extension Up {
         try result.get()
     }
 
-    static func clientOptions<Reply: Sendable>(
+    static func withAdministration<Reply: Sendable>(
         _ clusterContext: ClusterContext, _ body: (Administration) async throws(CommandError) -> Reply
     ) async throws(CommandError) -> Reply {
         try await ClusterConnection.with(monitors: clusterContext.monitors, key: clusterContext.key) {
@@ -240,7 +240,7 @@ extension Up {
             member.monitor = .none
             member.known.monitor = nil
         }
-        let host = try await address(of: member)
+        let host = try await waitForAddress(of: member)
         if member != found, monitorListen?.isLoopback != true { try member.save(in: directory) }
         let monitor = HostMonitor(
             directory: directory, name: plan.monitor, host: host, isWanted: monitorListen != nil,
@@ -249,7 +249,7 @@ extension Up {
         var clusterContext = ClusterContext(monitors: member.monitors, key: ownKey, host: host, isOfSeveral: true)
         if let (name, endpoint) = endpoint {
             clusterContext.monitors.removeAll { $0 == endpoint }
-            // A new monitor must learn everything first, so it comes last.
+            // A new monitor has to synchronise first, so it is listed last.
             clusterContext.monitors.insert(endpoint, at: plan.monitor == nil ? clusterContext.monitors.count : 0)
             member.known.monitor = name
             if monitorListen?.isLoopback != true { member.monitor = .at(endpoint) }
@@ -262,7 +262,7 @@ extension Up {
     }
 
     /// The address of this host, as soon as it has one: at boot, the network may start later than this process.
-    private func address(of member: Membership) async throws(CommandError) -> String {
+    private func waitForAddress(of member: Membership) async throws(CommandError) -> String {
         var isWaiting = false
         while true {
             let missing: String
@@ -282,7 +282,7 @@ extension Up {
 
     /// Updates the monitors' addresses in `cluster.conf` until the task is cancelled, because the next start may find
     /// only some of them.
-    func keepMonitors(of cluster: Cluster) async {
+    func trackMonitorAddresses(of cluster: Cluster) async {
         await cluster.jobs.run("addresses of monitors", every: Self.refreshPeriod) {
             let monitors = try await cluster.map().monitors
             try Membership.change(in: directory) { $0.updateMonitors(monitors) }

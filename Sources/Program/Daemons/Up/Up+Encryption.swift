@@ -7,8 +7,8 @@ import Tasks
 /// The encrypted disks of `nacre up`.
 extension Up {
     /// Marks new disks for encryption. Refuses directories, and known disks that are not encrypted.
-    func encrypted(_ new: [OSDDisks.Disk], _ known: OSDDisks) throws(CommandError) -> [OSDDisks.Disk] {
-        try EncryptedDisk.requireProgram()
+    func markForEncryption(_ new: [OSDDisks.Disk], _ known: OSDDisks) throws(CommandError) -> [OSDDisks.Disk] {
+        try EncryptedDisk.requireCryptsetup()
         for path in disks {
             guard let name = LocalFile.resolved(path).flatMap(known.name(ofDisk:)),
                 known.disks[name]?.kind.isEncrypted == false
@@ -17,7 +17,7 @@ extension Up {
                 errno: EEXIST, "the disk \(path) is in use without encryption: replace it to encrypt its data")
         }
         return try new.map { disk throws(CommandError) in
-            guard let id = disk.kind.id else { throw OSDDisks.cannotEncrypt(disk.path) }
+            guard let id = disk.kind.id else { throw OSDDisks.cannotEncryptError(disk.path) }
             return OSDDisks.Disk(path: disk.path, kind: .encrypted(id))
         }
     }
@@ -27,15 +27,15 @@ extension Up {
     func encryptNewDisks(_ plan: inout Plan, _ clusterContext: ClusterContext) async throws(CommandError) {
         guard !plan.newDisks.isEmpty, encrypts != false else { return }
         if encrypts == nil {
-            guard (try? await Self.clientOptions(clusterContext) { await $0.encryptsNewDisks }) == true else { return }
+            guard (try? await Self.withAdministration(clusterContext) { await $0.encryptsNewDisks }) == true else { return }
         }
         do throws(CommandError) {
-            try EncryptedDisk.requireProgram()
+            try EncryptedDisk.requireCryptsetup()
             for name in Set(plan.newDisks.map { plan.disks.sharedDisk(of: $0) ?? $0 }) {
                 guard let disk = plan.disks.disks[name] else { continue }
-                guard let id = disk.kind.id else { throw OSDDisks.cannotEncrypt(disk.path) }
+                guard let id = disk.kind.id else { throw OSDDisks.cannotEncryptError(disk.path) }
                 try await clusterContext.diskKeys.newKey(of: id, for: disk.path)
-                try plan.disks.encrypt(name)
+                try plan.disks.markForEncryption(name)
             }
         } catch {
             for name in plan.newDisks { try plan.disks.forget(name) }

@@ -41,7 +41,7 @@ extension Up {
     private static let renewalPeriod: Duration = .seconds(3)
 
     /// Updates the host's keyring from the monitors until the task is cancelled.
-    func keepKeys(of cluster: Cluster, _ clusterContext: ClusterContext) async {
+    func trackKeyChanges(of cluster: Cluster, _ clusterContext: ClusterContext) async {
         guard clusterContext.isOfSeveral, Membership.key(of: Self.serverEntity, in: directory).entry != nil else {
             return
         }
@@ -77,8 +77,8 @@ extension Up {
         guard administrator.entry != nil else { return true }
         let asked = ClusterContext(monitors: clusterContext.monitors, key: administrator, host: clusterContext.host)
         do throws(CommandError) {
-            try await Self.clientOptions(asked) { asked throws(CommandError) in
-                try await asked.allow(Self.serverEntity, serverCapabilities)
+            try await Self.withAdministration(asked) { asked throws(CommandError) in
+                try await asked.setCapabilities(Self.serverEntity, serverCapabilities)
             }
             return true
         } catch {

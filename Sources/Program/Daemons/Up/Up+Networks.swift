@@ -6,7 +6,7 @@ import Logging
 import OSD
 import Tasks
 
-/// The network for replication, and the ports of OSDs. Later starts remember both.
+/// The replication network and the OSDs' port range. Both are saved for later starts.
 extension Up {
     private static let noNetwork = "none"
 

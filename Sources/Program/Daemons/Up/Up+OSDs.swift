@@ -23,7 +23,7 @@ extension Up {
     /// A mount point cannot be renamed later, so it gets the number that the cluster will give to its OSD.
     func nameNewDisks(_ plan: inout Plan, _ clusterContext: ClusterContext) async throws(CommandError) {
         guard clusterContext.isOfSeveral, let first = plan.names.firstIndex(where: plan.newDisks.contains),
-            let map = await map(clusterContext)
+            let map = await fetchMap(clusterContext)
         else { return }
         let names = try plan.disks.rename(new: Array(plan.names[first...]), in: map)
         plan.names.replaceSubrange(first..., with: names)
@@ -36,11 +36,11 @@ extension Up {
         let supervisor = OSDSupervisor(plan.names.map { directory + "/" + $0 }) {
             await canSpare($0, clusterContext)
         } isNeeded: {
-            await isNeeded(clusterContext)
+            await isUsefulWithoutOSDs(clusterContext)
         } isRemoved: {
-            await forget(removed: $0, clusterContext)
+            await recordIfRemoved(removed: $0, clusterContext)
         }
-        for name in plan.removed { Task { await startAgain(name, plan, clusterContext, supervisor, serving) } }
+        for name in plan.removed { Task { await startIfBackInMap(name, plan, clusterContext, supervisor, serving) } }
         if plan.names.isEmpty { return }
         let (progress, sink) = AsyncStream.makeStream(of: Progress.self)
         // New OSDs start in sequence, so that they get the same numbers as their directories.
@@ -56,12 +56,13 @@ extension Up {
             case .serves: waiting -= 1
             case .ended(let last):
                 if let last {
-                    guard !plan.isNew, await isNeeded(clusterContext) else { throw last }
+                    guard !plan.isNew, await isUsefulWithoutOSDs(clusterContext) else { throw last }
                     DaemonLog.logger("up").error("this host goes on without an OSD: \(last.description)")
                 }
                 waiting -= 1
             case .late(let before):
-                // A setup exits once it is ready, which would leave its new disks half initialised.
+                // During setup, keep waiting for new disks. The process exits once it is ready, which would leave them
+                // half initialised.
                 guard !isSetup || plan.newDisks.isEmpty else { continue }
                 guard before == waiting, await supervisor.stopWaitingForOSDs() else { continue }
                 waiting = 0
@@ -80,16 +81,16 @@ extension Up {
     ) async -> Progress {
         let path = "\(directory)/\(name)"
         do throws(CommandError) {
-            let (daemon, id) = try await osd(name, plan, clusterContext)
+            let (daemon, id) = try await launchOSDDaemon(name, plan, clusterContext)
             serving(await supervisor.add(daemon, id, in: path))
             return .serves
         } catch {
-            return .ended(await supervisor.cannotStart(path, error))
+            return .ended(await supervisor.handleStartFailure(path, error))
         }
     }
 
     /// Starts the OSD in the directory `name`.
-    func osd(_ name: String, _ plan: Plan, _ clusterContext: ClusterContext) async throws(CommandError) -> (
+    func launchOSDDaemon(_ name: String, _ plan: Plan, _ clusterContext: ClusterContext) async throws(CommandError) -> (
         RunningDaemon, OSDID
     ) {
         let path = "\(directory)/\(name)"
@@ -105,13 +106,13 @@ extension Up {
         if let known = plan.known.stores[name], access(path + "/block", F_OK) != 0 {
             throw CommandError(errno: ENODEV, "the store of \(known.osd) is missing in \(path): mount its disk")
         }
-        plan.disks.share(&configuration, of: name, among: plan.names)
-        let osd = try await RunningDaemon.osdServing(configuration, classes: classes, polling: polling)
-        record { $0.known.add(KnownDaemons.Store(id: osd.store, osd: osd.id), in: name) }
+        plan.disks.assignCapacityShare(&configuration, of: name, among: plan.names)
+        let osd = try await RunningDaemon.startOSDWithInfo(configuration, classes: classes, polling: polling)
+        updateMembership { $0.known.add(KnownDaemons.Store(id: osd.store, osd: osd.id), in: name) }
         return (osd.daemon, osd.id)
     }
 
-    private func record(_ change: (inout Membership) -> Void) {
+    private func updateMembership(_ change: (inout Membership) -> Void) {
         do throws(CommandError) { try Membership.change(in: directory, change) } catch {
             DaemonLog.logger("up").warning("cannot save the list of this host's OSDs: \(error)")
         }
@@ -119,24 +120,26 @@ extension Up {
 
     // MARK: OSDs that were removed from the cluster
 
-    /// A removed OSD is not started, unless the monitors know it again: they may have used an older copy of the maps for a while.
-    private func startAgain(
+    /// Starts an OSD that is recorded as removed, if it is in the OSD map again. This can happen after the monitors
+    /// have temporarily used an older copy of the maps.
+    private func startIfBackInMap(
         _ name: String, _ plan: Plan, _ clusterContext: ClusterContext, _ supervisor: OSDSupervisor,
         _ serving: @Sendable (RunningDaemon) -> Void
     ) async {
-        guard let store = plan.known.stores[name], let map = await map(clusterContext),
+        guard let store = plan.known.stores[name], let map = await fetchMap(clusterContext),
             map.osds[store.osd]?.uuid == store.id
         else { return }
         _ = await startOSD(name, plan, clusterContext, supervisor, serving)
     }
 
-    /// Whether the cluster has removed the OSD of a directory. If so, later starts skip it, and do not replace it.
-    func forget(removed path: String, _ clusterContext: ClusterContext) async -> Bool {
+    /// Returns true if the cluster has removed the OSD of a directory, and records that. Later starts then neither
+    /// start nor replace the OSD.
+    func recordIfRemoved(removed path: String, _ clusterContext: ClusterContext) async -> Bool {
         let name = String(path.dropFirst(directory.count + 1))
-        guard let store = try? Membership(in: directory)?.known.stores[name], let map = await map(clusterContext),
+        guard let store = try? Membership(in: directory)?.known.stores[name], let map = await fetchMap(clusterContext),
             map.osds[store.osd]?.uuid != store.id
         else { return false }
-        record { $0.changeKnown { $0.stores[name]?.isRemoved = true } }
+        updateMembership { $0.updateKnownDaemons { $0.stores[name]?.isRemoved = true } }
         DaemonLog.logger("up").notice(
             "\(store.osd) was removed from the cluster, which does not need \(path) any more")
         return true
@@ -145,7 +148,7 @@ extension Up {
     // MARK: Checks of the newest map
 
     /// The newest map; nil when there is none.
-    func map(_ clusterContext: ClusterContext) async -> OSDMap? {
+    func fetchMap(_ clusterContext: ClusterContext) async -> OSDMap? {
         guard let key = try? await serverKey(clusterContext),
             let connection = try? await ClusterConnection.open(
                 monitors: clusterContext.monitors, key: key, timeoutSeconds: 10)
@@ -155,18 +158,18 @@ extension Up {
         return map
     }
 
-    /// Without a map, the process assumes that it can continue.
+    /// Whether all PGs can serve without these OSDs. Returns true if no map is available.
     private func canSpare(_ osds: Set<OSDID>, _ clusterContext: ClusterContext) async -> Bool {
-        await map(clusterContext)?.canSpare(osds) ?? true
+        await fetchMap(clusterContext)?.canSpare(osds) ?? true
     }
 
     /// Whether this host is useful without any OSD: other hosts have OSDs and depend on its monitor, and its virtual
     /// machines get their disks from its gateway.
-    private func isNeeded(_ clusterContext: ClusterContext) async -> Bool {
+    private func isUsefulWithoutOSDs(_ clusterContext: ClusterContext) async -> Bool {
         guard clusterContext.isOfSeveral else { return false }
         if clusterContext.monitors.count > 1 { return true }
         let own = Set((try? Membership(in: directory))?.known.stores.values.map(\.id) ?? [])
-        return await map(clusterContext)?.osds.contains { !own.contains($0.value.uuid) } ?? false
+        return await fetchMap(clusterContext)?.osds.contains { !own.contains($0.value.uuid) } ?? false
     }
 
     /// Whether there are too few OSDs for any pool to serve. This is logged: otherwise, a user who creates an image would

@@ -12,7 +12,7 @@ extension Up {
     package func start(only part: HostPart, _ serving: @escaping @Sendable (RunningDaemon) -> Void)
         async throws(CommandError)
     {
-        try claim(isShared: true)
+        try lockDirectory(isShared: true)
         let member = try requireMembership()
         let stores = member.known.stores, names = stores.filter { !$0.value.isRemoved }.keys.sorted()
         var plan = Plan(
@@ -33,10 +33,10 @@ extension Up {
             let (server, cluster) = try await startNBD(clusterContext)
             serving(server)
             guard let cluster else { return }
-            serving(maintenanceJobs(through: cluster, clusterContext))
+            serving(startMaintenanceJobs(through: cluster, clusterContext))
         case .service(let service):
             let clusterContext = try await existingCluster(member)
-            serving(.background(ready: "\(service.rawValue) \(Self.machine)") { await run(service, clusterContext) })
+            serving(.startBackgroundTask(ready: "\(service.rawValue) \(Self.machine)") { await run(service, clusterContext) })
         case .s3:
             guard let s3 else { throw CommandError(errno: EINVAL, "--only s3 needs --s3-listen") }
             if let failure = await tryS3(s3, try await existingCluster(member), serving) { throw failure }
@@ -56,8 +56,9 @@ extension Up {
         guard let name = plan.known.name(of: id), let store = plan.known.stores[name] else {
             return DaemonLog.logger("up").error("\(id) is not on this host: `nacre disk add` creates OSDs")
         }
-        // The monitors know a removed OSD again if they have used an older copy of the maps for a while.
-        if store.isRemoved, await map(clusterContext)?.osds[id]?.uuid != store.id { return }
+        // An OSD that is recorded as removed can reappear in the map, if the monitors have temporarily used an older
+        // copy of the maps.
+        if store.isRemoved, await fetchMap(clusterContext)?.osds[id]?.uuid != store.id { return }
         // Only root can mount a disk, and find out why that fails.
         let disk = plan.disks.sharedDisk(of: name) ?? name
         let isUnmounted = plan.disks.disks[disk]?.kind.id != nil && !DiskMount.isMounted("\(directory)/\(disk)")
@@ -67,9 +68,9 @@ extension Up {
                     errno: ENODEV,
                     "the disk of \(id) is not mounted: `journalctl -u nacre-disk@\(id.rawValue)` says why")
             }
-            serving(try await osd(name, plan, clusterContext).0)
+            serving(try await launchOSDDaemon(name, plan, clusterContext).0)
         } catch {
-            guard await forget(removed: "\(directory)/\(name)", clusterContext) else { throw error }
+            guard await recordIfRemoved(removed: "\(directory)/\(name)", clusterContext) else { throw error }
         }
     }
 

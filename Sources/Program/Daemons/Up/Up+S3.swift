@@ -58,7 +58,7 @@ extension Up {
                 try await FurtherServices.createS3Pools(in: connection.cluster)
                 let silent = Output(format: .json, isPretty: false) { _ in }
                 try await Administration(monitor: connection, output: silent)
-                    .allow(Self.serverEntity, serverCapabilities)
+                    .setCapabilities(Self.serverEntity, serverCapabilities)
                 result = .success(())
             } catch {
                 result = .failure(error)

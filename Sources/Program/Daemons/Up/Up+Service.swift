@@ -21,10 +21,10 @@ extension Up {
     /// Runs before each start of the service. Mounts the disks that were given to OSDs, and lets commands find the
     /// cluster. Failures are logged.
     package static func prepare(_ directory: String) async throws(CommandError) {
-        do throws(CommandError) { try linkCommands(to: directory) } catch {
+        do throws(CommandError) { try linkDefaultCluster(to: directory) } catch {
             DaemonLog.logger("up").error("\(error.description)")
         }
-        // Each disk has a service of its own then.
+        // With separate services, each disk is mounted by its own service.
         guard !HostUnits.areInstalled else { return }
         let disks = try OSDDisks(in: directory)
         var uptime = timespec()
@@ -56,11 +56,11 @@ let poller = Poller(every: .milliseconds(500), timeout: uptime.tv_sec < bootSeco
 
     /// Makes the cluster known to commands, and gives each daemon a service.
     func finishSetup() throws(CommandError) {
-        try Self.linkCommands(to: directory)
+        try Self.linkDefaultCluster(to: directory)
         if isService, HostUnits.areAvailable { try HostUnits.install() }
     }
 
-    /// The named disks that have OSDs which this host does not know, as after a new installation of its system.
+    /// The given disks that hold OSDs unknown to this host, for example after the operating system was reinstalled.
     func usedDisks() throws(CommandError) -> [String] {
         guard isSetup, isService, HostUnits.areAvailable, token != nil else { return [] }
         let known = try OSDDisks(in: directory)
@@ -85,8 +85,8 @@ let poller = Poller(every: .milliseconds(500), timeout: uptime.tv_sec < bootSeco
         try HostUnits.update()
     }
 
-    /// The start of `nacre.service` on a host with a service for each daemon. Then it adds the OSDs that its options
-    /// ask for. If that fails, the other daemons continue.
+    /// Runs when `nacre.service` starts on a host with one service per daemon. Starts these services, and then adds the
+    /// OSDs that the options request. If adding fails, the other daemons continue.
     package func startServices() async throws(CommandError) {
         var member = try Membership(in: directory)
         if var known = member?.known {
@@ -124,7 +124,7 @@ let poller = Poller(every: .milliseconds(500), timeout: uptime.tv_sec < bootSeco
 
     /// Locks the directory until this process exits. Throws if another process uses it, before anything is changed.
     /// Daemons that run alone share the lock, and lock their own directories.
-    func claim(isShared: Bool = false) throws(CommandError) {
+    func lockDirectory(isShared: Bool = false) throws(CommandError) {
         let descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0, flock(descriptor, (isShared ? LOCK_SH : LOCK_EX) | LOCK_NB) != 0 else { return }
         let isTaken = errno == EWOULDBLOCK
@@ -150,7 +150,7 @@ let poller = Poller(every: .milliseconds(500), timeout: uptime.tv_sec < bootSeco
     }
 
     /// Makes this cluster the default for commands on this host. Existing files are not replaced.
-    static func linkCommands(to directory: String) throws(CommandError) {
+    static func linkDefaultCluster(to directory: String) throws(CommandError) {
         if mkdir(KeyFiles.directory, 0o755) != 0, errno != EEXIST { throw failure(KeyFiles.directory) }
         for (link, file) in [
             (MonitorAddresses.defaultFile(), Membership.clusterFile), (KeyFiles.defaultFile, Membership.keyring),

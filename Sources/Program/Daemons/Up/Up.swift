@@ -134,16 +134,17 @@ package struct Up: Sendable {
         }
         if let cluster {
             for service in ServiceReport.Service.allCases {
-                serving(.background(ready: nil) { await run(service, clusterContext, askingThrough: cluster) })
+                serving(.startBackgroundTask(ready: nil) { await run(service, clusterContext, askingThrough: cluster) })
             }
-            serving(maintenanceJobs(through: cluster, clusterContext))
+            serving(startMaintenanceJobs(through: cluster, clusterContext))
         }
     }
 
     /// If other hosts have monitors, a quorum may form only after this host has started.
     func startNBD(_ clusterContext: ClusterContext) async throws(CommandError) -> (RunningDaemon, Cluster?) {
         var nbd = nbd
-        // Machines that wait for the service must not get their disks from a process that is about to end.
+        // The setup process is about to exit, so it must not serve virtual machines that are waiting for the real
+        // service.
         nbd.servesClients = !isSetup
         if clusterContext.isOfSeveral, nbd.hasNoSocket { nbd.listen.append(.unix(path: "\(directory)/\(Self.socket)")) }
         var isRefused = false
@@ -205,14 +206,14 @@ package struct Up: Sendable {
         var known = member?.known ?? KnownDaemons()
         var disks = try OSDDisks(in: directory)
         let isNewDirectory = access(directory, F_OK) != 0
-        if !isNewDirectory { try claim() }
+        if !isNewDirectory { try lockDirectory() }
         try OSDDirectories.rename(in: directory, &known, besides: Set(disks.disks.keys)) { known throws(CommandError) in
             try Membership.change(in: directory) { $0.known = known }
         }
         var named = try disks.validate(
             self.disks, for: osdsPerDisk, leavingOut: Set(known.stores.filter(\.value.isRemoved).keys))
         if isSetup, isService { for disk in named { try Self.checkVisibleToService(disk.path) } }
-        if encrypts == true { named = try encrypted(named, disks) }
+        if encrypts == true { named = try markForEncryption(named, disks) }
         let perDisk = osdsPerDisk ?? 1
         try checkAddress(for: member)
         // Release 0.1 recorded nothing about a cluster of one host.
@@ -221,8 +222,8 @@ package struct Up: Sendable {
         let isAlone = token == nil && member?.isSingleHost != false
         let hasNoDisks = disks.disks.isEmpty && named.isEmpty
         let osds = osds ?? member?.osds ?? (hasNoDisks ? (isAlone ? Self.defaultOSDCount : 1) : 0)
-        // A host without OSDs is only useful to other hosts, as a witness is. The ones that it had may all have been
-        // removed.
+        // A host without OSDs is useful only to other hosts, for example as a witness. A host may also have no OSDs
+        // because all were removed.
         let least = isAlone && hasNoDisks && self.osds != nil && monitorListen == nil ? 1 : 0
         guard (least...Self.osdLimit).contains(osds) else {
             throw CommandError(errno: EINVAL, "\(osds) OSDs are asked for: give \(least) to \(Self.osdLimit)")
@@ -231,7 +232,7 @@ package struct Up: Sendable {
             throw CommandError(
                 errno: errno, "cannot create the directory \(directory): \(String(cString: strerror(errno)))")
         }
-        if isNewDirectory { try claim() }
+        if isNewDirectory { try lockDirectory() }
         var found: [Int] = [], removed: [Int] = []
         let monitor = try monitorName()
         let entries = Set(try LocalFile.entries(of: directory))
@@ -246,7 +247,7 @@ package struct Up: Sendable {
             }
             if known.stores[name]?.isRemoved == true { removed.append(number) } else { found.append(number) }
         }
-        if found.isEmpty, monitor == nil, member == nil { try refuseOthers() }
+        if found.isEmpty, monitor == nil, member == nil { try refuseUnrelatedFiles() }
         found.sort()
         // The disks that the user has named are recorded before anything else.
         let isNew = known.stores.isEmpty && found.allSatisfy { access("\(directory)/osd.\($0)", F_OK) != 0 }
@@ -259,7 +260,7 @@ package struct Up: Sendable {
         }
         let free = (0...).lazy.filter { [taken = found + removed] in !taken.contains($0) }
         let new = Array(free.prefix(max(onDisks, osds - found.count))).map { "osd.\($0)" }
-        if encrypts == true, new.count > onDisks { throw OSDDisks.cannotEncrypt("\(directory)/\(new[onDisks])") }
+        if encrypts == true, new.count > onDisks { throw OSDDisks.cannotEncryptError("\(directory)/\(new[onDisks])") }
         for (index, disk) in named.enumerated() {
             try disks.assign(disk, to: Array(new[(index * perDisk)..<((index + 1) * perDisk)]))
         }
@@ -276,13 +277,15 @@ package struct Up: Sendable {
         }.map { String($0.dropFirst(Self.monitorPrefix.count)) }
     }
 
-    /// True for a copy of a monitor's directory: its maps contain the name of the original, which is in the same directory.
+    /// True if this directory is a copy of another monitor directory next to it. The maps in a copy contain the
+    /// original monitor's name.
     private func isCopy(_ name: String) -> Bool {
         MonitorDaemon.name(in: "\(directory)/\(name)").map { Self.monitorPrefix + $0 != name } ?? false
     }
 
-    /// Other files beside a cluster are ignored. Without a cluster, they show that the user has named the wrong directory.
-    private func refuseOthers() throws(CommandError) {
+    /// Refuses a directory that has unrelated files but no cluster, because the user has given the wrong path. If the
+    /// directory holds a cluster, unrelated files are ignored.
+    private func refuseUnrelatedFiles() throws(CommandError) {
         let all = try LocalFile.entries(of: directory).filter { !Self.others.contains($0) }
         // The creation of a monitor may have been interrupted.
         guard let name = all.filter({ !$0.hasPrefix(Self.monitorPrefix) }).min() else { return }

@@ -32,7 +32,7 @@ final class ContentPools: Sendable {
         return try await pool.perform(steps, on: body.object(piece: piece))
     }
 
-    /// Removes the first piece last, so that its absence means that nothing is left.
+    /// Removes a body's pieces. The first piece goes last, so a missing first piece proves that the whole body is gone.
     func remove(pieces count: UInt64, of body: BodyID) async throws(RADOSError) {
         for piece in (0..<count).reversed() {
             do throws(RADOSError) { _ = try await perform([.remove], onPiece: piece, of: body) } catch {

@@ -19,13 +19,13 @@ final class ContentReader: ContentSource, @unchecked Sendable {
     private let executor: (any TaskExecutor)?
     private var extents: ArraySlice<Extent>
     /// The read-ahead, in order. The cluster works while the client receives earlier data.
-    private var ahead: [Task<Result<Ahead, S3Error>, Never>] = []
+    private var ahead: [Task<Result<PrefetchedData, S3Error>, Never>] = []
     /// The memory lease for the bytes returned last, which the client may be slow to receive.
     private var currentLease: MemoryBudget.Lease?
     private let key: ObjectKey?
 
     /// Bytes that were read ahead, and their memory lease.
-    private struct Ahead: Sendable {
+    private struct PrefetchedData: Sendable {
         var bytes: Bytes
         var lease: MemoryBudget.Lease
     }
@@ -51,8 +51,8 @@ final class ContentReader: ContentSource, @unchecked Sendable {
         return next.bytes
     }
 
-    private func read(_ part: Extent, ahead lease: MemoryBudget.Lease) async -> Result<Ahead, S3Error> {
-        do throws(S3Error) { return .success(Ahead(bytes: try await read(part), lease: lease)) } catch {
+    private func read(_ part: Extent, ahead lease: MemoryBudget.Lease) async -> Result<PrefetchedData, S3Error> {
+        do throws(S3Error) { return .success(PrefetchedData(bytes: try await read(part), lease: lease)) } catch {
             return .failure(error)
         }
     }

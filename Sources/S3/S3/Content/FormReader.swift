@@ -64,7 +64,7 @@ package final class FormReader: ContentSource, @unchecked Sendable {
     }
 
     /// The text before the next `pattern`.
-    private func text(before pattern: [UInt8]) async throws(S3Error) -> String {
+    private func readText(before pattern: [UInt8]) async throws(S3Error) -> String {
         while true {
             let end = position(of: pattern)
             guard fieldBytes + (end ?? buffer.count) <= S3Limits.maxFormBytes else {
@@ -85,13 +85,13 @@ package final class FormReader: ContentSource, @unchecked Sendable {
     /// The fields before the file, by their names in lower case, and the name of the file.
     package func fields() async throws(S3Error) -> (fields: [String: String], fileName: String) {
         var fields: [String: String] = [:]
-        _ = try await text(before: delimiter)
+        _ = try await readText(before: delimiter)
         while true {
             while buffer.count < 2 { try await fill() }
             guard !buffer.starts(with: "--".utf8) else {
                 throw S3Error(.invalidArgument, "The form has no field 'file'")
             }
-            let lines = try await text(before: Array("\r\n\r\n".utf8)).split(whereSeparator: \.isNewline)
+            let lines = try await readText(before: Array("\r\n\r\n".utf8)).split(whereSeparator: \.isNewline)
             guard let line = lines.first(where: { $0.lowercased().hasPrefix("content-disposition:") }),
                 let name = Self.parameter("name", in: line)?.lowercased()
             else { throw Self.malformed }
@@ -99,7 +99,7 @@ package final class FormReader: ContentSource, @unchecked Sendable {
                 let path = Self.parameter("filename", in: line) ?? ""
                 return (fields, String(path.split { $0 == "/" || $0 == "\\" }.last ?? ""))
             }
-            guard fields.updateValue(try await text(before: delimiter), forKey: name) == nil else {
+            guard fields.updateValue(try await readText(before: delimiter), forKey: name) == nil else {
                 throw S3Error(.invalidArgument, "The form has the field '\(name)' twice")
             }
         }

@@ -181,10 +181,10 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
             throw S3Error(.badDigest, "The Content-MD5 you specified did not match what we received.")
         }
         for checksum in runningChecksums { checksums[checksum.kind] = checksum.finish() }
-        try checkStated(trailers ?? HeaderFields())
+        try verifyDeclaredChecksum(trailers ?? HeaderFields())
     }
 
-    private func checkStated(_ trailers: HeaderFields) throws(S3Error) {
+    private func verifyDeclaredChecksum(_ trailers: HeaderFields) throws(S3Error) {
         for (name, _) in trailers.all where name != declaredKind?.field {
             throw S3Error(.invalidRequest, "The trailer \(name) is not the one that x-amz-trailer announces")
         }

@@ -102,7 +102,7 @@ extension S3Store {
         var first: Buffer? = try await buffers.next(for: target)
         // A first buffer that is not full holds the whole body.
         if let bytes = first?.bytes, bytes.isEmpty || target.mayBeInline && bytes.count <= S3FormatLimits.content {
-            try await reservation?.cover(body.received)
+            try await reservation?.extend(body.received)
             var content = stored(at: .inline)
             content.inlineData = bytes
             return content
@@ -146,7 +146,7 @@ extension S3Store {
                         if let index = inFlight.firstIndex(of: ended.piece) { inFlight.remove(at: index) }
                         continue
                     }
-                    try await reservation?.cover(buffers.offset)
+                    try await reservation?.extend(buffers.offset)
                     if let buffer = next.take() {
                         group.addTask { (piece, await self.write(buffer, to: target, as: id)) }
                         inFlight.append(piece)

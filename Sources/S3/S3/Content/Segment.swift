@@ -18,7 +18,7 @@ struct Segment: Sendable {
     }
 
     /// Parses the stored manifest of a static large object. It is stored in the JSON format that Swift clients read.
-    static func all(in manifest: Bytes) throws(S3Error) -> [Segment] {
+    static func parseSegments(in manifest: Bytes) throws(S3Error) -> [Segment] {
         let segments = JSONValue(parsing: manifest)?.elements.map(Segment.init)
         guard let all = segments?.compactMap({ $0 }), all.count == segments?.count else {
             throw S3Error(.internalError, "The manifest of the object cannot be read")

@@ -2,7 +2,8 @@ import Authentication
 import SecureTransport
 import Wire
 
-/// The key that a client sends with its request (SSE-C). A policy sees the algorithm even if the key is not valid.
+/// The encryption key that a client sends with its request (SSE-C). Policy conditions can test the algorithm even if
+/// the key is invalid.
 struct ClientKey: Sendable {
     let algorithm: String?
     let secret: Result<Bytes, S3Error>

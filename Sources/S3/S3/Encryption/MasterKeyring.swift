@@ -17,7 +17,8 @@ package final class MasterKeyring: Sendable {
         var checkValue: Bytes? { secret.map { Digest.hmac(Bytes("check value"), key: $0) } }
     }
 
-    /// Whether a key decrypts the stored objects that have its number. `unused` means that there are none.
+    /// The result of testing a key on the stored objects that use its key number. `unused` means that no object uses
+    /// that number.
     private enum SearchResult: Sendable { case opens, fails, unused }
 
     private struct State {
@@ -157,8 +158,8 @@ package final class MasterKeyring: Sendable {
         return faults
     }
 
-    /// Returns the fault of a key, if any. If its number has no check value yet, records one, unless the key fails to
-    /// decrypt the stored objects.
+    /// Returns the fault of a key, if any. If the registry has no check value for the key's number, this records the
+    /// key's check value. It records nothing if the key fails to decrypt the stored objects.
     private func verify(_ key: Key, against recorded: Bytes?) async throws(S3Error) -> String? {
         let advice =
             "give it the right file, and send it SIGHUP. If the key is lost, run `nacre s3 master-key forget \(key.number)`"

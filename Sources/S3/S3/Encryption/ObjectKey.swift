@@ -11,7 +11,7 @@ struct ObjectKey: Sendable {
 
     init(usesClientKey: Bool) { (secret, self.usesClientKey) = (.unguessable(AESGCM.keySize), usesClientKey) }
 
-    /// Nil if `wrapping` is not the key that wrapped it.
+    /// Unwraps an object key. Nil if `wrapping` is the wrong key.
     init?(_ wrapped: ObjectDetails.WrappedKey, wrapping: Bytes) {
         guard let secret = Self.open(wrapped.sealed, with: wrapping) else { return nil }
         (self.secret, usesClientKey) = (secret, wrapped.masterKey == nil)
@@ -32,27 +32,27 @@ struct ObjectKey: Sendable {
             sealed[AESGCM.nonceSize..<sealed.count], header: .empty, key: key, nonce: sealed[0..<AESGCM.nonceSize])
     }
 
-    private func derived(_ use: String) -> Bytes { Digest.hmac(Bytes(use), key: secret) }
+    private func deriveKey(_ use: String) -> Bytes { Digest.hmac(Bytes(use), key: secret) }
 
     /// The cipher of a body; nil selects inline content. Each body has its own key, so uploading a part twice never
     /// reuses a nonce.
     func cipher(for body: BodyID?) -> ContentCipher {
-        ContentCipher(key: derived(body.map { "body \($0.instance) \($0.number)" } ?? "inline"))
+        ContentCipher(key: deriveKey(body.map { "body \($0.instance) \($0.number)" } ?? "inline"))
     }
 
     /// The MD5 as it is stored. With SSE-C, this is a keyed hash of it.
     func conceal(digest: Bytes) -> Bytes {
-        usesClientKey ? Digest.hmac(digest, key: derived("etag"))[0..<digest.count] : digest
+        usesClientKey ? Digest.hmac(digest, key: deriveKey("etag"))[0..<digest.count] : digest
     }
 
     /// The checksum as it is stored. With SSE-C, it is encrypted.
     func conceal(_ checksum: String) -> String {
         usesClientKey && !checksum.isEmpty
-            ? Base64.encode(Self.seal(Bytes(checksum), with: derived("checksum"))) : checksum
+            ? Base64.encode(Self.seal(Bytes(checksum), with: deriveKey("checksum"))) : checksum
     }
 
     func reveal(_ stored: String) -> String {
         guard usesClientKey else { return stored }
-        return Base64.decode(stored).flatMap { Self.open($0, with: derived("checksum")) }.map { String($0) } ?? ""
+        return Base64.decode(stored).flatMap { Self.open($0, with: deriveKey("checksum")) }.map { String($0) } ?? ""
     }
 }

@@ -100,7 +100,8 @@ final class BucketIndex: Sendable {
         let what = "changing bucket \(bucket.name)"
         var bucket = bucket
         for _ in 0..<S3Limits.shardLookups {
-            // Batch after a split too. Many changes wait for a split, and sent one by one, the last would time out.
+            // Use batching after a split too. Many changes queue up during a split. If they were sent one by one, the
+            // last of them would time out.
             if case .any = expected, try await applyBatched(changes, at: name, of: bucket, since: began) {
                 return true
             }

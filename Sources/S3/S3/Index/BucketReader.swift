@@ -109,7 +109,8 @@ struct BucketReader: Sendable {
                 }
                 position = max(end, collection.after)
             }
-            // Read few omap entries after a common prefix, because another large one may follow.
+            // After a common prefix, read only a few omap entries. The next entries might all belong to another common
+            // prefix, and would be skipped.
             count =
                 collection.isSkippingPrefix
                 ? S3Limits.keysReadAfterCommonPrefix : min(4 * count, S3Limits.maxKeysPerRequest + 1)
@@ -200,7 +201,8 @@ struct BucketReader: Sendable {
                 }
             }
             guard let next else { return page }
-            // Read few omap entries after a common prefix, because another large one may follow.
+            // After a common prefix, read only a few omap entries. The next entries might all belong to another common
+            // prefix, and would be skipped.
             count = next < after ? S3Limits.keysReadAfterCommonPrefix : min(4 * count, S3Limits.maxKeysPerRequest + 1)
             after = max(after, next)
         }

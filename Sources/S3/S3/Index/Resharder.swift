@@ -112,7 +112,7 @@ final class Resharder: Sendable {
         // This must work in a full cluster, because shards are merged before a bucket can be removed.
         let steps: [ObjectOperation] =
             [.tryWhenFull, .assertExists] + (rows.isEmpty ? [] : [.setOmap(entries: rows)]) + [.call(call)]
-        switch try await outcome(of: steps, on: shardID, in: bucket, [Errno.noEntry, Errno.noData, Errno.canceled]) {
+        switch try await attemptSteps(of: steps, on: shardID, in: bucket, [Errno.noEntry, Errno.noData, Errno.canceled]) {
         case 0: return .done(change.new)
         case Errno.noSpace, Errno.quota:
             guard !rows.isEmpty else { throw S3Error(.insufficientStorage, "The cluster is full") }
@@ -122,7 +122,7 @@ final class Resharder: Sendable {
     }
 
     /// Performs steps of a move. Returns 0, one of `errnos`, ENOSPC or EDQUOT, and throws on any other error.
-    private func outcome(
+    private func attemptSteps(
         of steps: [ObjectOperation], on shardID: IndexShardID, in bucket: S3Bucket, _ errnos: Set<Int32>
     ) async throws(S3Error) -> Int32 {
         do throws(RADOSError) { _ = try await index.pool.perform(steps, on: shardID.object(of: bucket.name)) } catch {
@@ -212,7 +212,7 @@ final class Resharder: Sendable {
         }
         let (rows, sums) = try await rows(of: shardID, in: bucket, from: move.start, IndexShardRow.ofNames)
         guard let target = try await copy(rows, sums, of: range, move, in: bucket) else {
-            // No copy has completed and none can any more, so the range stays in this shard and is unfrozen.
+            // The copy has not completed, and can no longer complete. Keep the range in this shard, and unfreeze it.
             var whole = range
             whole.moving = nil
             _ = try await reshape(shardID, of: bucket, IndexShardReshape(range, to: whole))
@@ -242,13 +242,13 @@ final class Resharder: Sendable {
         ]
         let errnos: Set<Int32> = [Errno.canceled, Errno.noEntry]
         for steps in Self.batches(of: rows).map({ [.setOmap(entries: $0)] }) + [begin] {
-            switch try await outcome(of: [.assertExists, isNew] + steps, on: move.other, in: bucket, errnos) {
+            switch try await attemptSteps(of: [.assertExists, isNew] + steps, on: move.other, in: bucket, errnos) {
             case 0: continue
             case Errno.canceled: return target
             case Errno.noEntry: return nil
             default:
                 // Remove the new shard, unless another gateway found space and completed it.
-                let errno = try await outcome(of: [.assertExists, isNew, .remove], on: move.other, in: bucket, errnos)
+                let errno = try await attemptSteps(of: [.assertExists, isNew, .remove], on: move.other, in: bucket, errnos)
                 return errno == Errno.canceled ? target : nil
             }
         }
@@ -340,9 +340,9 @@ final class Resharder: Sendable {
         }
     }
 
-    /// Aborts the merge of a shard into `target`. First changes `target`, unless it has changed since the move began, so
-    /// that a gateway that has read the omap entries can no longer copy them. Returns true if the caller must check
-    /// again.
+    /// Aborts the merge of a shard into `target`. Another gateway might have read the omap entries already. To make
+    /// that gateway's copy fail, this first changes `target`, unless `target` has changed since the move began. Returns
+    /// true if the caller must check again.
     private func abortMerge(
         _ shardID: IndexShardID, _ range: IndexShardRange, from target: IndexShardID, _ old: IndexShardRange?,
         in bucket: S3Bucket
@@ -387,7 +387,7 @@ final class Resharder: Sendable {
         }
         var steps: [ObjectOperation] = [
             .tryWhenFull, .assertExists,
-            BucketCatalog.isUnchanged(bucket),
+            BucketCatalog.assertUnchanged(bucket),
             .setOmap(entries: rows),
         ]
         if let end { steps.append(.removeOmap(keys: [Self.hintKey(end)])) }

@@ -10,7 +10,7 @@ enum HeaderText {
 
     /// Makes headers safe to send. Like S3, it encodes values with control characters as in RFC 2047. Metadata with an
     /// invalid name is omitted and counted.
-    static func safe(_ fields: [(name: String, value: String)]) -> [(name: String, value: String)] {
+    static func sanitize(_ fields: [(name: String, value: String)]) -> [(name: String, value: String)] {
         var safe = fields.filter {
             !$0.name.hasPrefix(S3Call.metadataPrefix) && !$0.name.hasPrefix(SwiftCall.metadataPrefix) || isName($0.name)
         }

@@ -27,7 +27,7 @@ struct ListRequest {
     }
 
     /// Adds the request parameters that all API versions echo.
-    func begin(_ xml: inout XMLDocument, _ bucket: S3Bucket, isTruncated: Bool, isVersion1: Bool = false) {
+    func addParameters(_ xml: inout XMLDocument, _ bucket: S3Bucket, isTruncated: Bool, isVersion1: Bool = false) {
         xml.add("Name", bucket.name.text)
         // In version 1, clients do not decode the prefix.
         xml.add("Prefix", isVersion1 ? PercentCoding.encodeForXML(listing.prefix.text) : text(listing.prefix))
@@ -54,7 +54,7 @@ struct ListRequest {
     }
 
     /// Adds the objects, and then the common prefixes.
-    func end(_ xml: inout XMLDocument, _ page: ListingPage, _ owner: Owner?) {
+    func addItems(_ xml: inout XMLDocument, _ page: ListingPage, _ owner: Owner?) {
         for case .object(let name, let entry) in page.items {
             xml.add("Contents") { describe(name, entry, owner, in: &$0) }
         }

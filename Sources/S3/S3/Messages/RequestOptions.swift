@@ -67,7 +67,7 @@ struct RequestOptions: Sendable {
         (metadataDirective, tagDirective) = (
             try directive("x-amz-metadata-directive"), try directive("x-amz-tagging-directive")
         )
-        tags = try values["x-amz-tagging"].map(TagSet.tags(inHeader:))
+        tags = try values["x-amz-tagging"].map(TagSet.parseTags(inHeader:))
         lock = try ObjectLock(values, at: now)
         bypassesGovernance = values["x-amz-bypass-governance-retention"]?.lowercased() == "true"
         encryption = values[Encryption.header]

@@ -22,7 +22,8 @@ struct RequestOrigin: Sendable {
         }
         guard isTrusted(address) else { return }
         tlsVersion = nil
-        // Each proxy appends its own client. What precedes the first untrusted one may be forged.
+        // Each proxy appends the address of its own client. Addresses to the left of the rightmost untrusted address
+        // could be forged.
         let chain = list("x-forwarded-for").map(Self.withoutPort)
         address = chain.last { !isTrusted($0) } ?? chain.first ?? address
         let schemes = list("x-forwarded-proto")

@@ -35,7 +35,7 @@ struct Conditions: Sendable {
         .preconditionFailed, "At least one of the pre-conditions you specified did not hold")
 
     /// Whether the header is `*` or lists this ETag.
-    fileprivate static func lists(_ header: String, _ tag: EntityTag) -> Bool {
+    fileprivate static func matchesETag(_ header: String, _ tag: EntityTag) -> Bool {
         header.split(separator: ",").contains { token in
             var token = token.drop { $0 == " " }
             if token.hasPrefix("W/") { token = token.dropFirst(2) }
@@ -48,13 +48,13 @@ struct Conditions: Sendable {
     func check(_ entry: ObjectEntry, isRead: Bool = false) throws(S3Error) {
         let modified = Int64(entry.modified / 1000)
         if let ifMatch {
-            guard Self.lists(ifMatch, entry.tag) else { throw Self.failed }
+            guard Self.matchesETag(ifMatch, entry.tag) else { throw Self.failed }
         } else if let ifUnmodifiedSince, modified > ifUnmodifiedSince.seconds {
             throw Self.failed
         }
         let isUnchanged: Bool
         if let ifNoneMatch {
-            isUnchanged = Self.lists(ifNoneMatch, entry.tag)
+            isUnchanged = Self.matchesETag(ifNoneMatch, entry.tag)
         } else if let ifModifiedSince {
             isUnchanged = modified <= ifModifiedSince.seconds
         } else {

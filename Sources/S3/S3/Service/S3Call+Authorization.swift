@@ -1,7 +1,7 @@
 import S3Format
 import Wire
 
-/// What a request wants to do in a bucket.
+/// An action in a bucket, with the details needed to authorize it.
 struct Access: Sendable {
     var action: S3Action
     var key: Name?

@@ -42,7 +42,7 @@ extension S3Call {
     }
 
     func copy(to key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        let stated = try await draft(of: key, in: bucket)
+        let stated = try await makeDraft(of: key, in: bucket)
         let (keepsMetadata, keepsTags) = (options.metadataDirective != .replace, options.tagDirective != .replace)
         let (kind, source) = (try requestedChecksum(), try await source())
         let redirect = stated.details.fields.first { $0.name == "x-amz-website-redirect-location" }

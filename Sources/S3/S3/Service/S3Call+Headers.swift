@@ -11,7 +11,7 @@ extension S3Call {
     static let metadataPrefix = "x-amz-meta-"
 
     /// Builds a new version's metadata from the headers. Throws if the caller lacks a permission for any of it.
-    func draft(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> VersionDraft {
+    func makeDraft(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> VersionDraft {
         var draft = VersionDraft(details: try details())
         let access = Access(.putObject, key)
         try await check(try cannedACL(), of: key, in: bucket)

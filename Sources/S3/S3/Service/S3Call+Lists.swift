@@ -23,12 +23,12 @@ extension S3Call {
         let owner = try await self.owner(of: bucket)
         return S3Response(
             XMLDocument("ListBucketResult") { [request] xml in
-                request.begin(&xml, bucket, isTruncated: page.isTruncated, isVersion1: true)
+                request.addParameters(&xml, bucket, isTruncated: page.isTruncated, isVersion1: true)
                 xml.add("Marker", request.text(marker))
                 if page.isTruncated, !request.listing.delimiter.isEmpty, let last = page.items.last {
                     xml.add("NextMarker", request.text(last.name))
                 }
-                request.end(&xml, page, owner)
+                request.addItems(&xml, page, owner)
             })
     }
 
@@ -47,14 +47,14 @@ extension S3Call {
         let owner = address["fetch-owner"] == "true" ? try await self.owner(of: bucket) : nil
         return S3Response(
             XMLDocument("ListBucketResult") { [request] xml in
-                request.begin(&xml, bucket, isTruncated: page.isTruncated)
+                request.addParameters(&xml, bucket, isTruncated: page.isTruncated)
                 xml.add("KeyCount", page.items.count)
                 xml.add("ContinuationToken", ifAny: address["continuation-token"])
                 if let start { xml.add("StartAfter", request.text(start)) }
                 if page.isTruncated, let last = page.items.last {
                     xml.add("NextContinuationToken", Base64.encode(Bytes(last.name.text)))
                 }
-                request.end(&xml, page, owner)
+                request.addItems(&xml, page, owner)
             })
     }
 
@@ -81,7 +81,7 @@ extension S3Call {
         let owner = try await owner(of: bucket)
         return S3Response(
             XMLDocument("ListVersionsResult") { xml in
-                request.begin(&xml, bucket, isTruncated: page.next != nil)
+                request.addParameters(&xml, bucket, isTruncated: page.next != nil)
                 xml.add("KeyMarker", request.text(marker))
                 xml.add("VersionIdMarker", address["version-id-marker"] ?? "")
                 if let next = page.next {

@@ -17,7 +17,7 @@ extension S3Call {
         let clientKey = try (isSource ? options.sourceKey : options.clientKey)?.secret.get()
         let object = try store.masterKeys.unlock(
             try await object(access, in: bucket, hasContent: hasContent), clientKey: clientKey)
-        return isRaw ? object : try await joined(object, in: bucket, hasContent: hasContent)
+        return isRaw ? object : try await resolveSegments(object, in: bucket, hasContent: hasContent)
     }
 
     func get(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
@@ -117,7 +117,7 @@ extension S3Call {
 
     func put(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         try checkLength()
-        var draft = try await draft(of: key, in: bucket)
+        var draft = try await makeDraft(of: key, in: bucket)
         let kind = try requestedChecksum() ?? body.declaredKind
         try checkWholeChecksum()
         let (entry, content) = try await write(body, as: key, &draft, checksum: kind, in: bucket)
@@ -194,7 +194,7 @@ extension S3Call {
         let old = try await store.bucketReader.version(nil, of: key, in: bucket)
         var visible: ObjectEntry?
         if let old, old.entry.isVisible(at: store.clock.now()) {
-            visible = try await joined(old, in: bucket, hasContent: false).entry
+            visible = try await resolveSegments(old, in: bucket, hasContent: false).entry
         }
         try conditions.checkWriting(over: visible)
         return .exactly(old?.entry.isMarker == true ? nil : old?.row)

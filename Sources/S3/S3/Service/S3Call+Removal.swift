@@ -20,7 +20,7 @@ extension S3Call {
         while let object = try await store.bucketReader.version(access.version, of: key, in: bucket) {
             guard isAllowed(access, in: bucket, tags: object.details.tags) else { throw .denied }
             if let conditions, !conditions.isEmpty {
-                try conditions.check(try await joined(object, in: bucket, hasContent: false).entry)
+                try conditions.check(try await resolveSegments(object, in: bucket, hasContent: false).entry)
             }
             if addsMarker {
                 if let marker = try await store.addMarker(to: key, in: bucket, covering: object.entry) { return marker }

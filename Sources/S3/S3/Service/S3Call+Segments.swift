@@ -4,11 +4,11 @@ import Wire
 /// Reads large objects, whose content is in other objects. The reader needs the permission for each segment.
 extension S3Call {
     /// The object with the size and ETag of its segments, if it has any.
-    func joined(_ object: StoredObject, in bucket: S3Bucket, hasContent: Bool) async throws(S3Error) -> StoredObject {
+    func resolveSegments(_ object: StoredObject, in bucket: S3Bucket, hasContent: Bool) async throws(S3Error) -> StoredObject {
         var object = object
         let owner = bucket.record.owner
         if object.entry.joined != nil {
-            object.segments = hasContent ? try Segment.all(in: try await manifest(of: object)) : []
+            object.segments = hasContent ? try Segment.parseSegments(in: try await manifest(of: object)) : []
         } else if let prefix = object.details.segmentPrefix {
             object.segments = try await segments(under: prefix, of: owner)
             object.entry.joined = try object.segments?.joined()
@@ -82,7 +82,7 @@ extension S3Call {
             throw S3Error(.segmentConflict, "The segment \(segment.path) is missing, or has changed")
         }
         let object = try store.masterKeys.unlock(found, clientKey: nil)
-        return object.entry.joined == nil ? object : try await joined(object, in: bucket, hasContent: true)
+        return object.entry.joined == nil ? object : try await resolveSegments(object, in: bucket, hasContent: true)
     }
 }
 

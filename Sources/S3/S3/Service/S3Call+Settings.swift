@@ -4,7 +4,8 @@ import Wire
 
 /// Requests about the settings of a bucket.
 extension S3Call {
-    /// Changes settings. Throws if that would open the bucket further than its owner or the administrator allows.
+    /// Changes a bucket's settings. Throws if the change would grant more public access than the owner or the
+    /// administrator allows.
     func configure(
         _ bucket: S3Bucket, _ edit: (inout BucketRecord, inout BucketDocuments) throws(S3Error) -> Void
     ) async throws(S3Error) {

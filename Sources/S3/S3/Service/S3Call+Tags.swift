@@ -10,7 +10,7 @@ extension S3Call {
     }
 
     func setTags(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        let tags = try TagSet.tags(in: try await document(), atMost: TagSet.maxPerObject)
+        let tags = try TagSet.parseTags(in: try await document(), atMost: TagSet.maxPerObject)
         if !tags.isEmpty { try await store.index.require(.objectExtensions) }
         return S3Response(200, try await replaceTags(tags, access, in: bucket))
     }

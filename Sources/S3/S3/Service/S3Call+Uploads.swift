@@ -16,7 +16,7 @@ extension S3Call {
     }
 
     func beginUpload(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        let draft = try await draft(of: key, in: bucket)
+        let draft = try await makeDraft(of: key, in: bucket)
         var record = UploadRecord(
             bucket: bucket.record.id, key: key, startTime: store.clock.now().milliseconds, details: draft.details)
         record.lock = draft.lock

@@ -1,5 +1,5 @@
-/// An operation of S3. A request is refused if it has a query parameter or header that its operation does not support,
-/// and that could change its meaning.
+/// An S3 operation. A request is refused if it has an unsupported query parameter or header that could change the
+/// request's meaning.
 final class S3Operation: Sendable {
     enum Kind: Sendable {
         /// These check their permissions for each bucket or object.

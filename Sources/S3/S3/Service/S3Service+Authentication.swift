@@ -3,7 +3,7 @@ import Wire
 
 /// Finds out who sends a request.
 extension S3Service {
-    func anonymous() async throws(S3Error) -> Caller {
+    func anonymousCaller() async throws(S3Error) -> Caller {
         guard await store.allowsAnonymous else { throw .denied }
         return Caller()
     }
@@ -27,7 +27,7 @@ extension S3Service {
         guard let signature = try RequestSignature(of: request, address) else {
             guard let old = SignatureV2(of: request, address) else {
                 guard !request.isSigned(address) else { throw .denied }
-                return (try await anonymous(), nil)
+                return (try await anonymousCaller(), nil)
             }
             try old.checkTime(request, store.clock.now())
             let key = try await key(old.accessKey)

@@ -40,13 +40,13 @@ extension S3Service {
         let path = (address.path == "/" ? "/" : "/\(bucket)/") + key.text
         let location =
             "\(record.origin.scheme)://\(request.fields["host"] ?? "")" + PercentCoding.encode(path, keepsSlashes: true)
-        return Self.success(response, fields, location: location)
+        return Self.successResponse(response, fields, location: location)
     }
 
     /// Verifies the signature, and the fields against the policy that it signs.
     private func authenticate(_ fields: [String: String], _ form: FormReader) async throws(S3Error) -> Caller {
         let names = ["policy", "signature", "awsaccesskeyid", "x-amz-signature", "x-amz-credential"]
-        guard names.contains(where: { fields[$0] != nil }) else { return try await anonymous() }
+        guard names.contains(where: { fields[$0] != nil }) else { return try await anonymousCaller() }
         let (text, key): (String, KeyRecord)
         if let policy = fields["policy"], let credential = fields["x-amz-credential"],
             let stated = fields["x-amz-signature"],
@@ -77,7 +77,7 @@ extension S3Service {
         headers.add("transfer-encoding", "chunked")
         for (name, value) in fields.sorted(by: { $0.key < $1.key }) {
             if name == "tagging" {
-                let tags = try TagSet.tags(
+                let tags = try TagSet.parseTags(
                     in: try XMLElement(strictDocument: Bytes(value)), atMost: TagSet.maxPerObject)
                 headers.add("x-amz-tagging", TagSet.header(of: tags))
                 continue
@@ -93,7 +93,7 @@ extension S3Service {
     }
 
     /// The response that the form asks for.
-    private static func success(_ put: S3Response, _ fields: [String: String], location: String) -> S3Response {
+    private static func successResponse(_ put: S3Response, _ fields: [String: String], location: String) -> S3Response {
         let (bucket, key) = (fields["bucket"] ?? "", fields["key"] ?? "")
         let tag = put.fields.first { $0.name == "ETag" }?.value ?? ""
         if let url = fields["success_action_redirect"] ?? fields["redirect"],

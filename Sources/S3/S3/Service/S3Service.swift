@@ -67,7 +67,7 @@ public final class S3Service: Sendable {
         for name in record.isSwift ? ["X-Trans-Id", "X-Openstack-Request-Id"] : ["x-amz-request-id"] {
             response.fields.append((name, record.id))
         }
-        response.fields = HeaderText.safe(response.fields)
+        response.fields = HeaderText.sanitize(response.fields)
         let time = began.duration(to: .now)
         statistics.add(record, response, time)
         options.accessLog?(record.line(response, time, at: store.clock.now()))

@@ -32,7 +32,7 @@ struct ContentIDBlocks {
     }
 
     /// Adds a block that is now reserved on disk.
-    mutating func reserved(_ start: UInt64) { blocks.append(Block(start: start, next: start)) }
+    mutating func addReservedBlock(_ start: UInt64) { blocks.append(Block(start: start, next: start)) }
 
     /// Records that content is indexed or removed. Returns the start of its block if the block can be released.
     mutating func settle(_ number: UInt64) -> UInt64? {

@@ -60,7 +60,7 @@ package final class ContentTracker: Sendable {
                 _ = try await index.perform(
                     [.create(exclusive: false), .setOmap(entries: [KeyValue(InstanceRecord.key(start), .empty)])],
                     on: InstanceRecord.object(instance), "reserving content IDs")
-                idBlocks.withLock { $0.reserved(start) }
+                idBlocks.withLock { $0.addReservedBlock(start) }
             }
         }
     }
@@ -77,10 +77,10 @@ package final class ContentTracker: Sendable {
         }
     }
 
-    /// Creates the object that shows other gateways that this one is alive. The gateway must watch it, and
-    /// `announcements`.
+    /// Creates this instance's RADOS object, by which other gateways see that it is alive. The gateway must watch both
+    /// this object and `announcements`.
     package func beginInstance() async throws(S3Error) -> ObjectName {
-        // A full cluster can be emptied only through a gateway.
+        // The gateway must start even in a full cluster, because users need it to delete objects.
         let steps: [ObjectOperation] = [.tryWhenFull, .create(exclusive: false)]
         for object in [InstanceRecord.object(instance), BucketCatalog.announcements] {
             _ = try await index.perform(steps, on: object, "beginning to serve")
@@ -149,7 +149,8 @@ package final class ContentTracker: Sendable {
     /// Removes the orphaned content of a dead gateway instance.
     package func recover(_ other: UInt64) async throws(S3Error) {
         let object = InstanceRecord.object(other)
-        // The gateway may be alive but partitioned. None of its requests may take effect later.
+        // Fence the gateway first. It might be alive but partitioned, and its requests must not take effect after the
+        // cleanup.
         do throws(RADOSError) {
             try await index.pool.blocklist(other, seconds: S3Limits.instanceBlocklistSeconds)
         } catch {
@@ -181,8 +182,8 @@ package final class ContentTracker: Sendable {
         if try await !isReferenced(body, by: owner) { try await removePieces(of: body) }
     }
 
-    /// Removes content of unknown size by probing for its pieces. A gap is shorter than the writer's window, and
-    /// removal goes from last to first.
+    /// Removes content of unknown size by probing for its pieces. Any run of missing pieces is shorter than the
+    /// writer's window of concurrent writes. Pieces are removed from last to first.
     private func removePieces(of body: BodyID) async throws(S3Error) {
         var (count, next): (UInt64, UInt64) = (0, 0)
         while next < count + UInt64(S3Limits.transfersInFlight) {

@@ -29,10 +29,10 @@ final class QuotaEnforcer: Sendable {
             self.quota = quota == StorageQuota() ? nil : quota
         }
 
-        deinit { if quota != nil { enforcer.quotaEstimate.end(amount, for: bucket.record.owner) } }
+        deinit { if quota != nil { enforcer.quotaEstimate.endReservation(amount, for: bucket.record.owner) } }
 
         /// Grows the reservation to `bytes`, for a body of unknown length. Throws QuotaExceeded.
-        func cover(_ bytes: UInt64) async throws(S3Error) {
+        func extend(_ bytes: UInt64) async throws(S3Error) {
             if bytes > amount.bytes { try await add(QuotaEstimate.Amount(bytes: bytes - amount.bytes)) }
         }
 
@@ -40,10 +40,10 @@ final class QuotaEnforcer: Sendable {
             guard let quota else { return }
             let (user, estimate) = (bucket.record.owner, enforcer.quotaEstimate)
             let none = QuotaEstimate.Amount()
-            if !estimate.isCounted(user, at: enforcer.clock.uptime())
+            if !estimate.hasRecentCount(user, at: enforcer.clock.uptime())
                 || estimate.reserve(more, replacing: old ?? none, for: user, within: quota) != nil
             {
-                try await enforcer.count(user, within: quota)
+                try await enforcer.measureUsage(user, within: quota)
                 let old = try await enforcer.amount(replacedBy: addition, in: bucket)
                 self.old = old
                 if let violation = estimate.reserve(more, replacing: old, for: user, within: quota) { throw violation }
@@ -92,9 +92,10 @@ final class QuotaEnforcer: Sendable {
         return try await reserve(0, for: .object(key), in: bucket)
     }
 
-    /// Counts a user's usage in the cluster, and frees replaced data beyond the size of the quota. A count happens
-    /// before the user can write that much again, so replaced data stays bounded.
-    private func count(_ user: Name, within quota: StorageQuota) async throws(S3Error) {
+    /// Measures a user's usage in the cluster. If the user's replaced data is larger than the quota, it frees the
+    /// excess. The next measurement happens before the user can write another full quota, so the amount of replaced
+    /// data stays bounded.
+    private func measureUsage(_ user: Name, within quota: StorageQuota) async throws(S3Error) {
         try await usageScansInFlight.run(user) { [self] () async throws(S3Error) in
             let mark = quotaEstimate.beginCount(of: user, at: clock.uptime())
             let buckets = try await usageScanner.usage(of: user)
@@ -104,7 +105,7 @@ final class QuotaEnforcer: Sendable {
                         objects: $1.objects + $1.versions + $1.uploads,
                         bytes: $1.bytes + $1.versionBytes + $1.uploadBytes)
             }
-            quotaEstimate.counted(amount, of: user, since: mark)
+            quotaEstimate.recordCount(amount, of: user, since: mark)
             if let limit = quota.bytes { try await reclaimer.reclaim(buckets.flatMap(\.replaced), downTo: limit) }
         }
     }

@@ -39,12 +39,12 @@ final class QuotaEstimate: Sendable {
         Mark(time: now, stored: accounts.withLock { $0[user]?.stored } ?? Amount())
     }
 
-    func counted(_ amount: Amount, of user: Name, since mark: Mark) {
+    func recordCount(_ amount: Amount, of user: Name, since mark: Mark) {
         accounts.withLock { $0[user, default: Account()].count = (amount, mark) }
     }
 
     /// True if the last count is recent enough.
-    func isCounted(_ user: Name, at now: S3Timestamp) -> Bool {
+    func hasRecentCount(_ user: Name, at now: S3Timestamp) -> Bool {
         let time = accounts.withLock { $0[user]?.count?.began.time }
         return time.map { now.milliseconds < $0.milliseconds + S3Limits.cacheLifetime } ?? false
     }
@@ -61,7 +61,7 @@ final class QuotaEstimate: Sendable {
     }
 
     /// Ends a request. Its reservation counts as used, because the data may have been stored.
-    func end(_ amount: Amount, for user: Name) {
+    func endReservation(_ amount: Amount, for user: Name) {
         accounts.withLock { accounts in
             guard var account = accounts[user] else { return }
             (account.reserved, account.stored) = (account.reserved - amount, account.stored + amount)
@@ -71,8 +71,8 @@ final class QuotaEstimate: Sendable {
 }
 
 extension StorageQuota {
-    /// The maximum number of objects. A byte quota implies one, because empty objects, delete markers and uploads take
-    /// space in the index.
+    /// The maximum number of objects. A byte quota also implies an object limit, because empty objects, delete markers
+    /// and uploads take space in the index.
     var objectLimit: UInt64? { objects ?? bytes.map { max(10_000, $0 / 512) } }
 
     fileprivate func violation(to new: QuotaEstimate.Amount, beside used: QuotaEstimate.Amount) -> S3Error? {

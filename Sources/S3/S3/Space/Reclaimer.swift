@@ -12,7 +12,7 @@ private struct ReclaimSchedule {
     private(set) var bound: UInt64?
 
     /// Returns true if a scan is due.
-    mutating func stored(_ bytes: UInt64) -> Bool {
+    mutating func addStoredBytes(_ bytes: UInt64) -> Bool {
         remaining -= min(remaining, bytes)
         bound = bound.map { $0 + bytes }
         return remaining == 0 && !isRunning
@@ -78,7 +78,7 @@ final class Reclaimer: Sendable {
 
     /// Records that content was written to the cluster.
     func recordStored(_ bytes: UInt64) {
-        if reclaimSchedule.withLock({ $0.stored(bytes) }) { collector.run { [self] in await reclaimForCluster() } }
+        if reclaimSchedule.withLock({ $0.addStoredBytes(bytes) }) { collector.run { [self] in await reclaimForCluster() } }
     }
 
     /// Keeps the replaced data of all users below a quarter of the free space.

@@ -213,9 +213,9 @@ package final class BucketCatalog: Sendable {
             try check(old.settings, try BucketSettings(documents, of: bucket.name))
             try await index.require(.bucketSettings)
             record.changes += 1
-            // A lifecycle rule is one way to empty a full cluster.
+            // Allow this change in a full cluster, because adding a lifecycle rule is one way to free space.
             let steps: [ObjectOperation] = [
-                .tryWhenFull, .assertExists, Self.isUnchanged(old),
+                .tryWhenFull, .assertExists, Self.assertUnchanged(old),
                 .setAttribute(name: BucketRecord.attribute, value: record.encoded),
             ]
             let (object, errnos) = (BucketRecord.object(bucket.name), Set([Errno.noEntry, Errno.canceled]))
@@ -228,12 +228,12 @@ package final class BucketCatalog: Sendable {
     }
 
     /// A step that fails with ECANCELED if the bucket's record or settings have changed.
-    static func isUnchanged(_ bucket: S3Bucket) -> ObjectOperation {
+    static func assertUnchanged(_ bucket: S3Bucket) -> ObjectOperation {
         .compareAttribute(name: BucketRecord.attribute, .equal, value: .bytes(bucket.record.encoded))
     }
 
     /// Looks the bucket up again, because its settings may have changed during a long request.
-    func refreshed(_ bucket: S3Bucket) async throws(S3Error) -> S3Bucket {
+    func lookUpAgain(_ bucket: S3Bucket) async throws(S3Error) -> S3Bucket {
         let new = try await self.bucket(bucket.name)
         guard new.record.id == bucket.record.id || new.canReplace(bucket) else { throw .bucketRecreated }
         return new

@@ -51,7 +51,7 @@ extension S3Store {
     /// because its rules may have been deleted.
     private func save(_ progress: LifecycleProgress, of bucket: S3Bucket) async throws(S3Error) -> Bool {
         let steps: [ObjectOperation] = [
-            .tryWhenFull, .assertExists, BucketCatalog.isUnchanged(bucket),
+            .tryWhenFull, .assertExists, BucketCatalog.assertUnchanged(bucket),
             .setOmap(entries: [KeyValue(IndexShardRow.lifecycle.prefix, progress.encoded)]),
         ]
         return try await index.perform(
@@ -92,7 +92,7 @@ extension S3Store {
                 else { return }
             }
             // Versioning may have been enabled since the pass began.
-            let bucket = try await catalog.refreshed(bucket)
+            let bucket = try await catalog.lookUpAgain(bucket)
             if expiration.rank == .newest, bucket.record.versioning != .off {
                 _ = try await addMarker(to: key, in: bucket, covering: entry)
             } else if entry.lock.allowsRemoval(with: LockAuthority(time: time)) {

@@ -17,7 +17,7 @@ extension S3Store {
         _ key: Name, _ content: StoredContent, tag: EntityTag? = nil, _ draft: VersionDraft, in bucket: S3Bucket,
         expecting expected: ExpectedEntry = .any, upload: UInt64? = nil, isNew: Bool = true
     ) async throws(S3Error) -> ObjectEntry? {
-        let (name, bucket) = (Bytes(key.text), try await catalog.refreshed(bucket))
+        let (name, bucket) = (Bytes(key.text), try await catalog.lookUpAgain(bucket))
         var entry = ObjectEntry(
             modified: clock.now().milliseconds, size: content.size, tag: tag ?? EntityTag(content.digest),
             location: content.location)

@@ -113,8 +113,9 @@ final class UploadStore: Sendable {
         }
     }
 
-    /// Stores the manifest of these parts, and returns the number of this attempt. Returns nil if one of them was
-    /// replaced before that, since `removeReplacedParts` may have missed the manifest.
+    /// Stores the manifest of these parts, and returns the number of this attempt. Returns nil if a part was replaced
+    /// before the manifest was stored. In that case, `removeReplacedParts` might have missed the manifest and deleted
+    /// the part.
     func storeManifest(_ selected: [(number: UInt16, part: PartRecord)], of upload: UInt64) async throws(S3Error)
         -> UInt32?
     {

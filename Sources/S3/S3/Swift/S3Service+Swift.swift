@@ -34,7 +34,7 @@ extension S3Service {
         } else if let token = request.fields["x-auth-token"] ?? request.fields["x-storage-token"] {
             caller = try await self.caller(token)
         } else {
-            caller = try await anonymous()
+            caller = try await anonymousCaller()
         }
         record.user = caller.user
         let swift = try SwiftCall(request, address, account, resource, body, caller, record.origin, store)

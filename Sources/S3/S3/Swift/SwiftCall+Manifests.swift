@@ -6,7 +6,8 @@ import Wire
 
 /// Static large objects, and removing many objects at once.
 extension SwiftCall {
-    /// The reader of a dynamic large object gets all objects under its prefix, so its writer must be able to read them.
+    /// Checks that the writer of a dynamic large object may read all objects under its segment prefix. Readers of the
+    /// large object receive the content of all these objects.
     func authorizeManifest(in bucket: S3Bucket, listing prefix: String?) async throws(S3Error) {
         try await store.index.require(.swiftAPI, for: "a large object")
         guard !bucket.record.hasLock else { throw S3Call.lockedManifestError }
@@ -92,7 +93,7 @@ extension SwiftCall {
         guard object.entry.joined != nil || object.entry.tag.parts > 0 else { return nil }
         var manifest = object.entry.joined == nil ? Bytes("[]") : try await call.manifest(of: object)
         if query["format"] == "raw" {
-            let list = try Segment.all(in: manifest).map {
+            let list = try Segment.parseSegments(in: manifest).map {
                 JSONValue.object([
                     "path": .text($0.path), "etag": .text($0.digest.hexadecimal), "size_bytes": JSONValue($0.size),
                 ])
@@ -164,7 +165,8 @@ extension SwiftCall {
             inStages: [resources.filter { $0.key != nil }, resources.filter { $0.key == nil }], stopsAtFailure: false)
     }
 
-    /// Removes each group after the one before it, and reports on all. As in Swift, the status is in the body.
+    /// Removes the groups in order, and returns one report for all of them. As in Swift, the status is in the response
+    /// body.
     private func remove(inStages groups: [[Resource]], stopsAtFailure: Bool) async -> S3Response {
         var (deleted, missing, errors) = (0, 0, [(name: String, status: Int, reason: String)]())
         for group in groups where errors.isEmpty || !stopsAtFailure {

@@ -65,8 +65,8 @@ extension SwiftCall {
     }
 
     /// Builds a new version's metadata from Swift's headers.
-    func draft(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> VersionDraft {
-        var draft = try await call.draft(of: key, in: bucket)
+    func makeDraft(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> VersionDraft {
+        var draft = try await call.makeDraft(of: key, in: bucket)
         if let prefix = request.fields["x-object-manifest"], !prefix.isEmpty {
             let resource = Resource(path: "/" + (PercentCoding.decode(prefix) ?? ""), bucketOfHost: nil)
             guard resource.bucket != nil, prefix.contains("/") || prefix.uppercased().contains("%2F"),
@@ -98,17 +98,17 @@ extension SwiftCall {
 
     func put(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         try call.checkLength()
-        var draft = try await draft(of: key, in: bucket)
+        var draft = try await makeDraft(of: key, in: bucket)
         let ending = key.text.split(atByte: ".").dropFirst().last?.lowercased() ?? ""
         if call.request.fields["content-type"] == nil, let type = Self.types[ending] {
             draft.details.fields.append(.init("content-type", type))
         }
         var body = call.body
         if query["multipart-manifest"] == "put" { body = try await manifest(for: &draft, of: key, in: bucket) }
-        return Self.created(try await call.write(body, as: key, &draft, in: bucket).entry)
+        return Self.createdResponse(try await call.write(body, as: key, &draft, in: bucket).entry)
     }
 
-    private static func created(_ entry: ObjectEntry) -> S3Response {
+    private static func createdResponse(_ entry: ObjectEntry) -> S3Response {
         let tag = entry.joined.map { "\"\($0.tag.digest.hexadecimal)\"" } ?? entry.tag.digest.hexadecimal
         return S3Response(201, [("Etag", tag), ("Last-Modified", S3Timestamp(milliseconds: entry.modified).header)])
     }
@@ -123,7 +123,7 @@ extension SwiftCall {
             bucket: try await call.bucket(from.bucket), access: Access(.getObject, from.key),
             isRaw: query["multipart-manifest"] == "get")
         let (stated, isFresh) = (
-            try await draft(of: to.key, in: bucket), SwiftListing.isTrue(request.fields["x-fresh-metadata"])
+            try await makeDraft(of: to.key, in: bucket), SwiftListing.isTrue(request.fields["x-fresh-metadata"])
         )
         let (entry, _) = try await call.withSource(source) { object throws(S3Error) in
             var draft = stated
@@ -135,7 +135,7 @@ extension SwiftCall {
                 draft.joined = object.entry.joined
                 draft.details.segmentPrefix = stated.details.segmentPrefix ?? object.details.segmentPrefix
                 if object.isManifest { try await authorizeManifest(in: bucket, listing: draft.details.segmentPrefix) }
-                if draft.joined != nil { _ = try await call.joined(object, in: source.bucket, hasContent: true) }
+                if draft.joined != nil { _ = try await call.resolveSegments(object, in: source.bucket, hasContent: true) }
             }
             try await call.copyTags(of: object, source, to: &draft, to.key, in: bucket)
             // A client of Swift cannot ask for encryption.
@@ -144,12 +144,12 @@ extension SwiftCall {
             return try await call.copy(object, source, to: to.key, draft, in: bucket)?.entry
         }
         let path = PercentCoding.encode("\(from)", keepsSlashes: true)
-        return Self.created(entry).adding([("X-Copied-From", path)])
+        return Self.createdResponse(entry).adding([("X-Copied-From", path)])
     }
 
     /// Replaces an object's metadata. In a bucket with versions, this makes a new version.
     func replaceMetadata(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        let stated = try await draft(of: key, in: bucket)
+        let stated = try await makeDraft(of: key, in: bucket)
         let source = CopySource(bucket: bucket, access: Access(.putObject, key), isRaw: true)
         _ = try await call.withSource(source) { object throws(S3Error) in
             var draft = stated

@@ -2,7 +2,7 @@ import S3Format
 import S3Wire
 import Wire
 
-/// Who sends a request.
+/// The identity of a request's sender.
 package struct Caller: Sendable {
     /// Nil for an anonymous request.
     package var user: Name?
@@ -29,11 +29,12 @@ package struct AccessRequest: Sendable {
         (self.caller, self.action, self.bucket, self.key, self.prefix) = (caller, action, bucket, key, prefix)
     }
 
-    /// Decides by the key's scope, then Deny statements, then ownership, and then Allow statements and the ACL.
+    /// Whether the request is allowed. The checks run in this order: the scope of the access key, Deny statements,
+    /// bucket ownership, Allow statements, and the ACL.
     package func isAllowed(in settings: BucketSettings, ownedBy owner: Name) -> Bool {
         guard caller.scope?.allows(self) ?? true else { return false }
         let isOwner = caller.user == owner
-        // The owner can always repair a policy.
+        // The owner may always read, replace or delete the policy. So a wrong policy cannot lock the owner out.
         if isOwner, [.getBucketPolicy, .putBucketPolicy, .deleteBucketPolicy].contains(action) { return true }
         let effect = settings.policy?.effect(on: self)
         if effect == .deny { return false }
@@ -49,7 +50,7 @@ package enum BucketACL: String, Sendable {
     case publicRead = "public-read"
     case publicReadWrite = "public-read-write"
     case authenticatedRead = "authenticated-read"
-    /// Swift's `.r:*` without `.rlistings`.
+    /// Anyone may read objects, but not list them. In the Swift API, this is the ACL `.r:*` without `.rlistings`.
     case publicObjects = "public-objects"
 
     fileprivate func allows(_ request: AccessRequest) -> Bool {

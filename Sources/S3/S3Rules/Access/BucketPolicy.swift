@@ -17,11 +17,12 @@ package struct BucketPolicy: Sendable {
         var resources: [Wildcard]
         var excludesResources: Bool
         var conditions: [PolicyCondition]
-        /// The actions that each name or pattern in the statement matches. Unimplemented actions are left out.
+        /// Maps each action name or pattern in the statement to the matching actions. Unimplemented actions are left
+        /// out.
         var namedActions: [String: Set<S3Action>]
 
-        /// The reason why the statement can never apply, if any. A Deny is faulty if one of its actions can never
-        /// match, an Allow only if none can.
+        /// Explains why the statement is ineffective; nil if it has no fault. A Deny statement is faulty if any of its
+        /// actions can never match a request. An Allow statement is faulty only if none of its actions can match.
         func fault(in bucket: Name) -> String? {
             if let fault = conditions.compactMap(\.fault).first { return fault }
             if excludesUsers, users == nil { return "NotPrincipal * leaves nobody" }
@@ -55,7 +56,7 @@ package struct BucketPolicy: Sendable {
     package static let userPrefix = "arn:aws:iam:::user/"
 
     private let statements: [Statement]
-    /// Whether a condition asks for the tags of the object.
+    /// Whether any condition tests the object's existing tags.
     package let needsObjectTags: Bool
     /// Whether a statement allows access to any user from any network.
     package let isPublic: Bool
@@ -64,25 +65,25 @@ package struct BucketPolicy: Sendable {
 
     /// The users that the policy names as principals.
     package var users: Set<Name> { Set(statements.flatMap { $0.users ?? [] }) }
-    /// True if this requires `ClusterFeature.morePolicyConditions`.
+    /// True if the policy has a condition that requires `ClusterFeature.morePolicyConditions`.
     package var usesExtendedConditions: Bool { statements.contains { $0.conditions.contains(where: \.isExtended) } }
 
     package init(_ document: Bytes, of bucket: Name) throws(S3Error) {
         guard document.count <= Self.maxBytes else {
-            throw Self.malformed("A policy has at most \(Self.maxBytes) bytes")
+            throw Self.malformedError("A policy has at most \(Self.maxBytes) bytes")
         }
         guard let policy = JSONValue(parsing: document) else {
-            throw Self.malformed(
+            throw Self.malformedError(
                 "The policy is not valid JSON, or has the same member twice")
         }
-        try Self.expect(["Version", "Id", "Statement"], in: policy)
+        try Self.checkMemberNames(["Version", "Id", "Statement"], in: policy)
         guard ["2012-10-17", "2008-10-17"].contains(policy["Version"].map(\.scalar) ?? "2012-10-17") else {
-            throw Self.malformed("The Version of a policy is 2012-10-17")
+            throw Self.malformedError("The Version of a policy is 2012-10-17")
         }
         guard let list = policy["Statement"]?.elements, !list.isEmpty else {
-            throw Self.malformed("A policy needs a Statement")
+            throw Self.malformedError("A policy needs a Statement")
         }
-        statements = try list.map { value throws(S3Error) in try Self.statement(value, of: bucket) }
+        statements = try list.map { value throws(S3Error) in try Self.parseStatement(value, of: bucket) }
         let hasOldVariables = policy["Version"]?.scalar != "2012-10-17" && String(document).contains("${")
         faults =
             statements.compactMap { $0.fault(in: bucket) }
@@ -103,31 +104,31 @@ package struct BucketPolicy: Sendable {
 
     // MARK: Parsing
 
-    static func malformed(_ reason: String) -> S3Error { S3Error(.malformedPolicy, reason) }
+    static func malformedError(_ reason: String) -> S3Error { S3Error(.malformedPolicy, reason) }
 
     static func members(of value: JSONValue) throws(S3Error) -> [String: JSONValue] {
-        guard case .object(let members) = value else { throw malformed("The policy has a value where {…} is expected") }
+        guard case .object(let members) = value else { throw malformedError("The policy has a value where {…} is expected") }
         return members
     }
 
-    private static func expect(_ names: Set<String>, in value: JSONValue) throws(S3Error) {
+    private static func checkMemberNames(_ names: Set<String>, in value: JSONValue) throws(S3Error) {
         for name in try members(of: value).keys where !names.contains(name) {
-            throw malformed("The element \(name) is not supported here: use \(names.sorted().joined(separator: ", "))")
+            throw malformedError("The element \(name) is not supported here: use \(names.sorted().joined(separator: ", "))")
         }
     }
 
-    /// A string, or a list of at least one.
-    static func strings(_ value: JSONValue, of name: String) throws(S3Error) -> [String] {
+    /// Parses a single string or a non-empty list of strings.
+    static func parseStrings(_ value: JSONValue, of name: String) throws(S3Error) -> [String] {
         let strings = value.elements.compactMap(\.scalar)
         guard !strings.isEmpty, strings.count == value.elements.count else {
-            throw malformed("\(name) needs a string, or a list of strings")
+            throw malformedError("\(name) needs a string, or a list of strings")
         }
         return strings
     }
 
-    static func pattern(_ text: String, isLiteral: Bool = false) throws(S3Error) -> Wildcard {
+    static func parsePattern(_ text: String, isLiteral: Bool = false) throws(S3Error) -> Wildcard {
         guard let pattern = Wildcard(policy: text, isLiteral: isLiteral) else {
-            throw malformed("'\(text)' has a variable that is not supported: there is ${aws:username}")
+            throw malformedError("'\(text)' has a variable that is not supported: there is ${aws:username}")
         }
         return pattern
     }
@@ -139,69 +140,69 @@ package struct BucketPolicy: Sendable {
         switch (statement[name], statement["Not" + name]) {
         case (let value?, nil): return (value, false)
         case (nil, let value?): return (value, true)
-        default: throw malformed("A statement needs either \(name) or Not\(name)")
+        default: throw malformedError("A statement needs either \(name) or Not\(name)")
         }
     }
 
-    private static func statement(_ value: JSONValue, of bucket: Name) throws(S3Error) -> Statement {
-        try expect(
+    private static func parseStatement(_ value: JSONValue, of bucket: Name) throws(S3Error) -> Statement {
+        try checkMemberNames(
             [
                 "Sid", "Effect", "Principal", "NotPrincipal", "Action", "NotAction", "Resource", "NotResource",
                 "Condition",
             ],
             in: value)
         guard let effect = value["Effect"]?.scalar.flatMap(Effect.init) else {
-            throw malformed("The Effect of a statement is Allow or Deny")
+            throw malformedError("The Effect of a statement is Allow or Deny")
         }
         let (principal, action) = (
             try valueOrNegation("Principal", in: value), try valueOrNegation("Action", in: value)
         )
         let resource = try valueOrNegation("Resource", in: value)
-        guard effect == .deny || !principal.isNegated else { throw malformed("NotPrincipal goes only with Deny") }
-        var named = try actions(action.value)
+        guard effect == .deny || !principal.isNegated else { throw malformedError("NotPrincipal goes only with Deny") }
+        var named = try parseActions(action.value)
         if action.isNegated { named = ["NotAction": Set(S3Action.allCases).subtracting(named.values.joined())] }
         return Statement(
-            effect: effect, users: try users(principal.value), excludesUsers: principal.isNegated,
+            effect: effect, users: try parsePrincipals(principal.value), excludesUsers: principal.isNegated,
             actions: Set(named.values.joined()),
-            resources: try resources(resource.value, of: bucket), excludesResources: resource.isNegated,
-            conditions: try PolicyCondition.all(in: value["Condition"] ?? .object([:])), namedActions: named)
+            resources: try parseResources(resource.value, of: bucket), excludesResources: resource.isNegated,
+            conditions: try PolicyCondition.parseConditions(in: value["Condition"] ?? .object([:])), namedActions: named)
     }
 
-    private static func users(_ value: JSONValue) throws(S3Error) -> Set<Name>? {
+    private static func parsePrincipals(_ value: JSONValue) throws(S3Error) -> Set<Name>? {
         if value == .text("*") { return nil }
-        try expect(["AWS"], in: value)
-        let all = try strings(value["AWS"] ?? .null, of: "Principal")
+        try checkMemberNames(["AWS"], in: value)
+        let all = try parseStrings(value["AWS"] ?? .null, of: "Principal")
         let users = try all.filter { $0 != "*" }.map { text throws(S3Error) in
             guard let user = Name(text).dropping(userPrefix), !user.isEmpty, !user.text.contains("*") else {
-                throw malformed("The principal '\(text)' is not supported: use * or \(userPrefix)NAME")
+                throw malformedError("The principal '\(text)' is not supported: use * or \(userPrefix)NAME")
             }
             return user
         }
         return all.contains("*") ? nil : Set(users)
     }
 
-    private static func actions(_ value: JSONValue) throws(S3Error) -> [String: Set<S3Action>] {
+    private static func parseActions(_ value: JSONValue) throws(S3Error) -> [String: Set<S3Action>] {
         var actions: [String: Set<S3Action>] = [:]
         let names = S3Action.allCases.map { (action: $0, name: $0.name) }
-        for text in Set(try strings(value, of: "Action")) {
+        for text in Set(try parseStrings(value, of: "Action")) {
             let pattern = Wildcard(text.lowercased())
             let found = names.filter { pattern.matches($0.name) }.map(\.action)
             guard !found.isEmpty || S3Action.unimplementedNames.contains(where: { pattern.matches($0) }) else {
-                throw malformed("Policy has invalid action '\(text)'")
+                throw malformedError("Policy has invalid action '\(text)'")
             }
             if !found.isEmpty { actions[text] = Set(found) }
         }
         return actions
     }
 
-    private static func resources(_ value: JSONValue, of bucket: Name) throws(S3Error) -> [Wildcard] {
-        try strings(value, of: "Resource").map { text throws(S3Error) in
+    private static func parseResources(_ value: JSONValue, of bucket: Name) throws(S3Error) -> [Wildcard] {
+        try parseStrings(value, of: "Resource").map { text throws(S3Error) in
             guard let path = text == "*" ? text : Name(text).dropping(resourcePrefix)?.text,
                 Wildcard(path.prefix { $0 != "/" }).matches(bucket.text)
             else {
-                throw malformed("Policy has invalid resource '\(text)': it must begin with \(resourcePrefix)\(bucket)")
+                throw malformedError("Policy has invalid resource '\(text)': it must begin with \(resourcePrefix)\(bucket)")
             }
-            return try pattern(path)
+            return try parsePattern(path)
         }
     }
 }

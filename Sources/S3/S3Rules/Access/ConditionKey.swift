@@ -1,5 +1,5 @@
-/// What a condition of a policy tests. The raw value is its name in lower case. A name that ends with a slash is
-/// followed by the name of a tag.
+/// The property of a request that a policy condition tests. The raw value is the key's name in lower case. If that name
+/// ends with a slash, policies append a tag name to it.
 package enum ConditionKey: String, Sendable {
     case currentTime = "aws:currenttime"
     case epochTime = "aws:epochtime"
@@ -43,7 +43,7 @@ package enum ConditionKey: String, Sendable {
 
     var takesTagName: Bool { self == .existingTag || self == .requestedTag }
 
-    /// True if this requires `ClusterFeature.morePolicyConditions`.
+    /// True if policies need `ClusterFeature.morePolicyConditions` to use this key.
     var isExtended: Bool {
         [
             .createsObject, .epochTime, .principalARN, .ifMatch, .ifNoneMatch, .retainUntil, .retentionDays,
@@ -52,7 +52,7 @@ package enum ConditionKey: String, Sendable {
         .contains(self)
     }
 
-    /// False if no request for the action has a value for this key.
+    /// Whether requests for the action can have a value for this key.
     func occurs(in action: S3Action) -> Bool {
         switch self {
         case .prefix, .delimiter, .maxKeys: action.isListing

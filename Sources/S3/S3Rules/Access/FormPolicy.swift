@@ -16,27 +16,28 @@ package struct FormPolicy: Sendable {
     /// The sizes that the file may have.
     package private(set) var sizes: ClosedRange<UInt64> = 0 ... .max
 
-    /// Fields that need no condition. A checksum only makes the gateway stricter.
+    /// The fields that a form may contain without a condition in the policy. Checksum fields need no condition either,
+    /// because they only add a check to the upload.
     private static let exemptFields = ["awsaccesskeyid", "policy", "signature", "x-amz-signature"]
     private static let exemptPrefixes = ["x-ignore-", "x-amz-checksum-"]
 
-    private static func invalid(_ reason: String) -> S3Error {
+    private static func invalidPolicyError(_ reason: String) -> S3Error {
         S3Error(.invalidPolicyDocument, "Invalid Policy: \(reason)")
     }
 
     package init(_ document: Bytes) throws(S3Error) {
         guard case .object(let members)? = JSONValue(parsing: document), members.count == 2,
             let date = members["expiration"]?.scalar, case .list(let list)? = members["conditions"]
-        else { throw Self.invalid("it must be JSON with expiration and conditions") }
+        else { throw Self.invalidPolicyError("it must be JSON with expiration and conditions") }
         guard let expiration = S3Timestamp(iso: date) else {
-            throw Self.invalid("the expiration is not a time like 2027-01-31T12:00:00Z")
+            throw Self.invalidPolicyError("the expiration is not a time like 2027-01-31T12:00:00Z")
         }
         self.expiration = expiration
         for condition in list { try add(condition) }
     }
 
     private mutating func add(_ condition: JSONValue) throws(S3Error) {
-        let invalid = Self.invalid("the condition \(String(condition.bytes)) is not understood")
+        let invalid = Self.invalidPolicyError("the condition \(String(condition.bytes)) is not understood")
         if case .object(let members) = condition, !members.isEmpty {
             for (field, value) in members {
                 guard let value = value.scalar else { throw invalid }
@@ -65,7 +66,8 @@ package struct FormPolicy: Sendable {
         guard now <= expiration else { throw denied("Policy expired.") }
         for condition in conditions {
             let value = fields[condition.field] ?? ""
-            // Browsers take the last of several content types.
+            // If the value lists several content types, browsers use the last one. So each listed type must match the
+            // prefix.
             let isList = condition.field == "content-type" && condition.isPrefix && value.contains(",")
             let parts = isList ? value.split(separator: ",").map { $0.drop { $0 == " " } } : [value[...]]
             let wanted = condition.value.utf8

@@ -3,7 +3,7 @@ import JSONTree
 import S3Wire
 import Wire
 
-/// One key with one operator, in the `Condition` of a statement.
+/// One test in a statement's `Condition` block: an operator applied to one condition key.
 package struct PolicyCondition: Sendable {
     private typealias Test = @Sendable (_ value: String, _ user: Name?) -> Bool
 
@@ -16,7 +16,7 @@ package struct PolicyCondition: Sendable {
     /// The name of the tag, in lower case; empty for other keys.
     private let tag: String
     private let isNegated: Bool
-    /// The result for a request without the key.
+    /// Whether the condition holds for a request that has no value for the key.
     private let holdsIfAbsent: Bool
     /// One test for each value that the condition lists.
     private let tests: [Test]
@@ -31,13 +31,13 @@ package struct PolicyCondition: Sendable {
 
     func canHold(for action: S3Action) -> Bool { holdsIfAbsent || key.occurs(in: action) }
 
-    static func all(in block: JSONValue) throws(S3Error) -> [PolicyCondition] {
+    static func parseConditions(in block: JSONValue) throws(S3Error) -> [PolicyCondition] {
         var all: [PolicyCondition] = []
         for (operation, keys) in try BucketPolicy.members(of: block) {
             let members = try BucketPolicy.members(of: keys)
-            guard !members.isEmpty else { throw BucketPolicy.malformed("The condition \(operation) has no key") }
+            guard !members.isEmpty else { throw BucketPolicy.malformedError("The condition \(operation) has no key") }
             for (key, values) in members {
-                all.append(try PolicyCondition(operation, key, try BucketPolicy.strings(values, of: key)))
+                all.append(try PolicyCondition(operation, key, try BucketPolicy.parseStrings(values, of: key)))
             }
         }
         return all
@@ -46,7 +46,7 @@ package struct PolicyCondition: Sendable {
     private init(_ operation: String, _ keyName: String, _ values: [String]) throws(S3Error) {
         let end = keyName.firstIndex(of: "/").map(keyName.index(after:)) ?? keyName.endIndex
         guard let key = ConditionKey(rawValue: keyName[..<end].lowercased()) else {
-            throw BucketPolicy.malformed("The condition key \(keyName) is not supported")
+            throw BucketPolicy.malformedError("The condition key \(keyName) is not supported")
         }
         (self.key, tag) = (key, keyName[end...].lowercased())
         let isOptional = operation.hasSuffix("IfExists")
@@ -55,9 +55,9 @@ package struct PolicyCondition: Sendable {
         isNegated = positive != name
         tests = try values.map { value throws(S3Error) in
             guard
-                let test = try Self.test(positive, key, key == .copySource ? String(value.trimmingPrefix("/")) : value)
+                let test = try Self.makeTest(positive, key, key == .copySource ? String(value.trimmingPrefix("/")) : value)
             else {
-                throw BucketPolicy.malformed(
+                throw BucketPolicy.malformedError(
                     "The condition \(operation) is not supported for \(keyName) and '\(value)'")
             }
             return test
@@ -82,12 +82,13 @@ package struct PolicyCondition: Sendable {
         "NotIpAddress": "IpAddress", "ArnNotEquals": "ArnEquals", "ArnNotLike": "ArnLike",
     ]
 
-    /// Nil if the operator is unknown, or does not fit the key or the value.
-    private static func test(_ name: String, _ key: ConditionKey, _ operand: String) throws(S3Error) -> Test? {
+    /// Builds the test for one operand. Returns nil if the operator is unknown, or cannot be used with this key or
+    /// operand.
+    private static func makeTest(_ name: String, _ key: ConditionKey, _ operand: String) throws(S3Error) -> Test? {
         switch (name, key.type) {
         case ("Null", _):
             guard let wantsAbsent = Bool(operand.lowercased()) else { return nil }
-            // A listing always has a prefix, so an empty one counts as absent.
+            // A listing without a prefix reports an empty prefix. So `Null` treats an empty prefix as absent.
             return { value, _ in (key == .prefix && value.isEmpty) == wantsAbsent }
         case ("Bool", .flag):
             guard let flag = Bool(operand.lowercased()) else { return nil }
@@ -97,10 +98,10 @@ package struct PolicyCondition: Sendable {
             return { value, _ in network.contains(value) }
         case ("StringEquals", .text), ("StringEquals", .flag), ("StringEquals", .number), ("StringLike", .text),
             ("ArnEquals", _) where key == .principalARN, ("ArnLike", _) where key == .principalARN:
-            let pattern = try BucketPolicy.pattern(operand, isLiteral: name == "StringEquals")
+            let pattern = try BucketPolicy.parsePattern(operand, isLiteral: name == "StringEquals")
             return { pattern.matches($0, user: $1) }
         case ("StringEqualsIgnoreCase", .text):
-            let pattern = try BucketPolicy.pattern(operand.lowercased(), isLiteral: true)
+            let pattern = try BucketPolicy.parsePattern(operand.lowercased(), isLiteral: true)
             return { pattern.matches($0.lowercased(), user: $1.map { Name($0.text.lowercased()) }) }
         case (_, .number), (_, .date):
             // A date may be given in seconds since 1970.

@@ -30,7 +30,7 @@ package enum S3Action: String, CaseIterable, Sendable {
         }
     }
 
-    /// Actions that are valid in a policy, but are never checked against one.
+    /// The names of unimplemented actions. A policy may list them, but no request is ever checked for them.
     static let unimplementedNames = [
         "CreateBucket", "ListAllMyBuckets", "GetObjectTorrent",
         "GetObjectVersionTorrent", "RestoreObject", "PutAccelerateConfiguration", "PutBucketLogging",
@@ -40,10 +40,10 @@ package enum S3Action: String, CaseIterable, Sendable {
 
     package var isListing: Bool { [.listBucket, .listBucketVersions, .listBucketMultipartUploads].contains(self) }
 
-    /// Whether its resource is an object, and not the bucket.
+    /// True if the action applies to an object, false if it applies to the bucket.
     var isOnObject: Bool { self == .bypassGovernanceRetention || right != nil && !isListing }
 
-    /// The action for a request that names a version.
+    /// The action to check instead of this one if the request has a version ID.
     package var forVersion: S3Action {
         switch self {
         case .getObject: .getObjectVersion
@@ -82,7 +82,7 @@ extension KeyScope {
 
     func allows(_ request: AccessRequest) -> Bool {
         guard includes(request.bucket) else { return false }
-        // Every key may read these, because clients do so before any other request.
+        // These actions need no specific right, because clients use them before any other request.
         if [.headBucket, .getBucketLocation, .getBucketVersioning, .getBucketObjectLockConfiguration].contains(
             request.action)
         {

@@ -38,10 +38,11 @@ package struct Wildcard: Sendable {
         }
     }
 
-    /// Whether it can match `BUCKET/KEY`, given that its first part matches the bucket.
+    /// Whether the pattern can match an object resource, `BUCKET/KEY`. Assumes that the start of the pattern matches
+    /// the bucket name.
     var canMatchKeys: Bool { tokens.contains(.any) || tokens.dropLast().contains(.scalar("/")) }
 
-    /// A pattern with the user's name matches nothing for an anonymous request.
+    /// Whether the text matches. A pattern that contains `${aws:username}` never matches for an anonymous request.
     package func matches(_ text: String, user: Name? = nil) -> Bool {
         var pattern = tokens
         if tokens.contains(.user) {
@@ -50,7 +51,8 @@ package struct Wildcard: Sendable {
         }
         let text = Array(text.unicodeScalars)
         var (inPattern, inText) = (0, 0)
-        // After a mismatch, only the last `*` has to take one more character.
+        // The position to backtrack to. After a mismatch, the most recent `*` consumes one more character. Earlier `*`
+        // tokens never need a retry.
         var retry: (inPattern: Int, inText: Int)?
         while inText < text.count {
             let token = inPattern < pattern.count ? pattern[inPattern] : nil

@@ -1,7 +1,8 @@
 import S3Wire
 import Wire
 
-/// Strict reading of clients' documents: an element that is ignored could change what a rule means.
+/// Strict parsing of the XML documents that clients send. Ignoring an unexpected element could change the meaning of a
+/// rule.
 extension XMLElement {
     /// Parses a client's document. Throws MalformedXML.
     package init(document bytes: Bytes) throws(S3Error) {
@@ -9,7 +10,7 @@ extension XMLElement {
         self = element
     }
 
-    /// Parses a document, and refuses text where child elements belong, or child elements where text belongs.
+    /// Parses a document. Throws if a container element has text, or if a text element has children.
     package init(strictDocument bytes: Bytes) throws(S3Error) {
         try self.init(document: bytes)
         guard let name = malformedElement else { return }

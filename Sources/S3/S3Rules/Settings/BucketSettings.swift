@@ -4,7 +4,8 @@ import Wire
 
 /// The configuration documents of a bucket, as they are stored and in parsed form.
 package final class BucketSettings: Sendable {
-    /// The raw value is the omap key of the setting. For S3's documents it is also the query parameter.
+    /// A kind of bucket setting. The raw value is its omap key. For settings of the S3 API, the raw value is also the
+    /// query parameter that selects the setting.
     package enum Setting: String, CaseIterable, Sendable {
         case policy, lifecycle, cors, tagging, encryption, publicAccessBlock, ownershipControls
         case objectLock = "object-lock"
@@ -31,8 +32,8 @@ package final class BucketSettings: Sendable {
     /// The retention of new versions.
     package let retention: (mode: Retention.Mode, days: UInt64)?
     package let dataPool: PoolID?
-    /// Descriptions of rules that are malformed or can never apply. New settings with faults are refused, but stored
-    /// ones must still load.
+    /// Descriptions of rules that are malformed or can never apply. The gateway refuses new settings with such faults.
+    /// Parsing does not throw for them, because settings that are already stored must still load.
     package let faults: [String]
 
     /// Whether new objects are encrypted with the cluster's key.
@@ -53,7 +54,7 @@ package final class BucketSettings: Sendable {
         dataPool = documents[.dataPool].flatMap { Int64(String($0)) }.map { PoolID($0) }
         publicAccessBlock = try xml(.publicAccessBlock, PublicAccessBlock.init) ?? PublicAccessBlock()
         let rules = try xml(.lifecycle) { $0 }
-        lifecycle = try rules.map(LifecycleRule.all) ?? []
+        lifecycle = try rules.map(LifecycleRule.parseEnabledRules) ?? []
         faults =
             (policy?.faults ?? [])
             + (rules?.children ?? []).compactMap { rule in
@@ -62,13 +63,13 @@ package final class BucketSettings: Sendable {
                 }
             }
         cors = try xml(.cors, CORSRules.init)
-        retention = try xml(.objectLock, Self.retention)
-        _ = try xml(.tagging) { document throws(S3Error) in try TagSet.tags(in: document, atMost: TagSet.maxPerBucket) }
+        retention = try xml(.objectLock, Self.parseRetention)
+        _ = try xml(.tagging) { document throws(S3Error) in try TagSet.parseTags(in: document, atMost: TagSet.maxPerBucket) }
         _ = try xml(.encryption, Self.checkEncryption)
         _ = try xml(.ownershipControls, Self.checkOwnership)
     }
 
-    private static func retention(_ document: XMLElement) throws(S3Error) -> (mode: Retention.Mode, days: UInt64)? {
+    private static func parseRetention(_ document: XMLElement) throws(S3Error) -> (mode: Retention.Mode, days: UInt64)? {
         try document.expect("ObjectLockConfiguration", ["ObjectLockEnabled", "Rule"])
         guard document.trimmedText("ObjectLockEnabled") == "Enabled" else { throw .malformed }
         guard let rule = document["Rule"] else { return nil }
@@ -82,7 +83,7 @@ package final class BucketSettings: Sendable {
         guard (1...(days == nil ? maxRetentionDays / 365 : maxRetentionDays)).contains(number) else {
             throw S3Error(.invalidRetentionPeriod, "A default retention lasts from 1 day to 100 years")
         }
-        // Years are rounded up for leap days.
+        // Convert years to days. Add one leap day for every four years, rounded up.
         return (mode, UInt64(days ?? number * 365 + (number + 3) / 4))
     }
 

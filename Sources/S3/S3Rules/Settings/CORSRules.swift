@@ -20,10 +20,10 @@ package struct CORSRules: Sendable {
         guard (1...Self.maxRules).contains(document.children.count) else {
             throw S3Error(.malformedXML, "A CORS configuration has 1 to \(Self.maxRules) rules")
         }
-        rules = try document.children.map(Self.rule)
+        rules = try document.children.map(Self.parseRule)
     }
 
-    private static func rule(_ element: XMLElement) throws(S3Error) -> Rule {
+    private static func parseRule(_ element: XMLElement) throws(S3Error) -> Rule {
         try element.expect(
             nil, ["ID", "MaxAgeSeconds"], repeated: ["AllowedOrigin", "AllowedMethod", "AllowedHeader", "ExposeHeader"])
         func values(_ name: String) -> [String] { element.all(name).map { $0.text.filter { !$0.isWhitespace } } }

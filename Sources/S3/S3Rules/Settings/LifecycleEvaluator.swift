@@ -1,8 +1,8 @@
 import S3Format
 import Wire
 
-/// Finds the versions that lifecycle rules expire. The caller passes all versions of each object, newest first. Memory
-/// use does not grow with their number.
+/// Finds the versions that have expired under lifecycle rules. The caller passes all versions of each object, newest
+/// first. Memory use does not depend on the number of versions.
 package struct LifecycleEvaluator: Sendable {
     /// A version that has expired.
     package struct Expiration: Sendable {
@@ -27,10 +27,11 @@ package struct LifecycleEvaluator: Sendable {
         }
     }
 
-    private struct NameState {
+    private struct ObjectState {
         var name: Bytes
         var rules: [LifecycleRule]
-        /// When the last evaluated version was written. The next older version became noncurrent then.
+        /// The modification time of the previously evaluated version. At that time, the next older version became
+        /// noncurrent.
         var successorTime: UInt64
         var olderVersions: UInt64 = 0
         /// The object's expired delete marker. It is reset to nil if an older version must be kept.
@@ -40,7 +41,7 @@ package struct LifecycleEvaluator: Sendable {
     private let rules: [LifecycleRule]
     private let now: UInt64
     private let day: UInt64
-    private var state: NameState?
+    private var state: ObjectState?
 
     /// Times are in milliseconds.
     package init(_ rules: [LifecycleRule], now: UInt64, day: UInt64) {
@@ -48,7 +49,7 @@ package struct LifecycleEvaluator: Sendable {
     }
 
     package mutating func evaluate(_ name: Bytes, _ entry: ObjectEntry) -> [Expiration] {
-        guard var state, state.name == name else { return finish() + begin(name, entry) }
+        guard var state, state.name == name else { return finish() + beginObject(name, entry) }
         let due = state.rules.filter { rule in
             guard let days = rule.noncurrentDays, state.olderVersions >= rule.keptVersions else { return false }
             return rule.covers(name, entry) && LifecycleRule.due(days, after: state.successorTime, day: day) <= now
@@ -61,8 +62,8 @@ package struct LifecycleEvaluator: Sendable {
         return due.isEmpty ? [] : [Expiration(name: name, entry: entry, rank: .older, rules: due)]
     }
 
-    private mutating func begin(_ name: Bytes, _ entry: ObjectEntry) -> [Expiration] {
-        state = NameState(name: name, rules: rules.filter { $0.covers(name) }, successorTime: entry.modified)
+    private mutating func beginObject(_ name: Bytes, _ entry: ObjectEntry) -> [Expiration] {
+        state = ObjectState(name: name, rules: rules.filter { $0.covers(name) }, successorTime: entry.modified)
         let matching = state?.rules.filter { $0.covers(name, entry) } ?? []
         let expired = matching.filter { $0.expiry(of: entry, day: day) ?? .max <= now }
         if entry.isMarker {

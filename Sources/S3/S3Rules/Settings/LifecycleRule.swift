@@ -27,7 +27,7 @@ package struct LifecycleRule: Sendable {
     package private(set) var uploadDays: UInt64?
 
     /// The enabled rules of a `LifecycleConfiguration`. Malformed rules that an earlier release has stored are skipped.
-    static func all(in document: XMLElement) throws(S3Error) -> [LifecycleRule] {
+    static func parseEnabledRules(in document: XMLElement) throws(S3Error) -> [LifecycleRule] {
         try document.expect("LifecycleConfiguration", [], repeated: ["Rule"])
         guard (1...maxRules).contains(document.children.count) else {
             throw S3Error(.malformedXML, "A lifecycle configuration has 1 to \(maxRules) rules")
@@ -67,12 +67,12 @@ package struct LifecycleRule: Sendable {
         if let element = rule["NoncurrentVersionExpiration"] {
             try element.expect(nil, ["NoncurrentDays", "NewerNoncurrentVersions"])
             guard !element.children.isEmpty else { throw .malformed }
-            noncurrentDays = try Self.positive("NoncurrentDays", in: element) ?? 0
-            keptVersions = try Self.positive("NewerNoncurrentVersions", in: element) ?? 0
+            noncurrentDays = try Self.parsePositiveNumber("NoncurrentDays", in: element) ?? 0
+            keptVersions = try Self.parsePositiveNumber("NewerNoncurrentVersions", in: element) ?? 0
         }
         if let element = rule["AbortIncompleteMultipartUpload"] {
             try element.expect(nil, ["DaysAfterInitiation"])
-            guard let days = try Self.positive("DaysAfterInitiation", in: element) else { throw .malformed }
+            guard let days = try Self.parsePositiveNumber("DaysAfterInitiation", in: element) else { throw .malformed }
             uploadDays = days
         }
         guard uploadDays == nil && !removesMarkers || !filtersByContent else {
@@ -80,7 +80,7 @@ package struct LifecycleRule: Sendable {
         }
     }
 
-    private static func positive(_ name: String, in element: XMLElement) throws(S3Error) -> UInt64? {
+    private static func parsePositiveNumber(_ name: String, in element: XMLElement) throws(S3Error) -> UInt64? {
         guard let number = try element.number(name) else { return nil }
         guard (1...Int64(Int32.max)).contains(number) else {
             throw S3Error(.invalidArgument, "'\(name)' must be a positive integer of at most \(Int32.max)")
@@ -88,16 +88,17 @@ package struct LifecycleRule: Sendable {
         return UInt64(number)
     }
 
-    /// All parts of a filter must hold, inside `And` or not.
+    /// Parses a filter. An object must match all of its conditions, whether or not they are inside an `And` element.
     private mutating func read(filter: XMLElement) throws(S3Error) {
         let parts = XMLElement("Filter", children: filter.children.flatMap { $0.name == "And" ? $0.children : [$0] })
         try parts.expect(nil, ["Prefix", "ObjectSizeGreaterThan", "ObjectSizeLessThan"], repeated: ["Tag"])
-        // Text directly in a filter is a misplaced prefix. Without it, the rule would cover the whole bucket.
+        // Refuse text directly inside the filter, which is a misplaced prefix. If the text were ignored, the rule would
+        // cover the whole bucket.
         guard ([filter] + filter.all("And")).allSatisfy({ $0.text.allSatisfy(\.isWhitespace) }),
             parts["Prefix"]?.children.isEmpty ?? true
         else { throw .malformed }
         prefix = Bytes(parts["Prefix"]?.text ?? "")
-        tags = try parts.all("Tag").map(TagSet.tag)
+        tags = try parts.all("Tag").map(TagSet.parseTag)
         let sizes = [try parts.number("ObjectSizeGreaterThan"), try parts.number("ObjectSizeLessThan")]
         guard sizes.allSatisfy({ $0 ?? 0 >= 0 }) else { throw S3Error(.invalidArgument, "A size cannot be negative") }
         (largerThan, smallerThan) = (sizes[0].map { UInt64($0) }, sizes[1].map { UInt64($0) })
@@ -105,7 +106,7 @@ package struct LifecycleRule: Sendable {
 
     private mutating func read(expiration: XMLElement) throws(S3Error) {
         try expiration.expect(nil, ["Days", "Date", "ExpiredObjectDeleteMarker"])
-        days = try Self.positive("Days", in: expiration)
+        days = try Self.parsePositiveNumber("Days", in: expiration)
         removesMarkers = try expiration.flag("ExpiredObjectDeleteMarker") ?? false
         if let text = expiration.trimmedText("Date") {
             guard let time = S3Timestamp(iso: text)?.milliseconds, time % Self.day == 0 else {
@@ -143,7 +144,7 @@ package struct LifecycleRule: Sendable {
 }
 
 extension [LifecycleRule] {
-    /// The first expiry of a current version, and its rule.
+    /// The earliest time at which any rule expires this current version, and the rule that does so.
     package func expiry(of name: Bytes, _ entry: ObjectEntry, tags: [TagSet.Tag]) -> (time: UInt64, rule: String)? {
         filter { $0.covers(name, entry) && $0.tags.allSatisfy(tags.contains) }
             .compactMap { rule in rule.expiry(of: entry, day: LifecycleRule.day).map { (time: $0, rule: rule.id) } }

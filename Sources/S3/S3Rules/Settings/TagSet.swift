@@ -12,15 +12,15 @@ package enum TagSet {
     private static let (keyLength, valueLength) = (128, 256)
 
     /// Parses a `Tagging` document.
-    package static func tags(in document: XMLElement, atMost limit: Int) throws(S3Error) -> [Tag] {
+    package static func parseTags(in document: XMLElement, atMost limit: Int) throws(S3Error) -> [Tag] {
         try document.expect("Tagging", ["TagSet"])
         guard let set = document["TagSet"] else { throw .malformed }
         try set.expect(nil, [], repeated: ["Tag"])
-        return try checked(try set.children.map(tag), atMost: limit)
+        return try validateTags(try set.children.map(parseTag), atMost: limit)
     }
 
-    /// Parses the header `x-amz-tagging`, which is written like a query.
-    package static func tags(inHeader text: String) throws(S3Error) -> [Tag] {
+    /// Parses the header `x-amz-tagging`, which has the format of a URL query string.
+    package static func parseTags(inHeader text: String) throws(S3Error) -> [Tag] {
         let tags = try text.split(separator: "&").map { item throws(S3Error) in
             let tokens = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             guard let name = PercentCoding.decode(tokens[0], plusIsSpace: true),
@@ -28,7 +28,7 @@ package enum TagSet {
             else { throw S3Error(.invalidArgument, "x-amz-tagging must be percent-encoded UTF-8, as in a=1&b=2") }
             return Tag(name, value)
         }
-        return try checked(tags, atMost: maxPerObject)
+        return try validateTags(tags, atMost: maxPerObject)
     }
 
     package static func header(of tags: [Tag]) -> String {
@@ -42,13 +42,13 @@ package enum TagSet {
         return XMLElement("Tagging", children: [XMLElement("TagSet", children: list)])
     }
 
-    static func tag(_ element: XMLElement) throws(S3Error) -> Tag {
+    static func parseTag(_ element: XMLElement) throws(S3Error) -> Tag {
         try element.expect("Tag", ["Key", "Value"])
         guard let key = element["Key"] else { throw .malformed }
         return Tag(key.text, element["Value"]?.text ?? "")
     }
 
-    private static func checked(_ tags: [Tag], atMost limit: Int) throws(S3Error) -> [Tag] {
+    private static func validateTags(_ tags: [Tag], atMost limit: Int) throws(S3Error) -> [Tag] {
         guard tags.count <= limit else { throw S3Error(.invalidTag, "There can be at most \(limit) tags") }
         guard Set(tags.map { Name($0.name) }).count == tags.count else {
             throw S3Error(.invalidTag, "Cannot provide multiple Tags with the same key")

@@ -17,10 +17,11 @@ struct CephFileSystems {
         return metadataMap(name).version
     }
 
-    /// The messages for a client that has at least the version `known` of a map; nil if it has none.
+    /// The messages that update a client's map. The client has at least version `known`, which is nil if the client has
+    /// no map.
     func messages(of name: String, after known: UInt64?) -> [CephMessage] {
         switch name {
-        case "fsmap": [CephMetadataMap.withoutDaemons(epoch: epoch.rawValue)]
+        case "fsmap": [CephMetadataMap.emptyFSMapMessage(epoch: epoch.rawValue)]
         case "fsmap.user": [CephMetadataMap.list(all.map { ($0.id, $0.name) }, epoch: epoch.rawValue)]
         default: version(of: name) == 0 ? [] : metadataMap(name).messages(after: known, of: cluster)
         }

@@ -70,7 +70,7 @@ struct CephImageUse {
     private static let slowRequestsPerImage = 2
 
     /// Counts a request that has completed `latency` after its arrival.
-    mutating func ended(
+    mutating func recordCompletion(
         _ data: CephDataRequest, by client: UInt64, errno: Int32, after latency: UInt64, _ times: RequestTimes,
         now: UInt64
     ) {

@@ -15,8 +15,8 @@ package enum CephLookup: Sendable {
     case rollback(ObjectLocator, to: SnapID)
     /// The snapshots of this image object are about to be listed. Ceph clients treat a missing version as zeros.
     case versions(ObjectLocator)
-    /// A clone, named by its id, is about to detach from a snapshot of the image with this header. Ceph clients detach
-    /// too early if they hide the last snapshot that refers to the parent instead of removing it.
+    /// A clone, identified by its ID, is about to detach from a snapshot of the image with this header. A Ceph client
+    /// can detach too early: when it has only hidden, not removed, the clone's last snapshot that refers to the parent.
     case detach(ObjectLocator, from: ObjectLocator, at: SnapID)
     /// This image header is about to be removed. Ceph clients do not know the image's former names, so the OSD removes
     /// them now.

@@ -148,7 +148,7 @@ struct CephNames {
 
     /// The instance's original cookie for the stored `cookie`.
     func cookie(_ cookie: UInt64, of run: UInt64) -> UInt64 {
-        numbers[run] == nil ? cookie : CephCookie.own(cookie, of: run)
+        numbers[run] == nil ? cookie : CephCookie.convert(cookie, of: run)
     }
 
     /// Describes a watcher, which may have disconnected. A Ceph client's identity is encoded in the watcher's name.
@@ -156,6 +156,6 @@ struct CephNames {
         guard let (number, address) = CephInstance.client(named: watcher.name),
             CephInstance.number(of: address) == watcher.client
         else { return (watcher.client, CephInstance.address(ofNativeClient: watcher.client), watcher.cookie) }
-        return (number, address, CephCookie.own(watcher.cookie, of: watcher.client))
+        return (number, address, CephCookie.convert(watcher.cookie, of: watcher.client))
     }
 }

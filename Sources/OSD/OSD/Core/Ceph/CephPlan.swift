@@ -54,7 +54,8 @@ struct CephPlan {
         return switch code {
         case .listObjects: false
         case .rollBack, .notify, .acknowledge: all.count == 1
-        // A metadata server has truncated the objects of a file before a client may use them again.
+        // Truncation fields can be ignored for file data: the metadata server truncates a file's objects before clients
+        // may use them again.
         case .read, .sparseRead, .write, .truncate, .zero: !all[index].hasTruncation || request.isForFileData
         // Ceph compares against the object as it was before the request, but native steps see the changes of earlier
         // steps.
@@ -99,13 +100,13 @@ struct CephPlan {
     }
 
     /// Adds an operation's last step, which produces its output.
-    private mutating func step(_ step: ObjectOperation, _ format: CephOutput.Format = .none) -> CephOutput.Format {
+    private mutating func addLastStep(_ step: ObjectOperation, _ format: CephOutput.Format = .none) -> CephOutput.Format {
         steps.append(step)
         return format
     }
 
     private mutating func fail(_ errno: Int32, _ operation: CephOperation) -> CephOutput.Format {
-        step(CephSteps.fail(errno, changes: operation.changes))
+        addLastStep(CephSteps.fail(errno, changes: operation.changes))
     }
 
     private mutating func addSteps(
@@ -113,23 +114,23 @@ struct CephPlan {
     ) throws(WireError) -> CephOutput.Format {
         switch code {
         case .read, .sparseRead: return addRead(code, operation)
-        case .stat: return step(.stat, .status)
+        case .stat: return addLastStep(.stat, .status)
         case .listSnaps:
             if isImageData { steps.append(CephSteps.assertWhole) }
-            return step(.listSnaps, .snaps)
-        case .listWatchers: return step(.listWatchers, .watchers)
-        case .assertVersion: return step(CephSteps.assertCounter(operation.values.1))
+            return addLastStep(.listSnaps, .snaps)
+        case .listWatchers: return addLastStep(.listWatchers, .watchers)
+        case .assertVersion: return addLastStep(CephSteps.assertCounter(operation.values.1))
         case .compareExtent:
             try StorageLimits.check(offset: operation.offset, length: UInt64(operation.input.count))
-            return step(.compareExtent(offset: operation.offset, data: operation.input))
+            return addLastStep(.compareExtent(offset: operation.offset, data: operation.input))
         case .write, .writeSame, .zero, .truncate: return try addChangeOfRange(code, operation)
-        case .writeFull: return step(.writeFull(data: operation.input))
-        case .append: return step(operation.input.isEmpty ? .create(exclusive: false) : .append(data: operation.input))
-        case .remove: return step(.remove)
-        case .create: return step(.create(exclusive: operation.flags & CephOperation.exclusive != 0))
-        case .rollBack: return step(.rollback(to: SnapID(operation.values.0)))
+        case .writeFull: return addLastStep(.writeFull(data: operation.input))
+        case .append: return addLastStep(operation.input.isEmpty ? .create(exclusive: false) : .append(data: operation.input))
+        case .remove: return addLastStep(.remove)
+        case .create: return addLastStep(.create(exclusive: operation.flags & CephOperation.exclusive != 0))
+        case .rollBack: return addLastStep(.rollback(to: SnapID(operation.values.0)))
         // The size hint is ignored, but it creates the object, unless the next write does so anyway.
-        case .setAllocationHint: return next?.createsObject == true ? .none : step(.create(exclusive: false))
+        case .setAllocationHint: return next?.createsObject == true ? .none : addLastStep(.create(exclusive: false))
         case .copyFrom, .copyFromWithTruncation: return try addCopy(operation)
         case .getAttribute, .getAttributes, .compareAttribute, .setAttribute, .removeAttribute:
             return try addAttribute(code, operation)
@@ -147,15 +148,15 @@ struct CephPlan {
     private mutating func addRead(_ code: CephOperation.Code, _ operation: CephOperation) -> CephOutput.Format {
         // An offset beyond the maximum object size is past the end of every object.
         guard operation.offset < StorageLimits.objectSize else {
-            return step(.assertExists, code == .read ? .none : .noExtents)
+            return addLastStep(.assertExists, code == .read ? .none : .noExtents)
         }
         let (offset, rest) = (operation.offset, StorageLimits.objectSize - operation.offset)
         // A length of 0 reads to the end.
         let wanted = operation.length == 0 ? rest : min(rest, operation.length)
         let count = UInt32(min(wanted, UInt64(OperationLimits.readSize)))
         if wanted > count { steps.append(CephSteps.assertSize(atMost: offset + UInt64(count))) }
-        if isImageData { steps.append(CephSteps.assertOwn(offset: offset, length: count)) }
-        return step(
+        if isImageData { steps.append(CephSteps.assertBlocksCopiedUp(offset: offset, length: count)) }
+        return addLastStep(
             code == .read ? .read(offset: offset, length: count) : .sparseRead(offset: offset, length: count),
             .unchanged)
     }
@@ -168,18 +169,18 @@ struct CephPlan {
             return fail(Errno.tooLarge, operation)
         }
         switch code {
-        case .truncate: return step(.truncate(size: offset))
+        case .truncate: return addLastStep(.truncate(size: offset))
         case .write:
             guard UInt64(data.count) == length else { throw WireError("a write without its data") }
-            guard data.isEmpty else { return step(.write(offset: offset, data: data)) }
+            guard data.isEmpty else { return addLastStep(.write(offset: offset, data: data)) }
             steps.append(.create(exclusive: false))
-            return offset == 0 ? .none : step(CephSteps.extend(to: offset))
+            return offset == 0 ? .none : addLastStep(CephSteps.extend(to: offset))
         // A zero-length write changes nothing, but still counts as a write.
-        case _ where length == 0: return step(CephSteps.extend(to: 0))
-        case .writeSame: return step(.writeSame(offset: offset, length: length, data: data))
+        case _ where length == 0: return addLastStep(CephSteps.extend(to: 0))
+        case .writeSame: return addLastStep(.writeSame(offset: offset, length: length, data: data))
         default:
             steps.append(.zero(offset: offset, length: length))
-            return step(CephSteps.cutTail(offset..<offset + length))
+            return addLastStep(CephSteps.cutTail(offset..<offset + length))
         }
     }
 
@@ -190,7 +191,7 @@ struct CephPlan {
         case .copy(let copy)?:
             steps += [.writeFull(data: copy.data), CephSteps.clearAttributes, .clearOmap]
             steps += copy.attributes.map { .setAttribute(name: $0.name, value: $0.value) }
-            return copy.omap.isEmpty ? .none : step(.setOmap(entries: copy.omap))
+            return copy.omap.isEmpty ? .none : addLastStep(.setOmap(entries: copy.omap))
         case .failed(let errno)?: return fail(errno, operation)
         default:
             source = try operation.source
@@ -203,7 +204,7 @@ struct CephPlan {
     private mutating func addAttribute(
         _ code: CephOperation.Code, _ operation: CephOperation
     ) throws(WireError) -> CephOutput.Format {
-        if code == .getAttributes { return step(.getAttributes, .unchanged) }
+        if code == .getAttributes { return addLastStep(.getAttributes, .unchanged) }
         var reader = ByteReader(operation.input)
         let raw = try reader.readRaw(operation.nameCount)
         let value = try reader.readRaw(reader.remaining)
@@ -212,20 +213,20 @@ struct CephPlan {
         let name = Name(text)
         guard name.utf8.count <= StorageLimits.attributeName else { return fail(Errno.nameTooLong, operation) }
         switch code {
-        case .getAttribute: return step(.getAttribute(name: name), .unchanged)
-        case .setAttribute: return step(.setAttribute(name: name, value: value))
+        case .getAttribute: return addLastStep(.getAttribute(name: name), .unchanged)
+        case .setAttribute: return addLastStep(.setAttribute(name: name, value: value))
         case .removeAttribute:
             steps.append(.assertExists)
-            return step(.removeAttribute(name: name))
+            return addLastStep(.removeAttribute(name: name))
         default:
             guard let comparison = Comparison(rawValue: operation.comparison) else {
                 throw WireError("an unknown comparison \(operation.comparison)")
             }
             guard operation.comparesNumbers else {
-                return step(.compareAttribute(name: name, comparison, value: .bytes(value)), .holds)
+                return addLastStep(.compareAttribute(name: name, comparison, value: .bytes(value)), .holds)
             }
             var number = ByteReader(value)
-            return step(CephSteps.compare(try number.readU64(), comparison, attribute: name), .holds)
+            return addLastStep(CephSteps.compare(try number.readU64(), comparison, attribute: name), .holds)
         }
     }
 
@@ -241,28 +242,28 @@ struct CephPlan {
                 try code == .getOmapValues && reader.remaining > 0
                 ? reader.readBytes(atMost: StorageLimits.omapKey) : .empty
             let list = ObjectOperation.listOmap(after: after, prefix: prefix, limit: limit)
-            return step(list, code == .getOmapKeys ? .omapKeys : .unchanged)
-        case .getOmapValuesByKeys: return step(.getOmap(keys: try Self.keys(&reader)), .unchanged)
-        case .compareOmap: return step(CephSteps.compareOmap(operation.input))
+            return addLastStep(list, code == .getOmapKeys ? .omapKeys : .unchanged)
+        case .getOmapValuesByKeys: return addLastStep(.getOmap(keys: try Self.keys(&reader)), .unchanged)
+        case .compareOmap: return addLastStep(CephSteps.compareOmap(operation.input))
         case .setOmapValues:
             let entries = try reader.readArray(atMost: CephLimits.maxListEntries) { r throws(WireError) in
                 KeyValue(
                     try r.readBytes(atMost: StorageLimits.omapKey), try r.readBytes(atMost: StorageLimits.omapValue))
             }
-            return step(.setOmap(entries: entries))
+            return addLastStep(.setOmap(entries: entries))
         case .clearOmap:
             steps.append(.assertExists)
-            return step(.clearOmap)
+            return addLastStep(.clearOmap)
         case .removeOmapKeys:
             steps.append(.assertExists)
-            return step(.removeOmap(keys: try Self.keys(&reader)))
+            return addLastStep(.removeOmap(keys: try Self.keys(&reader)))
         case .removeOmapRange:
             let from = try reader.readBytes(atMost: StorageLimits.omapKey)
             steps.append(.assertExists)
-            return step(.removeOmapRange(from: from, to: try reader.readBytes(atMost: StorageLimits.omapKey)))
+            return addLastStep(.removeOmapRange(from: from, to: try reader.readBytes(atMost: StorageLimits.omapKey)))
         // Omap headers are not supported, and read as empty.
-        case .getOmapHeader: return step(.assertExists)
-        default: return step(.create(exclusive: false))
+        case .getOmapHeader: return addLastStep(.assertExists)
+        default: return addLastStep(.create(exclusive: false))
         }
     }
 
@@ -285,24 +286,24 @@ struct CephPlan {
             let payload = try reader.readBytes(atMost: OperationLimits.notification)
             let longest = OperationLimits.notifyMilliseconds
             let timeout = milliseconds.overflow ? longest : min(milliseconds.partialValue, longest)
-            return step(.notify(payload: payload, timeoutMilliseconds: timeout), .notifyReply(operation.cookie))
+            return addLastStep(.notify(payload: payload, timeoutMilliseconds: timeout), .notifyReply(operation.cookie))
         case .acknowledge:
             let (number, cookie) = (try reader.readU64(), try reader.readU64())
             let payload = try reader.remaining > 0 ? reader.readBytes(atMost: OperationLimits.notification) : .empty
-            return step(
-                .acknowledge(notification: number, cookie: CephCookie.own(cookie, of: instance), payload: payload))
+            return addLastStep(
+                .acknowledge(notification: number, cookie: CephCookie.convert(cookie, of: instance), payload: payload))
         default:
-            let cookie = CephCookie.own(operation.cookie, of: instance)
+            let cookie = CephCookie.convert(operation.cookie, of: instance)
             let timeout = min(operation.watchSeconds, CephCookie.maxWatchTimeoutSeconds) * 1000
             let milliseconds = timeout == 0 ? CephCookie.defaultTimeout : timeout
             switch CephOperation.WatchAction(rawValue: operation.watchAction) {
-            case .begin, .beginLegacy: return step(.watch(cookie: cookie, timeoutMilliseconds: milliseconds))
+            case .begin, .beginLegacy: return addLastStep(.watch(cookie: cookie, timeoutMilliseconds: milliseconds))
             case .renew, .ping:
                 // An expired watch must not be registered again, or the client would not learn that it was
                 // disconnected.
                 steps.append(CephSteps.assertWatched(cookie))
-                return step(.watch(cookie: cookie, timeoutMilliseconds: milliseconds))
-            case .end: return step(.unwatch(cookie: cookie))
+                return addLastStep(.watch(cookie: cookie, timeoutMilliseconds: milliseconds))
+            case .end: return addLastStep(.unwatch(cookie: cookie))
             case nil: throw WireError("an unknown kind of watch \(operation.watchAction)")
             }
         }
@@ -317,7 +318,7 @@ struct CephPlan {
         guard let call = CephClasses.call(className, method, input, osdClasses: classes) else {
             return fail(Errno.notSupported, operation)
         }
-        return step(call, .unchanged)
+        return addLastStep(call, .unchanged)
     }
 }
 
@@ -356,7 +357,7 @@ enum CephCookie {
     static let maxWatchTimeoutSeconds: UInt32 = 86_400
 
     /// Converts a client's cookie to its stored form, or back.
-    static func own(_ cookie: UInt64, of run: UInt64) -> UInt64 { cookie ^ run &* 0x9e37_79b9_7f4a_7c15 }
+    static func convert(_ cookie: UInt64, of run: UInt64) -> UInt64 { cookie ^ run &* 0x9e37_79b9_7f4a_7c15 }
 }
 
 extension CephObjectRequest {

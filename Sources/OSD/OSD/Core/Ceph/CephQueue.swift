@@ -52,7 +52,7 @@ struct CephQueue {
     private enum Hold: Comparable { case none, ordered, all }
 
     /// The work that can proceed now.
-    struct Due {
+    struct ReadyWork {
         var requests: [OperationRequest] = []
         /// The lookups to start, with their request numbers.
         var lookups: [(number: UInt64, serial: UInt64, lookup: CephLookup)] = []
@@ -65,7 +65,8 @@ struct CephQueue {
     private var mayHaveWaiting = false
     private var serial: UInt64 = 0
 
-    /// How long a client may take to resend a request. After that, it is assumed not to know that it must.
+    /// How long a client may take to resend a request. After that, the OSD assumes that the client is unaware of the
+    /// dropped request.
     private static let resendTimeout: UInt64 = 5_000_000
     /// How often a write is retried while there is no space. By then it may have become an overwrite, or may be
     /// refused.
@@ -125,8 +126,8 @@ struct CephQueue {
     // MARK: Time
 
     /// The waiting requests that can proceed, in order. A lookup needs the map under which its request was sent.
-    mutating func takeDue(now: UInt64, epoch: Epoch, hasSpace: (PGID) -> Bool) -> Due {
-        var due = Due()
+    mutating func takeDue(now: UInt64, epoch: Epoch, hasSpace: (PGID) -> Bool) -> ReadyWork {
+        var due = ReadyWork()
         guard mayHaveWaiting else { return due }
         // A later write that is already submitted must return before earlier ones are resubmitted.
         var (lastSubmitted, lookups): ([ObjectID: UInt64], Int) = ([:], 0)

@@ -31,7 +31,7 @@ package struct CephRequests {
     }
 
     /// The waiting work that can proceed now.
-    package struct Due {
+    package struct ReadyWork {
         package var requests: [(request: OperationRequest, session: SessionID)] = []
         /// The lookups to start, each with its request.
         package var lookups: [(lookup: CephLookup, request: OperationRequest, ticket: Ticket)] = []
@@ -167,14 +167,14 @@ package struct CephRequests {
         if errno == Errno.stale, pending.request.snap != .head { errno = Errno.noEntry }
         clients[session]?.queue.remove(reply.number)
         if let data = pending.data, let run = clients[session]?.instance {
-            images.ended(data, by: run, errno: errno, after: now - pending.since, reply.times, now: now)
+            images.recordCompletion(data, by: run, errno: errno, after: now - pending.since, reply.times, now: now)
         }
         var answer = CephObjectReply(to: pending.echo, result: -errno, epoch: epoch, version: reply.version)
         if errno == 0, case .outputs(let outputs) = pending.translation.format,
             case .notifyReply(let cookie) = outputs[0].format,
             case .notify(let payload, _)? = pending.request.steps.first, let output = reply.outputs.last
         {
-            return try notified(&answer, cookie, payload, reply.number, NotifyResult(decoding: output))
+            return try completeNotify(&answer, cookie, payload, reply.number, NotifyResult(decoding: output))
         }
         try pending.translation.complete(&answer, from: reply, errno: errno, by: names)
         return [answer.message]
@@ -190,7 +190,7 @@ package struct CephRequests {
     // MARK: Watches
 
     /// All watchers have answered, or the notify has timed out. Returns the reply, followed by the completion event.
-    private func notified(
+    private func completeNotify(
         _ answer: inout CephObjectReply, _ cookie: UInt64, _ payload: Bytes, _ number: UInt64,
         _ result: NotifyResult
     ) throws(WireError) -> [CephMessage] {
@@ -200,7 +200,7 @@ package struct CephRequests {
         let hasOwner = result.answers.contains { names.isKnown($0.client) && !$0.payload.isEmpty }
         let speaker = result.answers.firstIndex { !names.isKnown($0.client) }
         let nativeReplies = result.answers.lazy.filter { !names.isKnown($0.client) }.map(\.payload)
-        let agreement = ImageNotices.agreement(among: nativeReplies)
+        let agreement = ImageNotices.acceptingAnswer(among: nativeReplies)
         let isForOwner = ImageNotices.isRequestToOwner(payload)
         let isSilent = hasOwner || !result.missed.isEmpty && agreement == nil
         let spoken = agreement ?? ImageNotices.answer(to: payload, from: nativeReplies) ?? .empty
@@ -227,7 +227,7 @@ package struct CephRequests {
     /// Translates a watch event for the client.
     package func event(_ event: WatchEvent, for session: SessionID) -> CephMessage? {
         guard let run = clients[session]?.instance else { return nil }
-        let cookie = CephCookie.own(event.cookie, of: run)
+        let cookie = CephCookie.convert(event.cookie, of: run)
         switch event.kind {
         case .notification(let number, let notifier, let payload):
             return CephWatchEvent(
@@ -256,8 +256,8 @@ package struct CephRequests {
     /// The waiting work that can proceed now, for one session or for all. `hasSpace` is called for PGs.
     package mutating func takeDue(
         of only: SessionID? = nil, now: UInt64, epoch: Epoch, hasSpace: (PGID) -> Bool
-    ) -> Due {
-        var all = Due()
+    ) -> ReadyWork {
+        var all = ReadyWork()
         for session in only.map({ [$0] }) ?? clients.keys.sorted() {
             guard let due = clients[session]?.queue.takeDue(now: now, epoch: epoch, hasSpace: hasSpace) else {
                 continue

@@ -85,7 +85,7 @@ struct CephTranslation {
         guard !asked.isStandalone else { return }
         let (id, pg, object) = (request.id, request.group, request.object)
         do throws(WireError) {
-            request.steps += try ImageRequests.additions(to: plan.steps, on: asked.name) {
+            request.steps += try ImageRequests.extraSteps(to: plan.steps, on: asked.name) {
                 allows(OperationRequest(id: id, epoch: asked.epoch, group: pg, object: object, steps: [.remove]))
             }
         } catch { throw CephPlan.Refusal(errno: Errno.invalid) }
@@ -124,7 +124,7 @@ struct CephTranslation {
         guard ImageRequests.isData(locator.name) else { return nil }
         if case .rollback(let snap)? = plan.steps.first { return .rollback(locator, to: snap) }
         if plan.steps.contains(.listSnaps) { return .versions(locator) }
-        return context.isNone && ImageRequests.onlyCopyUp(plan.steps) ? .copyUp(locator) : nil
+        return context.isNone && ImageRequests.isCopyUpOnly(plan.steps) ? .copyUp(locator) : nil
     }
 
     /// Frees the data of a request that the client will send again.

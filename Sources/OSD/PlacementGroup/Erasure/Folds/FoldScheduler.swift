@@ -5,11 +5,11 @@ import Wire
 
 /// Decides when objects are folded, and runs at most one fold for each object.
 ///
-/// A fold makes a new base from the old one and the overlay, while clients go on writing:
+/// A fold merges the overlay and the old base into a new base, while clients keep writing. It has three steps:
 ///
-/// 1. It holds the object while it reads the overlay. From then on it records the blocks that clients change.
-/// 2. It reads the rest of the stripes from the shard holders, encodes them, and stores the base.
-/// 3. It orders a write that names the base and frees the slots, apart from those of the changed blocks.
+/// 1. Read the overlay under the object lock. From then on, record the blocks that clients change.
+/// 2. Read the rest of the stripes from the shard holders, encode them, and store the new base.
+/// 3. Submit a write that switches to the new base and frees the overlay slots. Changed blocks keep their slots.
 final class FoldScheduler<Host: PGHost> {
     private let pg: PGServices<Host>
     private unowned(unsafe) let parts: ErasureParts<Host>
@@ -59,7 +59,7 @@ final class FoldScheduler<Host: PGHost> {
     }
 
     /// True if a write must wait for the fold of its object, or for space that folds may free.
-    func awaitsFolds(_ request: OperationRequest) -> Bool {
+    func mustWaitForFolds(_ request: OperationRequest) -> Bool {
         guard request.isWrite else { return false }
         if folds.blocksWrites(to: request.object) { return true }
         // Most of Ceph's clients wait for space anyway.
@@ -67,7 +67,7 @@ final class FoldScheduler<Host: PGHost> {
         else {
             return false
         }
-        return spaceWait.delays(request.object, isFull: pg.isFull, now: host.nowMilliseconds)
+        return spaceWait.delayIfNeeded(request.object, isFull: pg.isFull, now: host.nowMilliseconds)
     }
 
     func tick() {
@@ -78,13 +78,14 @@ final class FoldScheduler<Host: PGHost> {
 
     private func foldIdleObjects() {
         let isSpaceShort = !host.acceptsBackfill || pg.hasFullMember
-        // While a shard holder is down, each fold adds to what has to be rebuilt.
+        // Avoid folds while a shard holder is down, because it would have to rebuild each new base later.
         guard !pg.shardHolders.contains(.none) || isSpaceShort else { return }
-        let due = folds.due(now: host.nowMilliseconds, host.tuning.erasure, isSpaceShort: isSpaceShort)
+        let due = folds.dueCandidates(now: host.nowMilliseconds, host.tuning.erasure, isSpaceShort: isSpaceShort)
         for (version, trigger) in due.prefix(Int(PGLimits.scan)) { fold(version, on: trigger) }
     }
 
-    /// The object is no longer held: ends a fold whose base is stored, or begins one that is due.
+    /// Called when the object is unlocked. Commits its fold if the new base is stored, or starts a fold if the overlay
+    /// is too large.
     func continueFold(of head: ObjectID) {
         if folds[head] != nil {
             commitFold(of: head)
@@ -135,7 +136,7 @@ final class FoldScheduler<Host: PGHost> {
             let data = Bytes(joining: pieces)
             parts.bases.storeBase(plan, data: data, of: head, for: purposeOfFold(of: version)) { [unowned self] base in
                 guard let base else { return endFold(of: head) }
-                folds.stored(base, for: head)
+                folds.recordStoredBase(base, for: head)
                 commitFold(of: head)
             }
         }
@@ -157,8 +158,9 @@ final class FoldScheduler<Host: PGHost> {
         return version.snap == .head ? .reclaim : .write
     }
 
-    /// The ranges of a clone's overlay that adjacent clones or the head share. Folding them frees no space. Empty for a
-    /// head, which must fold shared blocks too, or every later snapshot would inherit them.
+    /// The ranges of a clone's overlay that it shares with adjacent clones or the head. Folding them frees no space.
+    /// For a head, the result is empty: its shared blocks must be folded too, or every later snapshot would inherit
+    /// them.
     private func sharedOverlay(of version: ObjectID) -> RangeSet<UInt64> {
         guard version.snap != .head else { return RangeSet() }
         let clones = store.snapSet(of: version.head).clones
@@ -173,7 +175,7 @@ final class FoldScheduler<Host: PGHost> {
         guard let fold = folds[head], let base = fold.base, !fold.isLoading, !pg.isHeld(head) else { return }
         let version = fold.version
         guard !fold.isCancelled, pg.mayChange(version) else { return endFold(of: head) }
-        guard isLoaded(.record(version), forFoldOf: head) else { return }
+        guard loadIfNeeded(.record(version), forFoldOf: head) else { return }
         guard let layout = store.layout(of: version) else { return endFold(of: head) }
         var edit = LayoutEdit(layout, of: version, isStored: true)
         edit.adopt(base, fold.plan, encoded: fold.encoded, rewritten: fold.rewritten)
@@ -181,7 +183,7 @@ final class FoldScheduler<Host: PGHost> {
         var changes = VersionChanges(operations: edit.finish())
         let before = store.objectInfo(of: version)
         pg.setInfo(of: version, before.flags, &changes, modified: before.modified)
-        guard isLoaded(.operations(changes.operations), forFoldOf: head) else { return }
+        guard loadIfNeeded(.operations(changes.operations), forFoldOf: head) else { return }
         host.occurred(fold.rewritten.isEmpty ? .folded : .foldedPastWrite)
         // Reads in progress may use the slots that become free.
         pg.invalidateReads(of: head)
@@ -189,7 +191,7 @@ final class FoldScheduler<Host: PGHost> {
         endFold(of: head, isDone: true)
     }
 
-    private func isLoaded(_ need: StoreNeed, forFoldOf head: ObjectID) -> Bool {
+    private func loadIfNeeded(_ need: StoreNeed, forFoldOf head: ObjectID) -> Bool {
         let resume = PendingRead.Purpose.resume { [unowned self] in
             folds.setLoading(false, for: head)
             commitFold(of: head)
@@ -206,7 +208,7 @@ final class FoldScheduler<Host: PGHost> {
             host.occurred(.foldCancelled)
             folds.dismiss(fold.version, on: .idle)
         }
-        if let base = fold.base { parts.bases.releaseUnlessNamed(base, by: head) }
+        if let base = fold.base { parts.bases.releaseIfUnreferenced(base, by: head) }
         pg.wake(head)
         for completion in fold.completions { completion(isDone) }
     }

@@ -18,7 +18,7 @@ struct Folds {
         fileprivate(set) var isCancelled = false
         /// True if the overlay is so large that writes wait.
         fileprivate(set) var blocksWrites = false
-        /// Each is called at the end, with whether the fold succeeded.
+        /// Called when the fold ends. The argument is true if it succeeded.
         fileprivate(set) var completions: [(Bool) -> Void] = []
 
         init(of version: ObjectID, _ plan: EncodingPlan, encoded: [Int]) {
@@ -29,7 +29,7 @@ struct Folds {
     private struct Candidate {
         /// When the version was last written, in milliseconds.
         var since: UInt64
-        /// Set once the version was found not worth an idle fold.
+        /// Set to `.idle` once an idle fold was rejected, so that it is not tried again.
         var considered: EncodingPolicy.Trigger?
     }
 
@@ -47,7 +47,7 @@ struct Folds {
     func blocksWrites(to head: ObjectID) -> Bool { !running.isEmpty && running[head]?.blocksWrites == true }
 
     mutating func begin(_ fold: Fold) { running[fold.version.head] = fold }
-    mutating func stored(_ base: BaseID, for head: ObjectID) { running[head]?.base = base }
+    mutating func recordStoredBase(_ base: BaseID, for head: ObjectID) { running[head]?.base = base }
     mutating func setLoading(_ isLoading: Bool, for head: ObjectID) { running[head]?.isLoading = isLoading }
     mutating func blockWrites(to head: ObjectID) { running[head]?.blocksWrites = true }
     mutating func onEnd(of head: ObjectID, _ completion: @escaping (Bool) -> Void) {
@@ -77,7 +77,7 @@ struct Folds {
     }
 
     /// The versions that are due for a fold, each with its trigger, in storage order.
-    func due(now: UInt64, _ tuning: ErasureTuning, isSpaceShort: Bool) -> [(ObjectID, EncodingPolicy.Trigger)] {
+    func dueCandidates(now: UInt64, _ tuning: ErasureTuning, isSpaceShort: Bool) -> [(ObjectID, EncodingPolicy.Trigger)] {
         candidates.compactMap { version, candidate -> (ObjectID, EncodingPolicy.Trigger)? in
             let idle = now - min(now, candidate.since)
             if idle >= tuning.longIdleMilliseconds || isSpaceShort { return (version, .atRest) }

@@ -1,9 +1,9 @@
 import Storage
 
-/// Writes that wait briefly in a full erasure-coded PG. Overlays take more space than shards, so folds often end the
-/// shortage, and a client should not get an I/O error meanwhile.
+/// Delays writes briefly while an erasure-coded PG is full, so that clients do not get an I/O error at once. Overlays
+/// take more space than shards, so folds often free enough space.
 struct SpaceWait {
-    /// Milliseconds without any space after which writes fail.
+    /// Writes fail once the PG has been full for this many milliseconds.
     private static let limit: UInt64 = 5000
 
     /// When the PG became full.
@@ -11,7 +11,7 @@ struct SpaceWait {
     private var objects: Set<ObjectID> = []
 
     /// True if a write to the object must wait.
-    mutating func delays(_ object: ObjectID, isFull: Bool, now: @autoclosure () -> UInt64) -> Bool {
+    mutating func delayIfNeeded(_ object: ObjectID, isFull: Bool, now: @autoclosure () -> UInt64) -> Bool {
         since = isFull ? since ?? now() : nil
         guard let since, now() - since < Self.limit else { return false }
         objects.insert(object)

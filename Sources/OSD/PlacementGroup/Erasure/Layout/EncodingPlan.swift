@@ -5,13 +5,13 @@ import Wire
 
 /// The stripes in which a new base differs from its source.
 package struct EncodingPlan: Sendable {
-    /// The base that has all other stripes; nil if those are zeros.
+    /// The base from which all other stripes are inherited; nil if they are all zeros.
     package var source: BaseID?
     package var chunkSize: Int
     package var dataShards: Int
     /// In ascending order.
     package var stripes: [Int] = []
-    /// Data chunks of these stripes that the source has already.
+    /// The data chunks within `stripes` that are the same as in the source, and need not be sent.
     package var unchangedChunks = BitSet()
     /// The object's newest clone; see `ObjectLayout.ownStripes`.
     package var newestClone = SnapID.none
@@ -36,9 +36,9 @@ package struct EncodingPlan: Sendable {
 package struct EncodingPolicy {
     /// Why an object is considered for a fold.
     package enum Trigger {
-        /// The object was not written for a short time. Only stripes that have changed much are worth encoding.
+        /// The object has been idle for a short time. Only heavily changed stripes are worth encoding.
         case idle
-        /// The object was not written for long, space is short, or an administrator asks.
+        /// The object has been idle for a long time, space is short, or an administrator has requested the fold.
         case atRest
         /// The overlay is large.
         case overflow
@@ -63,10 +63,10 @@ package struct EncodingPolicy {
             newestClone: newestClone)
     }
 
-    /// The plan for the whole stripes of a write; nil if there are none. The last stripe of an object counts if the
-    /// write fills half of it.
+    /// Plans the encoding of the stripes that a write covers completely; nil if there are none. The object's last
+    /// stripe counts as covered if the write fills at least half of it.
     ///
-    /// - Parameter layout: has the size after the write, and no data in its whole blocks.
+    /// - Parameter layout: the layout with the object's new size, and with the fully overwritten blocks discarded.
     package func directWrite(of range: Range<Int>, to layout: ObjectLayout) -> EncodingPlan? {
         var plan = emptyPlan(for: layout.summary)
         guard plan.source == layout.summary.base else { return nil }
@@ -104,7 +104,7 @@ package struct EncodingPolicy {
         var total = 0
         for stripe in Set(changed.map { $0 / plan.dataShards }).sorted() {
             guard plan.stripes.count < max(1, tuning.foldSize / plan.stripeSize) else { break }
-            var change = change(of: stripe, in: layout, plan, overlay: overlay)
+            var change = estimateEncoding(of: stripe, in: layout, plan, overlay: overlay)
             change.gain -= sharedBytes[stripe] ?? 0
             let isWorthwhile = change.gain > 0 && (trigger != .idle || change.isLarge)
             guard isWorthwhile || replacesBase && stripe == 0 else { continue }
@@ -115,8 +115,9 @@ package struct EncodingPolicy {
         return total >= tuning.idleGain || trigger == .overflow && total > 0 ? (plan, total) : nil
     }
 
-    /// What encoding a stripe would do. The change is large if the overlay has a quarter of the stripe's data.
-    private func change(of stripe: Int, in layout: ObjectLayout, _ plan: EncodingPlan, overlay: [Int: Int]) -> (
+    /// Estimates the bytes saved by encoding a stripe. `isLarge` is true if at least a quarter of the stripe's data is
+    /// in the overlay, or if the stripe would need fewer chunks.
+    private func estimateEncoding(of stripe: Int, in layout: ObjectLayout, _ plan: EncodingPlan, overlay: [Int: Int]) -> (
         gain: Int, isLarge: Bool, unchangedChunks: [Int]
     ) {
         let blocksPerChunk = plan.chunkSize / ObjectLayout.blockSize

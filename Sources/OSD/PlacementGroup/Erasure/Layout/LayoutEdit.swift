@@ -2,9 +2,9 @@ import Protocol
 import Storage
 import Wire
 
-/// Changes to an object with a layout. It takes the client's offsets, and produces operations on slots.
+/// Translates changes at the client's offsets into operations on overlay slots, and updates the object's layout.
 package struct LayoutEdit {
-    /// The edit changes a part of this coded block, and needs the rest of it.
+    /// Thrown when an edit changes only part of a coded block. The block must first be read from the shards.
     package struct MissingBlock: Error {
         package var offset: UInt64
     }
@@ -38,9 +38,9 @@ package struct LayoutEdit {
         let (start, end) = (Int(offset), Int(offset) + data.count)
         layout.summary.size = max(layout.summary.size, UInt64(end))
         let (whole, parts) = split(start..<end)
-        for part in parts { try patch(data[part.lowerBound - start..<part.upperBound - start], at: part.lowerBound) }
+        for part in parts { try writePartialBlock(data[part.lowerBound - start..<part.upperBound - start], at: part.lowerBound) }
         guard !whole.isEmpty else { return }
-        store(data[whole.lowerBound * size - start..<whole.upperBound * size - start], in: whole)
+        writeWholeBlocks(data[whole.lowerBound * size - start..<whole.upperBound * size - start], in: whole)
     }
 
     package mutating func zero(_ range: Range<UInt64>) throws(MissingBlock) {
@@ -52,7 +52,7 @@ package struct LayoutEdit {
         for part in parts {
             let block = part.lowerBound / size
             guard layout.coded.contains(block) || layout.slots.contains(UInt16(block)) else { continue }
-            try patch(Bytes(repeating: 0, count: part.count), at: part.lowerBound)
+            try writePartialBlock(Bytes(repeating: 0, count: part.count), at: part.lowerBound)
         }
         discard(whole)
     }
@@ -62,7 +62,7 @@ package struct LayoutEdit {
         layout.summary.size = newSize
     }
 
-    /// The whole blocks in a range of bytes, and the rest of it.
+    /// Splits a byte range into whole blocks and the partial blocks at its ends.
     private func split(_ range: Range<Int>) -> (whole: Range<Int>, parts: [Range<Int>]) {
         let (first, end) = ((range.lowerBound + size - 1) / size, range.upperBound / size)
         guard first <= end else { return (0..<0, range.isEmpty ? [] : [range]) }
@@ -70,7 +70,7 @@ package struct LayoutEdit {
     }
 
     /// Writes a part of one block.
-    private mutating func patch(_ data: Bytes, at offset: Int) throws(MissingBlock) {
+    private mutating func writePartialBlock(_ data: Bytes, at offset: Int) throws(MissingBlock) {
         let (block, start) = offset.quotientAndRemainder(dividingBy: size)
         if let slot = layout.slots.firstIndex(of: UInt16(block)) {
             changedBlocks.append(block..<block + 1)
@@ -81,14 +81,14 @@ package struct LayoutEdit {
         }
         var bytes = old.padded(to: size).array
         bytes.replaceSubrange(start..<start + data.count, with: data.array)
-        store(Bytes(bytes), in: block..<block + 1)
+        writeWholeBlocks(Bytes(bytes), in: block..<block + 1)
     }
 
     /// Writes whole blocks to the overlay.
-    mutating func store(_ data: Bytes, in blocks: Range<Int>) {
+    mutating func writeWholeBlocks(_ data: Bytes, in blocks: Range<Int>) {
         var slots = layout.slots(of: blocks)
         changedBlocks.append(blocks)
-        for block in blocks { uncode(block) }
+        for block in blocks { removeFromCodedBlocks(block) }
         if blocks.count >= Self.longWrite {
             for case let slot? in slots { free(slot) }
             let first = firstFreeSlots(count: blocks.count)
@@ -137,7 +137,7 @@ package struct LayoutEdit {
         freedSlots.insert(slot)
     }
 
-    private mutating func uncode(_ block: Int) {
+    private mutating func removeFromCodedBlocks(_ block: Int) {
         guard layout.coded.remove(block) else { return }
         layout.staleChunks.insert(block * size / layout.summary.chunkSize)
         if layout.coded.isEmpty { releaseBase() }
@@ -152,7 +152,7 @@ package struct LayoutEdit {
     package mutating func discard(_ blocks: Range<Int>) {
         changedBlocks.append(blocks)
         for case let slot? in layout.slots(of: blocks) { free(slot) }
-        for block in blocks { uncode(block) }
+        for block in blocks { removeFromCodedBlocks(block) }
     }
 
     // MARK: New bases
@@ -183,7 +183,7 @@ package struct LayoutEdit {
         if layout.coded.isEmpty { releaseBase() }
     }
 
-    /// Records that this edit is a fold, whose version clients do not see.
+    /// Marks this edit as a fold. Clients keep seeing `clientVersion` instead of the fold's version.
     mutating func hideFold(_ version: Version, behind clientVersion: Version) {
         (layout.summary.foldVersion, layout.summary.clientVersion) = (version, clientVersion)
     }

@@ -3,8 +3,8 @@ import Protocol
 import Storage
 import Wire
 
-/// Where the data of an object in an erasure-coded pool is. Each block is in a slot of the overlay, is coded in the
-/// base, or is a hole. The overlay is the data of the stored object: slot n is its block n.
+/// Maps the blocks of an erasure-coded object to their locations. Each block is in an overlay slot, is coded in the
+/// base, or is a hole. The overlay is stored as the data of the replicated object, with slot n at block n.
 package struct ObjectLayout: Hashable, Sendable {
     /// The fields that are cheap to decode.
     package struct Summary: Hashable, Sendable {
@@ -24,7 +24,7 @@ package struct ObjectLayout: Hashable, Sendable {
     package internal(set) var summary = Summary()
     /// The blocks that are valid in the base.
     var coded = BitSet()
-    /// The data chunks of the base that have bytes of blocks which are no longer coded. Parity includes these bytes.
+    /// The base's data chunks that contain overwritten or discarded blocks. The parity still covers these stale bytes.
     var staleChunks = BitSet()
     /// The stripes that were encoded since `newestClone` was made. Other stripes probably share their space with
     /// clones.
@@ -69,7 +69,7 @@ package struct ObjectLayout: Hashable, Sendable {
     /// The coded blocks, as ranges of the object.
     var codedRanges: RangeSet<UInt64> { Self.bytes(of: coded.members) }
 
-    /// The blocks in these ranges of the overlay, as ranges of the object.
+    /// Converts byte ranges of the overlay to the byte ranges that clients see.
     func ranges(inSlots stored: RangeSet<UInt64>) -> RangeSet<UInt64> {
         let used = stored.ranges.flatMap(Self.blocks).filter { $0 < slots.count && slots[$0] != Self.freeSlot }
         return Self.bytes(of: used.map { Int(slots[$0]) })

@@ -1,8 +1,8 @@
 import Protocol
 import Storage
 
-/// The versions whose readable blocks must be copied out of a base that cannot be rebuilt. One version is replaced at a
-/// time.
+/// Tracks the object versions that need a new base, because the old base cannot be rebuilt. Their readable blocks are
+/// copied out, one version at a time.
 struct BaseReplacements {
     enum Step {
         /// The version's blocks are copied to its overlay.

@@ -6,9 +6,9 @@ import Wire
 
 /// Saves the readable blocks of bases that cannot be rebuilt.
 ///
-/// A search finds the blocks that a version cannot read, which takes no space. The version then moves its readable
-/// blocks into its overlay, and folds encode them before the next version begins. The new shards share their equal
-/// chunks. So any number of snapshots needs only the space of one overlay.
+/// First, a search finds the unreadable blocks of an object version. This needs no disk space. Then the readable blocks
+/// are moved into the overlay and folded into a new base. Only then does the next version begin. Identical chunks of
+/// the new shards are deduplicated. So the extra space is one overlay, however many snapshots there are.
 final class BaseSalvager<Host: PGHost> {
     private let pg: PGServices<Host>
     private unowned(unsafe) let parts: ErasureParts<Host>
@@ -38,7 +38,7 @@ final class BaseSalvager<Host: PGHost> {
     /// True until the first search has found out which blocks of the version's base are readable.
     func awaitsSearch(_ version: ObjectID) -> Bool { queued.contains(version) && pg.salvager.loss(of: version) == nil }
 
-    /// True if the version's blocks in this base are all readable, and only wait for a new base.
+    /// True if the version is queued for a new base, and all its blocks in `base` are readable.
     func isReadable(_ version: ObjectID, in base: BaseID) -> Bool {
         replacements.base(of: version) == base && pg.salvager.loss(of: version) == nil
     }
@@ -73,7 +73,7 @@ final class BaseSalvager<Host: PGHost> {
 
     // MARK: Searches
 
-    /// The rebuild of a base has found too few readable shards.
+    /// Queues the versions for salvage, after a rebuild of their base has found too few readable shards.
     func salvageBase(_ base: BaseID, namedBy versions: [ObjectID]) {
         for version in versions where pg.salvager.salvagesBlocks && pg.salvager.loss(of: version)?.base != base {
             if !isReadable(version, in: base) { enqueue(version) }
@@ -86,12 +86,12 @@ final class BaseSalvager<Host: PGHost> {
                 endBaseSearch(isFinished: true)
                 continue
             }
-            return search(RangeSearch(of: layout.codedRanges.ranges), in: base, of: version)
+            return findUnreadableBlocks(RangeSearch(of: layout.codedRanges.ranges), in: base, of: version)
         }
         continueBaseReplacements()
     }
 
-    private func search(_ ranges: RangeSearch, in base: BaseID, of version: ObjectID) {
+    private func findUnreadableBlocks(_ ranges: RangeSearch, in base: BaseID, of version: ObjectID) {
         guard let layout = store.layout(of: version), layout.summary.base == base else {
             parts.folds.addCandidate(version, writtenAt: host.nowMilliseconds)
             return endBaseSearch()
@@ -113,9 +113,9 @@ final class BaseSalvager<Host: PGHost> {
         let start = host.nowMilliseconds
         parts.reader.read([range], of: version, layout) { [unowned self] result in
             var ranges = ranges
-            if case .success = result { ranges.succeeded() } else { ranges.failed() }
+            if case .success = result { ranges.recordReadSuccess() } else { ranges.recordReadFailure() }
             parts.scanner.pause(after: .recovery, since: start) { [unowned self, ranges] in
-                search(ranges, in: base, of: version)
+                findUnreadableBlocks(ranges, in: base, of: version)
             }
         }
     }
@@ -136,7 +136,7 @@ final class BaseSalvager<Host: PGHost> {
             case .move(let base):
                 if let layout = store.layout(of: version), layout.summary.base == base {
                     let readable = layout.codedRanges.subtracting(pg.salvager.loss(of: version)?.ranges ?? RangeSet())
-                    if let range = RangeSearch(of: readable.ranges).next { return move(range, of: version, layout) }
+                    if let range = RangeSearch(of: readable.ranges).next { return moveToOverlay(range, of: version, layout) }
                 }
                 parts.scanner.baseReplaced(of: version)
                 let size = Int(store.summary(of: version)?.size ?? 0)
@@ -161,7 +161,7 @@ final class BaseSalvager<Host: PGHost> {
             && (version.snap == .head || parts.client.hasEnoughShardHolders) && pg.mayChange(version)
     }
 
-    private func move(_ range: Range<UInt64>, of version: ObjectID, _ layout: ObjectLayout) {
+    private func moveToOverlay(_ range: Range<UInt64>, of version: ObjectID, _ layout: ObjectLayout) {
         guard mayMoveBlocks(of: version) else { return replacements.postponeStep() }
         let start = host.nowMilliseconds
         parts.reader.read([range], of: version, layout) { [unowned self] result in
@@ -177,7 +177,8 @@ final class BaseSalvager<Host: PGHost> {
         }
     }
 
-    /// Stores the blocks that were coded when they were read, and still are. False if that is not possible now.
+    /// Copies blocks that were read from the base into the overlay. Skips any block that was not in the base at the
+    /// time of the read, or has left it since. Returns false if the write must be retried later.
     private func writeToOverlay(
         _ data: Bytes, in range: Range<UInt64>, of version: ObjectID, readWith before: ObjectLayout
     )
@@ -189,7 +190,7 @@ final class BaseSalvager<Host: PGHost> {
         var edit = LayoutEdit(layout, of: version, isStored: true)
         for run in moved.ranges {
             let start = Int(run.lowerBound - range.lowerBound)
-            edit.store(data[start..<start + run.count], in: ObjectLayout.blocks(of: run))
+            edit.writeWholeBlocks(data[start..<start + run.count], in: ObjectLayout.blocks(of: run))
         }
         edit.hideFold(pg.nextVersion(), behind: store.clientVersion(of: version))
         return mayMoveBlocks(of: version) && pg.submitSalvage(edit.finish(), of: version)

@@ -7,7 +7,7 @@ import Wire
 struct ShardRebuild {
     enum Failure { case noSpace, tooFewShards, interrupted }
 
-    /// The shard holder's shard of another base, which has some of the chunks.
+    /// The starting point of a rebuild: a similar shard of another base, already on the target OSD.
     struct Source {
         let shard: ShardID
         let table: ChunkChecksums
@@ -21,7 +21,7 @@ struct ShardRebuild {
     let locations: [OSDID]
     let purpose: ShardPut.Purpose
     let replacesBadShard: Bool
-    /// The shard holder's shards of bases that no layout names any more.
+    /// The target OSD's shards of unreferenced bases. They are candidates for `source`.
     let outdated: [ShardID]
     var source: Source?
 
@@ -29,7 +29,7 @@ struct ShardRebuild {
 
     func stripes(like other: ChunkChecksums) -> [Int] { table.stripes(at: shard.position, like: other) }
 
-    /// True if both bases have this stripe unchanged from the same base.
+    /// True if the rebuilt shard and the source have inherited this stripe from a common base.
     func hasSameOrigin(_ stripe: Int, as source: Source) -> Bool {
         table.origins[stripe] ?? shard.base == source.table.origins[stripe] ?? source.shard.base
     }
@@ -39,15 +39,15 @@ struct ShardRebuild {
     }
 }
 
-/// Sends one shard to its shard holder. The shard begins as a clone of the shard holder's most similar one, so that
-/// bases share their chunks there as they do on the other shard holders.
+/// Rebuilds one shard on its shard holder. The new shard starts as a clone of the most similar shard on that OSD. So
+/// bases share chunks there, as they do on the other shard holders.
 ///
-/// Equal checksums do not prove that two chunks are equal. A chunk is skipped only with one of these proofs:
+/// Equal checksums do not prove that two chunks are equal. A chunk is skipped only in these cases:
 ///
-/// - Both bases have inherited its stripe from the same base.
-/// - The two chunks share their space on another OSD.
-/// - k other chunks of the stripe share their space.
-/// - Their bytes were compared.
+/// - Both bases have inherited the stripe from a common base.
+/// - The two chunks share disk space on another OSD.
+/// - The two bases share disk space for k other chunks of the stripe.
+/// - A comparison has shown that the bytes are equal.
 final class ShardRebuilder<Host: PGHost> {
     private let pg: PGServices<Host>
     private unowned(unsafe) let parts: ErasureParts<Host>
@@ -59,7 +59,7 @@ final class ShardRebuilder<Host: PGHost> {
 
     private var host: Host { pg.host }
 
-    func copyShard(_ rebuild: ShardRebuild, then completion: @escaping (ShardRebuild.Failure?) -> Void) {
+    func rebuildShard(_ rebuild: ShardRebuild, then completion: @escaping (ShardRebuild.Failure?) -> Void) {
         findSource(for: rebuild) { [unowned self] source in
             var rebuild = rebuild
             rebuild.source = source
@@ -73,11 +73,11 @@ final class ShardRebuilder<Host: PGHost> {
 
     private func findSource(for rebuild: ShardRebuild, then completion: @escaping (ShardRebuild.Source?) -> Void) {
         let shard = rebuild.shard
-        let named = parts.scanner.namedBases(of: shard.object)
+        let named = parts.scanner.referencedBases(of: shard.object)
         let nearest = named.filter { $0 < shard.base }.reversed() + named.filter { $0 > shard.base }
         let candidates = rebuild.outdated + nearest.map { ShardID(shard.object, $0, position: shard.position) }
         let others = candidates.prefix(ShardLimits.sourceCandidates)
-        // Other shards may share the bad chunks of this one.
+        // When replacing a bad shard, verify the candidates' data, because they may share its bad chunks.
         let checks = others.map {
             (pg.shardHolders[shard.position], ShardRequest.check($0, readsData: rebuild.replacesBadShard))
         }
@@ -131,7 +131,8 @@ final class ShardRebuilder<Host: PGHost> {
 
     // MARK: The chunks
 
-    /// Sends stripes in parts. The shard has a temporary name until the last part, which also replaces a bad shard.
+    /// Sends the stripes in several messages. The shard is built under a temporary name. The last message gives it the
+    /// final name, which replaces any bad shard.
     private func send(
         _ stripes: ArraySlice<Int>, of rebuild: ShardRebuild, isFirst: Bool,
         then completion: @escaping (ShardRebuild.Failure?) -> Void
@@ -167,7 +168,8 @@ final class ShardRebuilder<Host: PGHost> {
         }
     }
 
-    /// Reads the chunks of these stripes, without those that the source has. The completion gets nil if that fails.
+    /// Reads the chunks to send for these stripes. Omits chunks that are identical in the source. The completion gets
+    /// nil if a read fails.
     private func readChunks(
         in runs: ArraySlice<Range<Int>>, of rebuild: ShardRebuild, after found: [ShardPut.Chunk],
         then completion: @escaping ([ShardPut.Chunk]?) -> Void
@@ -185,7 +187,8 @@ final class ShardRebuilder<Host: PGHost> {
         }
     }
 
-    /// Reads stripes of the source. The completion gets nil if that fails, or if none of them can be equal.
+    /// Reads stripes of the source shard for comparison. The completion gets nil if the read fails, or if the checksums
+    /// already show that all of them differ.
     private func readSource(in run: Range<Int>, of rebuild: ShardRebuild, then completion: @escaping (Bytes?) -> Void) {
         guard let source = rebuild.source, rebuild.stripes(like: source.table).contains(where: run.contains) else {
             return completion(nil)
@@ -200,7 +203,8 @@ final class ShardRebuilder<Host: PGHost> {
         }
     }
 
-    /// Reads or decodes stripes of a shard. If they do not match their checksums, each position is left out in turn.
+    /// Reads or decodes stripes of a shard, and verifies their checksums. On a mismatch, retries with each shard
+    /// position excluded in turn, to bypass the corrupt shard.
     private func readVerified(
         _ stripes: Range<Int>, of rebuild: ShardRebuild, excluding position: Int?,
         then completion: @escaping (Bytes?) -> Void

@@ -12,14 +12,14 @@ struct ShardScan {
         fileprivate(set) var scrub: Scrub.Pass?
         /// Everything up to this object has been compared.
         fileprivate(set) var cursor: ObjectID?
-        /// True if shards may still be missing in what has been compared.
+        /// True if the objects compared so far may still lack shards.
         fileprivate var isIncomplete = false
         fileprivate var backlog = RebuildBacklog()
     }
 
     /// Shards that are not in place, and could not be rebuilt.
     struct RebuildBacklog {
-        /// Shards that no OSD has, and shards that only the wrong OSD has.
+        /// A missing shard is on no OSD. A misplaced shard exists, but not on its assigned OSD.
         var missing = 0
         var misplaced = 0
         var lacksSpace = false
@@ -34,8 +34,8 @@ struct ShardScan {
         var replacesBadShards = true
         /// Shards that the wrong OSDs have.
         var misplaced: [(osd: OSDID, shard: ShardID)] = []
-        /// Shards of bases that no layout names any more. A returning OSD can use such a shard as the start of its
-        /// rebuild. They are dropped after the job.
+        /// Shards of unreferenced bases. An OSD that was down can use such a shard as the starting point of a rebuild.
+        /// They are dropped after the job.
         var outdated: [(osd: OSDID, shard: ShardID)] = []
         /// The shards that the job has to store, as far as known.
         var backlog = RebuildBacklog()
@@ -50,20 +50,20 @@ struct ShardScan {
     }
 
     /// A base with too few shards on the OSDs that replied.
-    struct Unfound {
+    struct UnfoundBase {
         let base: BaseID
         let responders: Set<OSDID>
     }
 
     private(set) var pass: Pass?
-    /// True if a pass has found the shards of all shard holders that are up, and none was missed since.
+    /// True if the last pass found all shards on the shard holders that are up, and no shard was found missing since.
     private(set) var isComplete = false
     /// Versions whose bases have too few shards.
-    private(set) var unfound: [ObjectID: Unfound] = [:]
+    private(set) var unfound: [ObjectID: UnfoundBase] = [:]
     private var lastBacklog = RebuildBacklog()
     /// The seconds until the next pass; nil if none is needed. The wait doubles while passes leave work undone.
     private var delay: (left: Int?, next: Int) = (nil, 1)
-    /// True if orphans were left because their objects were not settled.
+    /// True if unreferenced shards could not be dropped yet. See `PlacementGroup.isSettled`.
     private(set) var hasOrphans = false
     /// The kind of the current scrub, once its pass over the shards is complete.
     private(set) var scrubbed: Scrub.Kind?
@@ -81,18 +81,18 @@ struct ShardScan {
     // MARK: Passes
 
     /// Schedules a pass for the next tick, or for the end of the running pass.
-    mutating func request() { delay.left = 0 }
+    mutating func requestPass() { delay.left = 0 }
 
     /// Schedules a pass after the backoff delay, unless one is running or planned.
-    mutating func requestIfIdle() { if pass == nil, delay.left == nil { backOff() } }
+    mutating func requestPassIfIdle() { if pass == nil, delay.left == nil { backOff() } }
 
     /// Skips the backoff delay of a scheduled pass, because it may succeed now.
-    mutating func retrySoon() { if delay.left != nil { request() } }
+    mutating func retrySoon() { if delay.left != nil { requestPass() } }
 
     mutating func recordOrphans() { hasOrphans = true }
 
     /// The PG has begun to serve, or all its copies are complete now.
-    mutating func objectsSettled() { hasOrphans ? request() : retrySoon() }
+    mutating func objectsSettled() { hasOrphans ? requestPass() : retrySoon() }
 
     private mutating func backOff() { delay = (delay.next, min(2 * delay.next, ShardLimits.longestShardScanDelay)) }
 
@@ -109,12 +109,12 @@ struct ShardScan {
 
     mutating func advance(to cursor: ObjectID) { pass?.cursor = cursor }
 
-    /// Shards may be missing, and the present pass does not rebuild them.
+    /// Records that shards may still be missing after the current pass, so that another pass follows.
     mutating func markIncomplete(_ left: RebuildBacklog = RebuildBacklog()) {
         isComplete = false
         pass?.isIncomplete = true
         pass?.backlog.add(left)
-        requestIfIdle()
+        requestPassIfIdle()
     }
 
     mutating func endPass() {
@@ -122,13 +122,14 @@ struct ShardScan {
         if !isComplete, !ended.isIncomplete { delay.next = 1 }
         (pass, lastBacklog, isComplete) = (nil, ended.backlog, !ended.isIncomplete)
         scrubbed = ended.scrub?.kind ?? scrubbed
-        if ended.isIncomplete { requestIfIdle() }
+        if ended.isIncomplete { requestPassIfIdle() }
     }
 
     mutating func endScrub() { (scrubbed, verified) = (nil, []) }
 
-    /// The scrub pauses. The pass continues without reading data, and the scrub will need a new one.
-    mutating func leaveScrub() {
+    /// Called when the scrub pauses. The current pass continues without reading data, so the scrub needs a new pass
+    /// when it resumes.
+    mutating func detachFromScrub() {
         pass?.scrub = nil
         for index in queue.indices where queue[index].isPartOfPass { queue[index].readsData = false }
     }
@@ -144,7 +145,7 @@ struct ShardScan {
     // MARK: Unfound bases
 
     mutating func markUnfound(_ version: ObjectID, by job: Job) {
-        unfound[version] = Unfound(base: job.base, responders: job.responders)
+        unfound[version] = UnfoundBase(base: job.base, responders: job.responders)
     }
 
     mutating func forgetUnfound(where isResolved: (ObjectID, BaseID) -> Bool) {
@@ -192,13 +193,13 @@ struct ShardScan {
     }
 
     /// Enters the loop that starts jobs; false if it is already running.
-    mutating func beginStarting() -> Bool {
+    mutating func enterDispatchLoop() -> Bool {
         defer { isStarting = true }
         return !isStarting
     }
 
-    /// Leaves that loop. Returns the window's completion, if all its jobs have ended.
-    mutating func endStarting() -> (() -> Void)? {
+    /// Leaves the loop that starts jobs. Returns the window's completion if all jobs of the window have ended.
+    mutating func leaveDispatchLoop() -> (() -> Void)? {
         isStarting = false
         guard !queue.contains(where: \.isPartOfPass), !running.values.contains(where: \.isPartOfPass) else {
             return nil

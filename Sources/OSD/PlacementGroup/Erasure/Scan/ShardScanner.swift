@@ -3,11 +3,12 @@ import Protocol
 import Storage
 import Wire
 
-/// Finds shards that are missing, misplaced, bad or orphaned, and has them rebuilt or dropped.
+/// Finds shards that are missing, misplaced, bad or orphaned, and schedules their rebuild or removal.
 ///
-/// A pass runs after each activation and before each scrub, while the PG serves. For a window of objects at a time, it
-/// lists the shards on all OSDs that may have some, and queues a job for each base that needs work. Jobs use the slots,
-/// flags and pauses of recovery. Bad shards are reported under the versions that name their base.
+/// A pass runs after each activation and before each scrub, while the PG serves clients. It handles one window of
+/// objects at a time: it lists their shards on all possible holders, and queues a job for each base that needs work.
+/// Jobs are throttled like recovery, by the same slots, flags and pauses. A bad shard is reported as damage to each
+/// object version that refers to its base.
 final class ShardScanner<Host: PGHost> {
     private let pg: PGServices<Host>
     private unowned(unsafe) let parts: ErasureParts<Host>
@@ -26,9 +27,9 @@ final class ShardScanner<Host: PGHost> {
 
     // MARK: Scheduling
 
-    // `ShardScan` describes how each of these events moves the next pass.
-    func request() { scan.request() }
-    func requestIfIdle() { scan.requestIfIdle() }
+    // See `ShardScan` for how each of these calls schedules the next pass.
+    func requestPass() { scan.requestPass() }
+    func requestPassIfIdle() { scan.requestPassIfIdle() }
     func retrySoon() { scan.retrySoon() }
     func recordOrphans() { scan.recordOrphans() }
     func markIncomplete() { scan.markIncomplete() }
@@ -62,13 +63,14 @@ final class ShardScanner<Host: PGHost> {
     }
 
     func tick() {
-        // Orphans wait for the end of recovery, unless that waits for space.
-        if scan.hasOrphans, pg.isRecoveryTooFull { scan.requestIfIdle() }
+        // Orphaned shards are normally dropped after recovery. If recovery is waiting for space, try to drop them now.
+        if scan.hasOrphans, pg.isRecoveryTooFull { scan.requestPassIfIdle() }
         if scan.tick() { beginPass() }
         continueShardJobs()
     }
 
-    /// True if the shards were checked for this scrub. Otherwise the scrub continues when they are.
+    /// Returns true if the shards were already checked for this scrub. Otherwise starts a pass, unless one is running.
+    /// The scrub resumes when the pass ends.
     func scanIfNeeded(for pass: Scrub.Pass) -> Bool {
         if let kind = scan.scrubbed, kind >= pass.kind { return true }
         if scan.pass == nil { beginPass(for: pass) }
@@ -79,7 +81,7 @@ final class ShardScanner<Host: PGHost> {
         let (locations, after, limit) = (
             parts.client.possibleHolders, scan.pass?.cursor, min(host.tuning.scan, PGLimits.scan)
         )
-        // New bases need no check: a layout names one only after the shard holders have stored it.
+        // New bases need no check, because a layout refers to a base only after the shard holders have stored it.
         let isNew = parts.bases.newBaseFilter()
         if parts.bases.hasIncompleteBases { scan.markIncomplete() }
         parts.client.ask(locations.map { ($0, .list(after: after, limit: Int(limit))) }) { [unowned self] replies in
@@ -96,16 +98,16 @@ final class ShardScanner<Host: PGHost> {
                 window.end(at: last)
                 versions = versions.filter { !$0.isSameObject(as: last) } + host.versions(of: last.head, in: pg.range)
             }
-            compare(
+            compareShardsWithLayouts(
                 versions.filter(window.contains), listed.filter { window.contains($0.shard.object) }, in: window,
                 isNew: isNew)
         }
     }
 
-    private func compare(
+    private func compareShardsWithLayouts(
         _ versions: [ObjectID], _ listed: [(osd: OSDID, shard: ShardID)], in window: Window, isNew: (BaseID) -> Bool
     ) {
-        // This copy's layouts of objects that it lacks are out of date.
+        // The local layouts of missing objects are out of date, so their shards need a later pass.
         if pg.missing.keys.contains(where: window.contains) { scan.markIncomplete() }
         var named: Set<BaseKey> = []
         var foldable: [ObjectID] = []
@@ -123,7 +125,8 @@ final class ShardScanner<Host: PGHost> {
             job(for: base, found: byBase[base] ?? [], responders: window.responders)
         }
         var orphans = Dictionary(grouping: whole.filter { !named.contains(BaseKey(of: $0.shard)) }, by: \.shard.object)
-        // Give an object's outdated shards to its oldest missing base, which is the most similar to them.
+        // Offer an object's outdated shards as rebuild sources for its oldest incomplete base. That base is the most
+        // similar to them.
         for index in jobs.indices where jobs[index].backlog.missing > 0 {
             jobs[index].outdated = orphans.removeValue(forKey: jobs[index].head) ?? []
         }
@@ -157,7 +160,7 @@ final class ShardScanner<Host: PGHost> {
         return nil
     }
 
-    /// A scrub that an administrator has ordered folds these versions. Other shard scans only make them candidates.
+    /// During a manual scrub, folds these versions one after another. Otherwise only registers them as fold candidates.
     private func foldSequentially(_ versions: ArraySlice<ObjectID>, then completion: @escaping () -> Void) {
         guard scan.pass?.scrub?.isScheduled == false, let version = versions.first else {
             let (now, wall) = (host.nowMilliseconds, host.wallNanoseconds)
@@ -167,7 +170,7 @@ final class ShardScanner<Host: PGHost> {
             }
             return completion()
         }
-        // One fold has a limited size, and clients may keep an object busy.
+        // A large object needs several folds. Limit their number, because clients may keep refilling the overlay.
         let count = Int(store.size(of: version) ?? 0) / host.tuning.erasure.foldSize + 1
         fold(version, times: count) { [unowned self] in foldSequentially(versions.dropFirst(), then: completion) }
     }
@@ -198,40 +201,40 @@ final class ShardScanner<Host: PGHost> {
 
     // MARK: Jobs
 
-    /// A shard holder lacks its shard of the base, or cannot read it.
+    /// Queues an urgent repair of the base, because one of its shards is missing or unreadable.
     func repairShards(of base: BaseID, _ head: ObjectID, readsData: Bool) {
         scan.addUrgent(ShardScan.Job(head: head, base: base, readsData: readsData))
         // The OSD may lack the older bases too. Rebuild those first, so that newer shards can share their chunks.
-        let older = readsData ? [] : namedBases(of: head).filter { $0 < base }
+        let older = readsData ? [] : referencedBases(of: head).filter { $0 < base }
         for base in older.reversed() { scan.addUrgent(ShardScan.Job(head: head, base: base)) }
         continueShardJobs()
     }
 
-    /// The bases of this copy's versions of an object, oldest first. While the head is missing, its list of clones is
-    /// outdated, so the store is scanned instead.
-    func namedBases(of head: ObjectID) -> [BaseID] {
+    /// The bases that the object's local head and clones refer to, oldest first. While the head is missing, its list of
+    /// clones is outdated, so the store is scanned instead.
+    func referencedBases(of head: ObjectID) -> [BaseID] {
         let versions = pg.missing[head] == nil ? store.listedVersions(of: head) : host.versions(of: head, in: pg.range)
         return Set(versions.compactMap { store.summary(of: $0)?.base }).sorted()
     }
 
     func continueShardJobs() {
-        guard pg.isActivated, scan.beginStarting() else { return }
-        if let scrub = scan.pass?.scrub, !pg.scrubber.mayContinue(scrub) { scan.leaveScrub() }
+        guard pg.isActivated, scan.enterDispatchLoop() else { return }
+        if let scrub = scan.pass?.scrub, !pg.scrubber.mayContinue(scrub) { scan.detachFromScrub() }
         while let job = scan.next {
-            if isStopped(job) {
+            if isBlockedByFlags(job) {
                 scan.skipNext()
             } else if host.beginRecovery(for: pg.slot) {
                 scan.beginNext()
-                check(job)
+                checkShards(job)
             } else {
                 break
             }
         }
-        scan.endStarting()?()
+        scan.leaveDispatchLoop()?()
     }
 
-    private func isStopped(_ job: ShardScan.Job) -> Bool {
-        // Such a job rebuilds nothing, and reports its base as unfound.
+    private func isBlockedByFlags(_ job: ShardScan.Job) -> Bool {
+        // A job with too few shards rebuilds nothing, so the flags do not apply. It only reports its base as unfound.
         if job.isUnavailable { return false }
         let flags = host.flags
         if job.backlog.missing > 0 { return flags.contains(.noRecover) }
@@ -240,7 +243,7 @@ final class ShardScanner<Host: PGHost> {
 
     // MARK: One base
 
-    private func check(_ job: ShardScan.Job) {
+    private func checkShards(_ job: ShardScan.Job) {
         let own = pg.shardHolders.enumerated().filter { $1 != .none }.map {
             (osd: $1, shard: ShardID(job.head, job.base, position: $0))
         }
@@ -249,7 +252,7 @@ final class ShardScanner<Host: PGHost> {
             [unowned self] replies in
             var job = job
             for (target, reply) in zip(shards, replies) where reply == nil { job.responders.remove(target.osd) }
-            let table = Self.commonTable(in: replies)
+            let table = Self.mostCommonChecksums(in: replies)
             var locations = [OSDID](repeating: .none, count: pg.shardHolders.count)
             var (inPlace, bad, absent) = (Set<Int>(), [Int](), [Int]())
             for ((osd, shard), reply) in zip(shards, replies) {
@@ -263,7 +266,7 @@ final class ShardScanner<Host: PGHost> {
                 case .absent?, nil:
                     if isShardHolder { absent.append(shard.position) }
                 default:
-                    // The other blocks of a bad shard may be needed.
+                    // Keep a bad shard as a fallback source, because its intact blocks may be needed.
                     if locations[shard.position] == .none { locations[shard.position] = osd }
                     if isShardHolder { bad.append(shard.position) }
                 }
@@ -296,8 +299,8 @@ final class ShardScanner<Host: PGHost> {
         pg.shardHoldersWhenLastClean.map { $0.firstIndex(of: pg.shardHolders[position]) != position } ?? false
     }
 
-    /// The table of checksums that most shards have; empty if none has one.
-    private static func commonTable(in replies: [ShardReply?]) -> Bytes {
+    /// The checksum table that occurs most often in the replies; empty if no reply has a table.
+    private static func mostCommonChecksums(in replies: [ShardReply?]) -> Bytes {
         var counts: [Bytes: Int] = [:]
         for case .checksums(let table)? in replies { counts[table, default: 0] += 1 }
         return counts.max { ($0.value, $0.key) < ($1.value, $1.key) }?.key ?? .empty
@@ -312,7 +315,7 @@ final class ShardScanner<Host: PGHost> {
             parts.bases.dropMisplaced(job.misplaced, inPlace: inPlace)
             return end(job, failure: failure)
         }
-        parts.rebuilder.copyShard(next) { [unowned self] result in
+        parts.rebuilder.rebuildShard(next) { [unowned self] result in
             let position = next.shard.position
             if result == nil {
                 host.occurred(.shardRebuilt)
@@ -340,11 +343,11 @@ final class ShardScanner<Host: PGHost> {
         if versions.isEmpty {
             // A write has released the base meanwhile, perhaps before the rebuilt shard arrived.
             if pg.phase == .active {
-                parts.bases.releaseUnlessNamed(job.base, by: job.head)
+                parts.bases.releaseIfUnreferenced(job.base, by: job.head)
             } else {
                 scan.markIncomplete()
             }
-            if !job.misplaced.isEmpty { scan.request() }
+            if !job.misplaced.isEmpty { scan.requestPass() }
         } else if let failure {
             var left = job.backlog
             left.lacksSpace = failure == .noSpace
@@ -376,8 +379,7 @@ final class ShardScanner<Host: PGHost> {
 
     // MARK: Bad shards and unfound bases
 
-    /// Lists the shard holders at these positions as having bad shards, in place of what was listed for the base
-    /// before.
+    /// Records the shards at these positions as bad. Replaces the earlier findings for the job's base.
     private func recordBadShards(at positions: [Int], of job: ShardScan.Job) {
         guard !positions.isEmpty || !pg.scrubber.damage.objects.isEmpty else { return }
         let versions = store.listedVersions(of: job.head).filter { version in
@@ -410,8 +412,8 @@ final class ShardScanner<Host: PGHost> {
         repairShards(of: base, version.head, readsData: true)
     }
 
-    /// The versions whose bases have too few shards, except those whose blocks are all readable.
-    private var unfoundBases: [ObjectID: ShardScan.Unfound] {
+    /// The versions whose bases have too few shards. A version is omitted if all its blocks are still readable.
+    private var unfoundBases: [ObjectID: ShardScan.UnfoundBase] {
         scan.unfound.filter { !parts.baseSalvager.isReadable($0.key, in: $0.value.base) }
     }
 
@@ -458,9 +460,9 @@ final class ShardScanner<Host: PGHost> {
         return state
     }
 
-    /// Counts shards instead of copies. The objects that the shard scan has not reached yet probably lack the same
-    /// shards.
-    func addShards(to counts: inout PGStatistics.Counts, bytes: VersionBytes) {
+    /// Converts counts of copies to counts of shards. Objects that the scan has not reached are assumed to lack the
+    /// same shards as the objects scanned so far.
+    func convertToShardCounts(to counts: inout PGStatistics.Counts, bytes: VersionBytes) {
         let backlog = scan.backlog
         let isRebuilding = scan.pass != nil && backlog.missing + backlog.misplaced > 0
         let ahead = isRebuilding ? pg.estimatedObjects(after: scan.pass?.cursor, of: counts.objects) : 0
@@ -478,6 +480,6 @@ final class ShardScanner<Host: PGHost> {
 }
 
 extension InconsistentObject {
-    /// True if shards of the object's base are bad, not its copies.
+    /// True if the damage is only in the shards of the object's base, and not in its replicas.
     var isOfShards: Bool { allErrors == .badShard }
 }

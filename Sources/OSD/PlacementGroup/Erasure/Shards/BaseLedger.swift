@@ -1,7 +1,8 @@
 import Storage
 import Wire
 
-/// Identifies a base. Its number alone does not: after a merge, two objects may have bases with the same number.
+/// Identifies a base by its number and object. The number alone is not unique: after a PG merge, two objects may have
+/// bases with the same number.
 struct BaseKey: Hashable, Comparable {
     let number: BaseID
     let head: ObjectID
@@ -14,7 +15,7 @@ struct BaseKey: Hashable, Comparable {
 
 /// Tracks the bases that must not be dropped yet, even if no layout refers to them.
 struct BaseLedger {
-    /// A base that may no longer be referenced.
+    /// A base that has possibly lost its last reference.
     struct Release {
         /// The base may be dropped when all copies have committed this write.
         let version: Version
@@ -24,7 +25,7 @@ struct BaseLedger {
 
     /// The newest number in use.
     private(set) var last = BaseID.none
-    /// Bases that are being stored, or wait for the write that names them.
+    /// New bases that no layout refers to yet. They are being stored, or wait for their write.
     private(set) var pending: Set<BaseID> = []
     /// The pending bases that some shard holder did not get.
     private(set) var incomplete: Set<BaseID> = []
@@ -33,7 +34,7 @@ struct BaseLedger {
     private(set) var released: [BaseKey: Release] = [:]
 
     /// The number for a new base; nil if the epoch has none left.
-    mutating func begin(in epoch: Epoch) -> BaseID? {
+    mutating func allocateID(in epoch: Epoch) -> BaseID? {
         guard let base = last.next(in: epoch) else { return nil }
         last = base
         pending.insert(base)
@@ -42,15 +43,15 @@ struct BaseLedger {
 
     mutating func markIncomplete(_ base: BaseID) { incomplete.insert(base) }
 
-    /// The base was stored for a write that holds its object.
-    mutating func awaitWrite(of head: ObjectID, naming base: BaseID) { directWrites[head] = base }
+    /// Records that the base was stored for the write that holds the object lock.
+    mutating func retainForWrite(of head: ObjectID, naming base: BaseID) { directWrites[head] = base }
 
-    /// The object is no longer held. Returns the base that was stored for it, if any.
+    /// Called when the object is unlocked. Returns the base that was stored for its direct write, if any.
     mutating func endWrite(of head: ObjectID) -> BaseID? {
         directWrites.isEmpty ? nil : directWrites.removeValue(forKey: head)
     }
 
-    /// Records that a write has replaced the base, or that the write it was stored for has ended.
+    /// Marks the base as possibly unreferenced. Either a write has replaced it, or it is new and its write has ended.
     mutating func release(_ base: BaseID, of head: ObjectID, at version: Version) {
         pending.remove(base)
         incomplete.remove(base)
@@ -59,7 +60,7 @@ struct BaseLedger {
     }
 
     /// The released bases whose writes are committed.
-    func due(committed: Version) -> [(key: BaseKey, value: Release)] {
+    func committedReleases(committed: Version) -> [(key: BaseKey, value: Release)] {
         released.filter { $0.value.version <= committed && !$0.value.isLoading }.sorted { $0.key < $1.key }
     }
 
@@ -74,7 +75,7 @@ struct BaseLedger {
     /// True if the base is being stored, or was released and not dropped yet.
     func isInUse(_ base: BaseKey) -> Bool { pending.contains(base.number) || released[base] != nil }
 
-    /// Leaves all bases to the next shard scan.
+    /// Forgets all tracked bases. The next shard scan drops any that are unreferenced.
     mutating func cancel() { self = BaseLedger(last: last) }
 }
 

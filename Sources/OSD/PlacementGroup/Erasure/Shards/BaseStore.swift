@@ -4,12 +4,12 @@ import Protocol
 import Storage
 import Wire
 
-/// Stores new bases on the shard holders, and drops old ones. This is the only code that can destroy the data of a
-/// base, and it does so in three cases:
+/// Stores new bases on the shard holders, and drops old bases. No other code can destroy the data of a base. Shards are
+/// dropped in three cases:
 ///
-/// - A write has released the base, all copies have committed that write, and no version names the base.
-/// - A shard scan finds a base that no copy names, and that is not being stored.
-/// - A shard is on the wrong OSD, and all shards of its base are in place, each on another OSD.
+/// - A write has released the base, all copies have committed that write, and no version refers to the base.
+/// - A shard scan finds that no copy refers to the base, and the base is not being stored.
+/// - A shard is on the wrong OSD, and all shards of its base are in place on distinct OSDs.
 ///
 /// In the first two cases the object must be settled: see `PlacementGroup.isSettled`.
 final class BaseStore<Host: PGHost> {
@@ -32,9 +32,9 @@ final class BaseStore<Host: PGHost> {
         return EncodingPolicy(scheme: parts.scheme, tuning: host.tuning.erasure, newestClone: newestClone)
     }
 
-    /// Encodes and stores the plan's stripes, which are concatenated in `data`. The completion gets the base once every
-    /// shard holder that is up has its shard on disk, or nil. A shard holder whose rebuild waits for space is left out,
-    /// if k + 1 others remain. The caller must end with `releaseUnlessNamed`.
+    /// Encodes and stores the plan's stripes, which are concatenated in `data`. The completion gets the base once its
+    /// shards are durable on all shard holders that are up. On failure it gets nil. A shard holder that has no space
+    /// for a rebuild is skipped, if k + 1 others remain. The caller must eventually call `releaseIfUnreferenced`.
     ///
     /// - Returns: the base that is being stored; nil if the completion has been called already.
     @discardableResult
@@ -48,7 +48,7 @@ final class BaseStore<Host: PGHost> {
             $0 != .none && (plan.source != nil || !pg.lacksSpace(for: head, on: $0))
         }
         let isPossible = recipients.count > parts.scheme.dataShards
-        guard isPossible, let base = bases.begin(in: host.epoch) else {
+        guard isPossible, let base = bases.allocateID(in: host.epoch) else {
             // This epoch's base IDs are used up. Requesting `up_thru` makes the monitors begin a new epoch.
             if isPossible { host.requestUpThru(host.epoch) }
             completion(nil)
@@ -76,7 +76,7 @@ final class BaseStore<Host: PGHost> {
             }
             if !isStored {
                 host.occurred(.shardRefused)
-                releaseUnlessNamed(base, by: head)
+                releaseIfUnreferenced(base, by: head)
             } else if leftOut + spared > 0 {
                 host.occurred(.shardHolderLeftOut)
                 bases.markIncomplete(base)
@@ -120,18 +120,19 @@ final class BaseStore<Host: PGHost> {
         return puts
     }
 
-    /// Keeps a new base until the direct write that holds its object has ended.
-    func awaitWrite(of head: ObjectID, naming base: BaseID) { bases.awaitWrite(of: head, naming: base) }
+    /// Keeps a new base until its direct write releases the object lock.
+    func retainForWrite(of head: ObjectID, naming base: BaseID) { bases.retainForWrite(of: head, naming: base) }
 
     /// Releases the base that was stored for a direct write to the object, if any.
     func endWrite(of head: ObjectID) {
-        if let base = bases.endWrite(of: head) { releaseUnlessNamed(base, by: head) }
+        if let base = bases.endWrite(of: head) { releaseIfUnreferenced(base, by: head) }
     }
 
     /// True if a base that is being stored was not sent to every shard holder.
     var hasIncompleteBases: Bool { !bases.incomplete.isEmpty }
 
-    /// Returns a test for the bases that a listing may omit if it begins now: those being stored, and all later ones.
+    /// Returns a predicate that is true for bases that are being stored now or are created later. A shard listing that
+    /// starts now may miss these bases.
     func newBaseFilter() -> (BaseID) -> Bool {
         let (pending, newest) = (
             bases.pending, max(bases.last, BaseID(rawValue: UInt64(pg.interval.rawValue) << 32 - 1))
@@ -139,7 +140,7 @@ final class BaseStore<Host: PGHost> {
         return { $0 > newest || pending.contains($0) }
     }
 
-    /// Forgets all pending and released bases. The next shard scan drops those that no layout names.
+    /// Forgets all pending and released bases. The next shard scan drops any that are unreferenced.
     func cancel() { bases.cancel() }
 
     // MARK: Releases
@@ -147,28 +148,28 @@ final class BaseStore<Host: PGHost> {
     /// Makes the base a candidate for `dropReleasedBases`, once the writes so far are committed.
     func markReleased(_ base: BaseID, of head: ObjectID) { bases.release(base, of: head, at: pg.lastUpdate) }
 
-    /// The base is dropped once the writes so far are committed, if no version of the object names it then.
-    func releaseUnlessNamed(_ base: BaseID, by head: ObjectID) {
+    /// Drops the base after all writes so far are committed, unless a version of the object then refers to it.
+    func releaseIfUnreferenced(_ base: BaseID, by head: ObjectID) {
         markReleased(base, of: head)
         dropReleasedBases()
     }
 
     func dropReleasedBases() {
         guard !bases.released.isEmpty else { return }
-        for (base, release) in bases.due(committed: pg.leastCommitted) { search(for: base, release, among: nil) }
+        for (base, release) in bases.committedReleases(committed: pg.leastCommitted) { dropIfUnreferenced(for: base, release, among: nil) }
     }
 
     /// Drops the base unless a version of the object refers to it. Versions are checked one at a time, because each may
     /// need a load. A concurrent rollback is harmless: the clone that it copies still refers to the base.
     ///
     /// - Parameter rest: the versions that were not seen yet; nil at the beginning.
-    private func search(for base: BaseKey, _ release: BaseLedger.Release, among rest: ArraySlice<ObjectID>?) {
+    private func dropIfUnreferenced(for base: BaseKey, _ release: BaseLedger.Release, among rest: ArraySlice<ObjectID>?) {
         var rest = rest
         while let version = rest == nil ? base.head : rest?.first {
             let resume = PendingRead.Purpose.resume { [unowned self, rest] in
                 bases.setLoading(false, for: base)
                 let isCurrent = bases.released[base]?.version == release.version
-                isCurrent ? search(for: base, release, among: rest) : dropReleasedBases()
+                isCurrent ? dropIfUnreferenced(for: base, release, among: rest) : dropReleasedBases()
             }
             guard pg.load(.record(version), for: resume) else { return bases.setLoading(true, for: base) }
             if store.summary(of: version)?.base == base.number { return bases.forget(base) }
@@ -184,8 +185,8 @@ final class BaseStore<Host: PGHost> {
 
     // MARK: The shard scan
 
-    /// Drops the shards of bases that this copy does not name, once all other complete copies have confirmed that they
-    /// do not name them either.
+    /// Drops the shards of bases that the local copy does not refer to. All other complete copies must first confirm
+    /// that they have no reference either.
     func dropOrphans(_ orphans: [(osd: OSDID, shard: ShardID)], then completion: @escaping () -> Void) {
         func mayDrop(_ shard: ShardID) -> Bool { pg.isSettled(shard.object) && !bases.isInUse(BaseKey(of: shard)) }
         let candidates = orphans.filter { mayDrop($0.shard) }
@@ -194,7 +195,7 @@ final class BaseStore<Host: PGHost> {
         let isLeftOver = orphans.contains { osd, shard in
             bases.isInUse(BaseKey(of: shard)) && pg.shardHolders.firstIndex(of: osd) != shard.position
         }
-        if isLeftOver { parts.scanner.request() }
+        if isLeftOver { parts.scanner.requestPass() }
         guard !candidates.isEmpty else { return completion() }
         let request = ShardRequest.namedBases(Set(candidates.map(\.shard.object)).sorted())
         parts.client.ask(pg.members.filter(\.isComplete).map { ($0.osd, request) }) { [unowned self] replies in
@@ -205,7 +206,7 @@ final class BaseStore<Host: PGHost> {
                 named.formUnion(bases)
             }
             let dropped = candidates.filter { !named.contains($0.shard.base) && mayDrop($0.shard) }
-            // A member that lacks the object still names its old base.
+            // A member that has not recovered the object still refers to the old base. Try again after recovery.
             if dropped.count < candidates.count, pg.isRecovering { parts.scanner.recordOrphans() }
             if !dropped.isEmpty { host.occurred(.orphanDropped) }
             drop(dropped)

@@ -17,7 +17,7 @@ package struct ChunkChecksums: Hashable, Sendable {
     package let chunkSize: Int
     /// For each stripe, a sum for each position. A stripe of zeros has none.
     private var stripes: [[UInt32]] = []
-    /// The stripes that are unchanged from an earlier base, with the oldest such base that is known.
+    /// Maps each inherited stripe to the oldest base that is known to have the same content.
     package private(set) var origins: [Int: BaseID] = [:]
 
     package init(chunkSize: Int) { self.chunkSize = chunkSize }
@@ -38,7 +38,8 @@ package struct ChunkChecksums: Hashable, Sendable {
         }
     }
 
-    /// Turns the table of `source` into that of a new base, whose changed stripes are set next.
+    /// Marks all stripes as inherited from `source`, unless they have an older origin. The caller then sets the stripes
+    /// that the new base changes.
     package mutating func inherit(from source: BaseID) {
         for stripe in stripes.indices { setOrigin(origins[stripe] ?? source, of: stripe) }
     }
@@ -60,7 +61,7 @@ package struct ChunkChecksums: Hashable, Sendable {
         position < self[stripe].count ? self[stripe][position] : 0
     }
 
-    /// True if `data` is what the shard at a position must have in these stripes. Zeros at its end may be left out.
+    /// True if `data` matches the checksums of these stripes at the shard position. Trailing zeros may be omitted.
     package func matches(_ data: Bytes, stripes: Range<Int>, at position: Int) -> Bool {
         let data = data.padded(to: stripes.count * chunkSize)
         return stripes.enumerated().allSatisfy { index, stripe in

@@ -1,14 +1,15 @@
 import Protocol
 import Wire
 
-/// The primary's requests to shard holders that have no reply yet.
+/// The primary's unanswered requests to shard holders.
 struct ShardCalls {
     struct Call {
         let osd: OSDID
         let request: ShardRequest
         /// When the request was first sent, in milliseconds.
         let since: UInt64
-        /// Gets nil if a stray does not reply. A shard holder that fails ends the interval instead.
+        /// Called with nil if a stray OSD does not reply. Requests to shard holders do not time out, because the
+        /// failure of a shard holder ends the interval.
         let completion: (ShardReply?) -> Void
     }
 

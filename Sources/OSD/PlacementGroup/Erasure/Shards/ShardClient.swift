@@ -69,7 +69,7 @@ final class ShardClient<Host: PGHost> {
 
     // MARK: Events
 
-    func repeatShardRequests(to osd: OSDID) {
+    func resendShardRequests(to osd: OSDID) {
         for (number, call) in shardCalls.all(where: { $0.osd == osd }) { transmit(call, number: number) }
     }
 

@@ -5,7 +5,7 @@ import Wire
 
 /// What the shard holder needs from its OSD. Its commits, loads and reads use `PGSlot.shardHolder`.
 public protocol ShardHolderHost: PGStore {
-    /// The objects of a PG; nil unless `interval` is its current one.
+    /// The object range of a PG; nil if `interval` is not the PG's current interval.
     func range(of pg: PGID, in interval: Epoch) -> ObjectRange?
     /// Whether the store has space for a shard.
     func canStore(_ transaction: Transaction, for purpose: ShardPut.Purpose) -> Bool
@@ -43,13 +43,14 @@ public final class ShardHolder<Host: ShardHolderHost> {
 
     /// The host owns this object.
     private unowned(unsafe) let host: Host
-    /// Changes and listings run in their order of arrival. If there are any, the first waits for a load.
+    /// Changes and listings, in order of arrival. The queue is non-empty only while its first job waits for a disk
+    /// read.
     private var queue: Deque<Job> = []
     /// For each transaction in progress, the replies that wait until it is durable.
     private var commits: Deque<[(Job, ShardReply)]> = []
     private var reads: [UInt32: Read] = [:]
     private var lastRead: UInt32 = 0
-    /// The number of the queue's loads. No read has it.
+    /// The ID that is reserved for loads by queued jobs. Reads never use this ID.
     private static var queueLoad: UInt32 { 0 }
 
     public init(host: Host) { self.host = host }
@@ -99,7 +100,7 @@ public final class ShardHolder<Host: ShardHolderHost> {
             return !range.contains(put.shard.object) || source != put.shard.object || store(put, for: job)
         case .drop(let shards):
             let removals = shards.filter { range.contains($0.object) }.map { Transaction.Operation.remove($0.stored) }
-            guard isLoaded(.operations(removals)) else { return false }
+            guard loadIfNeeded(.operations(removals)) else { return false }
             if !removals.isEmpty { commit(Transaction(removals)) }
             sendWhenDurable(.done, for: job)
         case .list(let after, let limit):
@@ -109,7 +110,7 @@ public final class ShardHolder<Host: ShardHolderHost> {
         case .compare(let shard, let base):
             guard range.contains(shard.object) else { return true }
             let other = ShardID(shard.object, base, position: shard.position).stored
-            guard isLoaded(.operations([.clone(shard.stored, to: other)])) else { return false }
+            guard loadIfNeeded(.operations([.clone(shard.stored, to: other)])) else { return false }
             send(
                 host.delta(of: shard.stored, fromClosestOf: [other]).map { .differences($0.differences) } ?? .absent,
                 for: job)
@@ -124,14 +125,14 @@ public final class ShardHolder<Host: ShardHolderHost> {
         var operations = Self.operations(for: put)
         // Writing less than an allocation unit may copy the rest of it from the source, so load that too.
         let inherited = put.source.map { Self.changes(of: put, to: $0.stored) } ?? []
-        guard isLoaded(.operations(operations + inherited)) else { return false }
+        guard loadIfNeeded(.operations(operations + inherited)) else { return false }
         let exists = host.size(of: target) != nil
-        // A shard never changes, so this request is a repetition.
+        // Shards are immutable. If the shard already exists, this request is a duplicate.
         if exists, put.purpose == .write || put.purpose == .reclaim {
             sendWhenDurable(.done, for: job)
             return true
         }
-        // A clone of an absent shard would succeed, and give a shard with holes.
+        // Check that the source exists. Cloning an absent shard would succeed, and produce a shard with holes.
         guard var table = put.source.map({ checksums(of: $0.stored) }) ?? ChunkChecksums(chunkSize: put.chunkSize),
             table.chunkSize == put.chunkSize
         else {
@@ -147,7 +148,7 @@ public final class ShardHolder<Host: ShardHolderHost> {
         for (stripe, base) in put.origins ?? [] { table.setOrigin(base, of: stripe) }
         let transaction = Transaction(
             operations + [.setAttribute(target, name: ChunkChecksums.attribute, value: table.encoded)])
-        // The repair of a bad shard frees that shard.
+        // A repair frees the bad shard that it replaces, so it may use reserved space.
         let final = ShardID(put.shard.object, put.shard.base, position: put.shard.position).stored
         let isRepair = put.purpose == .rebuild && host.size(of: final) != nil
         guard host.canStore(transaction, for: isRepair ? .reclaim : put.purpose) else {
@@ -206,7 +207,7 @@ public final class ShardHolder<Host: ShardHolderHost> {
         return .bases(bases.sorted())
     }
 
-    private func isLoaded(_ need: StoreNeed) -> Bool { host.load(need, number: Self.queueLoad, for: .shardHolder) }
+    private func loadIfNeeded(_ need: StoreNeed) -> Bool { host.load(need, number: Self.queueLoad, for: .shardHolder) }
 
     private func commit(_ transaction: Transaction) {
         for (number, read) in reads where transaction.operations.contains(where: { $0.object == read.shard.stored }) {
@@ -300,7 +301,7 @@ public final class ShardHolder<Host: ShardHolderHost> {
 }
 
 extension PGStore {
-    /// The clones and the head that the store has of an object, whatever its snap set says.
+    /// Lists an object's clones and head by scanning the store, without consulting the snap set.
     func versions(of head: ObjectID, in range: ObjectRange) -> [ObjectID] {
         var versions: [ObjectID] = []
         while true {

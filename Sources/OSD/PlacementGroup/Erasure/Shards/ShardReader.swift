@@ -8,7 +8,7 @@ import Wire
 enum ShardFailure: Error {
     /// Too few shards were found. An OSD that is down may have more.
     case unavailable
-    /// Too few shards are readable, and no OSD is absent. Or the overlay is unreadable.
+    /// Either the overlay is unreadable, or too few shards are readable although all their OSDs are up.
     case damaged
 }
 
@@ -20,7 +20,7 @@ struct ShardRead {
     var locations: [OSDID]
     /// A position whose data is not used.
     var excluded: Int?
-    /// False for the reads of a repair.
+    /// Whether a bad or missing shard triggers a repair. False if the read is itself part of a repair.
     var repairsDamage = true
     fileprivate var found: [Int: Bytes] = [:]
     fileprivate var hasDamage = false
@@ -60,7 +60,7 @@ final class ShardReader<Host: PGHost> {
             case .failure where store.summary(of: object)?.base != layout.summary.base: pg.restartRead(number)
             case .failure(.unavailable):
                 stalledReads.append(number)
-                parts.scanner.requestIfIdle()
+                parts.scanner.requestPassIfIdle()
             case .failure(.damaged): pg.readCompleted(number, .failed("\(object) cannot be read"))
             }
         }
@@ -74,7 +74,7 @@ final class ShardReader<Host: PGHost> {
 
     func cancel() { stalledReads = [] }
 
-    /// Pieces that one read of the overlay or of a shard covers.
+    /// A single read from the overlay or from a shard, and the pieces of the object that it returns.
     private struct Transfer {
         let position: Int?
         var range: Range<Int>
@@ -98,7 +98,7 @@ final class ShardReader<Host: PGHost> {
             if isLocal, awaitedHere == 0 { overlayRead?() }
             awaited -= 1
             guard awaited == 0 else { return }
-            completion(failure.map { .failure($0) } ?? .success(Self.arrange(transfers, results, length: length)))
+            completion(failure.map { .failure($0) } ?? .success(Self.assemblePieces(transfers, results, length: length)))
         }
         for (index, transfer) in transfers.enumerated() {
             let done: ReadCompletion = { result in
@@ -150,7 +150,8 @@ final class ShardReader<Host: PGHost> {
             object, offset: UInt64(range.lowerBound), length: range.count, number: pg.newRead(pending), for: pg.slot)
     }
 
-    /// Reads of shards include small gaps. Reads of the overlay do not, because other slots may be written meanwhile.
+    /// Groups the pieces into reads. A shard read may span small gaps. An overlay read must not, because the slots in a
+    /// gap may be written concurrently.
     private func transfers(for ranges: [Range<UInt64>], _ layout: ObjectLayout) -> [Transfer] {
         var (pieces, start) = ([ObjectLayout.Piece](), 0)
         for range in ranges {
@@ -177,7 +178,7 @@ final class ShardReader<Host: PGHost> {
     }
 
     /// The pieces of the results in order, with zeros for holes.
-    private static func arrange(_ transfers: [Transfer], _ results: [Bytes], length: Int) -> [Bytes] {
+    private static func assemblePieces(_ transfers: [Transfer], _ results: [Bytes], length: Int) -> [Bytes] {
         if transfers.count == 1, transfers[0].pieces[0].length == length { return results }
         var found: [(offset: Int, data: Bytes)] = []
         for (transfer, data) in zip(transfers, results) {
@@ -257,7 +258,8 @@ final class ShardReader<Host: PGHost> {
         }
     }
 
-    /// Shards that are damaged in different places may still have enough data for each block.
+    /// Retries each half of the range separately. If the shards are damaged at different offsets, each block may still
+    /// be decodable.
     private func readInHalves(_ read: ShardRead, then completion: @escaping ReadCompletion) {
         let (range, size) = (read.range, ObjectLayout.blockSize)
         let middle = (range.lowerBound / size + (range.upperBound + size - 1) / size) / 2 * size

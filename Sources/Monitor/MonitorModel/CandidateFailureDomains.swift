@@ -3,7 +3,7 @@ import ClusterMap
 import Wire
 
 /// Hosts or disks that could serve as a wider failure domain than the one in use.
-package struct DomainsForCopies {
+package struct CandidateFailureDomains {
     /// Hosts or disks.
     package enum Kind {
         case host
@@ -30,7 +30,7 @@ package struct DomainsForCopies {
 extension ClusterView {
     /// The hosts as failure domains. Nil if an administrator has chosen the failure domain, or if it is the host
     /// already.
-    var hosts: DomainsForCopies? {
+    var hosts: CandidateFailureDomains? {
         domains(.host) { crush in
             let type = crush.type(named: "host")
             return crush.buckets.filter { $0.type == type }.map { ($0.name, crush.devices(in: $0)) }
@@ -39,7 +39,7 @@ extension ClusterView {
 
     /// The disks as failure domains. Nil in the same cases as `hosts`, if the failure domain is the disk already, or if
     /// each disk has one OSD.
-    var disks: DomainsForCopies? {
+    var disks: CandidateFailureDomains? {
         guard let type = map.crush.diskType, map.crush.failureDomain(of: Self.spreadRule) != type,
             map.crush.buckets.contains(where: { $0.type == type && $0.items.count > 1 })
         else { return nil }
@@ -56,8 +56,8 @@ extension ClusterView {
     private static let spreadRule = RuleID(0)
 
     private func domains(
-        _ kind: DomainsForCopies.Kind, _ all: (CRUSHMap) -> [(String, [Bucket.Item])]
-    ) -> DomainsForCopies? {
+        _ kind: CandidateFailureDomains.Kind, _ all: (CRUSHMap) -> [(String, [Bucket.Item])]
+    ) -> CandidateFailureDomains? {
         let rule = Self.spreadRule
         let pools = map.pools.values.filter { $0.rule == rule.rawValue && $0.erasure == nil }
         guard !map.flags.contains(.domainIsChosen), map.crush.isOverOSDs(rule),
@@ -88,13 +88,13 @@ extension ClusterView {
         let weights = domains.map(\.weight).sorted(by: >)
         let last = weights.dropFirst(copies - 1).reduce(0, +)
         let isFound = last * 10 >= weights.reduce(0, +)
-        return DomainsForCopies(
+        return CandidateFailureDomains(
             kind: kind, rule: rule, names: domains.map(\.name).sorted(), copies: copies,
             hasCapacity: domains.allSatisfy { $0.space > 0 } && space >= used && isFound)
     }
 
     /// The widest failure domains that can hold all copies now; nil if nothing needs to change.
-    package var widerDomains: DomainsForCopies? {
+    package var widerDomains: CandidateFailureDomains? {
         if let hosts, hosts.areSufficient { return hosts }
         guard let disks, disks.areSufficient else { return nil }
         return disks

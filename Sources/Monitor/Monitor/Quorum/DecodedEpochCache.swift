@@ -4,7 +4,7 @@ import Wire
 
 /// A cache of epochs that were decoded ahead of the state machine. An epoch must apply to the map before it can be
 /// agreed on, and the cache avoids decoding it twice.
-struct ReadEpochs {
+struct DecodedEpochCache {
     private var known: [Epoch: [(agreed: Entry, entry: MapLogEntry)]] = [:]
 
     /// How many proposals for one epoch are kept: as many as there can be leaders. An older one is decoded again.
@@ -40,7 +40,7 @@ struct ReadEpochs {
 
     /// True when the state machine can handle the message. False if it comes too early, and will be requested again.
     /// Throws if it can never apply to the map.
-    mutating func takes(_ message: ConsensusMessage, after map: OSDMap) throws(WireError) -> Bool {
+    mutating func canHandle(_ message: ConsensusMessage, after map: OSDMap) throws(WireError) -> Bool {
         switch message {
         case .begin(let proposal, _) where proposal.epoch == map.epoch.next: try read(proposal.entry, after: map)
         case .promise(_, _, let accepted?) where accepted.epoch > map.epoch:

@@ -6,7 +6,7 @@ import Synchronization
 /// The failed write may have been to the MANIFEST, RocksDB's list of files. The next attempt begins a new MANIFEST. If
 /// that fails as well, RocksDB removes both (its pull request 12865), and the store is lost. A restart uses the old
 /// MANIFEST, with everything that was durable.
-final class FailedWrite: @unchecked Sendable {
+final class WriteFailureGuard: @unchecked Sendable {
     private let handle: OpaquePointer
     private let reason = Mutex<KeyValueError?>(nil)
 

@@ -1,5 +1,5 @@
 /// The command line of a process that serves the cluster.
-package struct DaemonCall: Hashable, Sendable {
+package struct DaemonCommandLine: Hashable, Sendable {
     package var kind: HostService.Kind
     /// The command without its options, for messages.
     package var command: String

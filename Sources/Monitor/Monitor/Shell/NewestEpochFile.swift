@@ -9,7 +9,7 @@ import Wire
 ///
 /// It has two blocks, written alternately, so that an interrupted write leaves the previous one intact. Each begins
 /// with the epoch's CRC-32C and the epoch, both u32.
-final class NewestEpoch {
+final class NewestEpochFile {
     private let path: String
     private let descriptor: Int32
     private var isSecondNext = false
@@ -22,13 +22,13 @@ final class NewestEpoch {
         self.path = path
         descriptor = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .system("cannot use \(path)", errno) }
-        for _ in 0..<2 { try remember(epoch) }
+        for _ in 0..<2 { try writeEpoch(epoch) }
     }
 
     deinit { if descriptor >= 0 { close(descriptor) } }
 
     /// Records an epoch, durable when this returns.
-    func remember(_ epoch: Epoch) throws(MonitorError) {
+    func writeEpoch(_ epoch: Epoch) throws(MonitorError) {
         let number = Bytes.encoding(capacity: 4) { $0.writeU32(epoch.rawValue) }
         let block = Bytes.encoding(capacity: Self.blockSize) { writer in
             writer.writeU32(Checksum.crc32c(number))
@@ -42,7 +42,7 @@ final class NewestEpoch {
     }
 
     /// The epoch in the file at `path`; nil without a file, or if both blocks are damaged.
-    static func remembered(_ path: String) -> Epoch? {
+    static func readEpoch(_ path: String) -> Epoch? {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return nil }
         defer { close(descriptor) }
