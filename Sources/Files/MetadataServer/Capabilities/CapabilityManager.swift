@@ -70,6 +70,8 @@ final class CapabilityManager: ServerComponent {
 
     /// A write limit doubles each time, but grows by at most this many bytes.
     private static let limitStep: UInt64 = 1 << 30
+    /// A revocation is repeated only if it has been unconfirmed for this long.
+    private static let repeatMilliseconds: UInt64 = 2000
 
     private var isShortOfCapabilities: Bool { table.count >= limits.totalCapabilities }
 

@@ -14,8 +14,10 @@ extension MetadataCore {
     func handle(_ message: SessionMessage, from link: Link) throws {
         switch message.operation {
         case .requestOpen: try openSession(link, message.metadata)
-        case .requestRenewal where sessions.session(of: link) != nil:
+        case .requestRenewal:
+            guard let session = sessions.session(of: link) else { break }
             links.send(SessionMessage(.renewed, sequence: message.sequence).message, over: link)
+            capabilities.repeatRevocations(to: session)
         case .requestClose:
             if let session = sessions.session(of: link) { try endSession(session, isClean: true) }
             links.send(SessionMessage(.close).message, over: link)
