@@ -113,7 +113,7 @@ def test_list_of_skips_can_be_read():
 
 
 def test_only_a_suite_that_needs_more_than_debian_may_lack_its_tests(tmp_path):
-    command = "source tools/lib/foreign.sh && not_run no sources"
+    command = "source Tests/Conformance/lib/foreign.sh && not_run no sources"
     results = run(tmp_path, f"ours core shared 1 * {command}\ntheirs soak shared 1 - {command}")
     assert results["ours"].verdict == Verdict.FAILED
     assert (results["theirs"].verdict, results["theirs"].reason) == (Verdict.NOT_RUN, "no sources")

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Shared by the scripts in tools/: messages, a work directory, undoing on exit, child processes, bounded waiting.
+# Shared by all shell scripts: messages, a work directory, undoing on exit, child processes, bounded waiting.
 # A script sources this, calls `start_work NAME`, and from then on everything it registers is undone on any exit.
 
 # shellcheck disable=SC2034  # used by the scripts that source this

@@ -1,4 +1,4 @@
-"""Debian's kernel in an emulated machine. tools/lib/guest.sh describes its initramfs."""
+"""Debian's kernel in an emulated machine. Tests/System/lib/guest.sh describes its initramfs."""
 
 import re
 import shutil
@@ -22,7 +22,7 @@ class GuestSystem:
 
     def __init__(self, workspace, release=""):
         """`release` names another Debian release for the kernel."""
-        command = [TOP / "tools/lib/prepare-guest", release]
+        command = [TOP / "Tests/System/lib/prepare-guest", release]
         output = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, check=True).stdout
         self.cache = Path(output.splitlines()[-1])
         self.workspace = workspace

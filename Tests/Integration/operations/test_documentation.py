@@ -17,7 +17,7 @@ from harness.workspace import NACRE, TOP
 PLACEHOLDERS = {"FILE": "file", "OBJECT": "greeting", "BACKUP": "backup", "DIR": "directory"}
 # Lines that need a guest, their commands, and the tests that run them.
 TESTED_ELSEWHERE = {
-    "sudo nacre rbd device map -o wait-for-space vm1": ("nacre rbd device map", "tools/guest.d/restarts.sh"),
+    "sudo nacre rbd device map -o wait-for-space vm1": ("nacre rbd device map", "Tests/System/guest.d/restarts.sh"),
     "sudo nbd-client -N rbd/vm1 127.0.0.1 10809 /dev/nbd0": (
         "sudo nbd-client",
         "Tests/Integration/block/test_nbd_client.py",

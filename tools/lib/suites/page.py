@@ -34,7 +34,7 @@ OWN_HEAD = """
 
 class Foreign(NamedTuple):
     description: str
-    # Matches the lines of tools/lib/SUITE.txt: a case and a reason.
+    # Matches the lines of Tests/Conformance/lists/SUITE.txt: a case and a reason.
     exclusion: str = ""
 
 
@@ -63,7 +63,7 @@ def exclusions(name: str) -> dict[str, list[str]]:
     """What a suite leaves out, by reason."""
     found: dict[str, list[str]] = {}
     reason = ""
-    for line in (TOP / f"tools/lib/{name}.txt").read_text().splitlines():
+    for line in (TOP / f"Tests/Conformance/lists/{name}.txt").read_text().splitlines():
         if match := re.fullmatch(FOREIGN[name].exclusion, line):
             reason = reason if match[2] == "The same." else match[2]
             what = "single lines" if line.startswith("line ") else f"`{match[1]}`"

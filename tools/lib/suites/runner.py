@@ -14,7 +14,7 @@ from typing import BinaryIO
 from .output import SKIPS, Output
 from .table import TOP, Kind, Suite
 
-# The exit status of `not_run` in common.sh.
+# The exit status of `not_run` in Tests/Conformance/lib/foreign.sh.
 NOT_RUN_STATUS = 77
 # The time between SIGTERM and SIGKILL, in which a suite cleans up.
 CLEANUP_SECONDS = 30
