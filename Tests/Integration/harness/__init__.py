@@ -1,1 +1,1 @@
-"""Starts daemons and clients for the integration tests."""
+"""Starts daemons and clients for the integration tests, and for the Python packages in Tests/System."""

@@ -1,30 +1,33 @@
 """Commands with fixed first arguments."""
 
 import json
+from subprocess import CompletedProcess
+from typing import Any
 
 import pytest
 
-from .processes import CommandError
+from .processes import CommandError, Process
+from .workspace import Environment, Workspace
 
 
 class Command:
     """A program, with its first arguments and its environment. Calling it requires success, and returns its output."""
 
-    def __init__(self, workspace, *words, env=None):
+    def __init__(self, workspace: Workspace, *words: object, env: Environment = None) -> None:
         self.workspace = workspace
         self.words = words
         self.env = env
 
-    def extended(self, *words):
+    def extended(self, *words: object) -> "Command":
         return Command(self.workspace, *self.words, *words, env=self.env)
 
-    def attempt(self, *arguments, text=True):
+    def attempt(self, *arguments: object, text: bool = True) -> CompletedProcess[Any]:
         return self.workspace.attempt(*self.words, *arguments, env=self.env, text=text)
 
-    def succeeds(self, *arguments):
+    def succeeds(self, *arguments: object) -> bool:
         return self.attempt(*arguments).returncode == 0
 
-    def __call__(self, *arguments, text=True):
+    def __call__(self, *arguments: object, text: bool = True) -> Any:
         __tracebackhide__ = True
         result = self.attempt(*arguments, text=text)
         if result.returncode != 0:
@@ -32,26 +35,26 @@ class Command:
             raise CommandError(f"{' '.join(result.args)}: exit status {result.returncode}\n{output}")
         return result.stdout
 
-    def json(self, *arguments):
+    def json(self, *arguments: object) -> Any:
         return json.loads(self(*arguments, "--format", "json"))
 
-    def lines(self, *arguments):
+    def lines(self, *arguments: object) -> list[str]:
         return self(*arguments).splitlines()
 
-    def refused(self, *arguments, status=None):
+    def refused(self, *arguments: object, status: int | None = None) -> str:
         """Requires a failure, with this exit status if one is given. Returns everything that was printed."""
         __tracebackhide__ = True
         result = self._failure(arguments, status)
         return result.stdout + result.stderr
 
-    def error(self, *arguments, status=None):
+    def error(self, *arguments: object, status: int | None = None) -> str:
         """Like `refused`, but standard error must have exactly one line. Returns that line."""
         __tracebackhide__ = True
         result = self._failure(arguments, status)
         assert result.stderr.count("\n") == 1, f"{' '.join(result.args)}: the error is not one line"
         return result.stderr.rstrip("\n")
 
-    def _failure(self, arguments, status):
+    def _failure(self, arguments: tuple[object, ...], status: int | None) -> CompletedProcess[str]:
         __tracebackhide__ = True
         result = self.attempt(*arguments)
         if result.returncode <= 0 or status not in (None, result.returncode):
@@ -59,5 +62,5 @@ class Command:
             pytest.fail(f"{' '.join(result.args)}: exit status {result.returncode} instead of {expected}\n{output}")
         return result
 
-    def spawn(self, name, *arguments, **options):
+    def spawn(self, name: str, *arguments: object, **options: Any) -> Process:
         return self.workspace.spawn(name, *self.words, *arguments, env=self.env, **options)

@@ -56,7 +56,8 @@ AGENT_UNIT = "[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=/usr/local/sb
 
 
 def debian_root():
-    output = subprocess.run([TOP / "Tests/System/lib/prepare-debian"], stdout=subprocess.PIPE, text=True, check=True).stdout
+    command = [TOP / "Tests/System/lib/prepare-debian"]
+    output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
     return Path(output.splitlines()[-1])
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from .commands import Command
 from .processes import wait_until
-from .workspace import SEED
+from .workspace import SEED, Workspace
 
 KIB = 1 << 10
 MIB = 1 << 20
@@ -29,7 +29,7 @@ def assert_same(actual, expected):
     assert offset is None, f"the contents differ at offset {offset}"
 
 
-def qemu_io(workspace):
+def qemu_io(workspace: Workspace) -> Command:
     return Command(workspace, "qemu-io", "-f", "raw")
 
 

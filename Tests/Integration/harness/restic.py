@@ -19,7 +19,7 @@ def restic_for(workspace, url, key, bucket="backups", api="s3"):
 
 def new_repository(workspace, url, key, bucket="backups", api="s3"):
     """Returns restic for a new repository. The workspace gets a `tree` of files."""
-    for name in ("tools", "docs"):
+    for name in ("tools", "docs", "Tests/System", "Tests/Conformance"):
         shutil.copytree(TOP / name, workspace / "tree" / name)
     (workspace / "tree/large").write_bytes(random_bytes(30 * MIB))
     restic = restic_for(workspace, url, key, bucket, api)

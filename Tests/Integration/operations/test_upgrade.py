@@ -163,7 +163,7 @@ def test_stored_cluster_of_an_earlier_release_is_upgraded_while_a_client_writes(
     host.process.kill()
     host.up()
     machine.finish()
-    compare = (TOP / "tools/releases/images.py", "compare", f"nbd://{host.gateway}", "expected.json")
+    compare = (TOP / "Tests/System/releases/images.py", "compare", f"nbd://{host.gateway}", "expected.json")
     assert Command(workspace, sys.executable)(*compare) == ""
     host.process.stop()
 

@@ -6,8 +6,7 @@ import random
 from contextlib import closing
 from typing import NamedTuple
 
-from thrash_cluster import Cluster, Trouble
-
+from ..cluster import ThrashCluster
 from .connection import BLOCK, Connection, Request
 
 ZEROS = bytes(BLOCK)
@@ -24,11 +23,11 @@ class Write(NamedTuple):
 class Image:
     """Each object has at most one request at a time, so every read has only one right answer. Ranges count blocks."""
 
-    def __init__(self, cluster: Cluster, name: str, size: int, object_size: int, *options: str) -> None:
+    def __init__(self, cluster: ThrashCluster, name: str, size: int, object_size: int, *options: str) -> None:
         self.cluster = cluster
         self.name = name
         self.spec = f"{cluster.pool}/{name}"
-        cluster.must("rbd", "create", "--size", f"{size}B", "--object-size", object_size, *options, self.spec)
+        cluster.nacre("rbd", "create", "--size", f"{size}B", "--object-size", object_size, *options, self.spec)
         self.connection = Connection(cluster, name)
         self.content = [ZEROS] * (size // BLOCK)
         self.snapshots: dict[str, Content] = {}
@@ -48,21 +47,21 @@ class Image:
         request = self.connection.start_write(blocks.start * BLOCK, b"".join(data.values()))
         self.writes.append(Write(request, blocks, data))
         self.connection.has_ended(request, 0.2)
-        self.collect_answers()
+        self.collect_replies()
 
     def must_write(self, blocks: range) -> None:
         refusals = self.refusals
         self.write(blocks)
         self.finish_writes()
         if self.refusals > refusals:
-            raise Trouble(f"write at {blocks.start * BLOCK} of {self.name}: ENOSPC, although the data fits")
+            raise AssertionError(f"write at {blocks.start * BLOCK} of {self.name}: ENOSPC, although the data fits")
 
     def finish_writes(self) -> None:
         for write in self.writes:
             self.connection.finish(write.request)
-        self.collect_answers()
+        self.collect_replies()
 
-    def collect_answers(self) -> None:
+    def collect_replies(self) -> None:
         for write in [write for write in self.writes if self.connection.has_ended(write.request)]:
             self.writes.remove(write)
             self.refusals += write.request.is_refused
@@ -76,16 +75,15 @@ class Image:
     def take_snapshot(self) -> bool:
         """Returns whether there was space for it. No write may be in flight."""
         name = f"s{next(self._numbers)}"
-        status, text = self.cluster.ask("rbd", "snap", "create", f"{self.spec}@{name}")
-        if status == errno.ENOSPC:
+        result = self.cluster.nacre.attempt("rbd", "snap", "create", f"{self.spec}@{name}")
+        if result.returncode == errno.ENOSPC:
             return False
-        if status:
-            raise Trouble(f"creating {self.name}@{name}: exit status {status}: {text}")
+        assert result.returncode == 0, f"creating {self.name}@{name}: exit status {result.returncode}: {result.stderr}"
         self.snapshots[name] = list(self.content)
         return True
 
     def remove_snapshot(self, name: str) -> None:
-        self.cluster.must("rbd", "snap", "rm", f"{self.spec}@{name}")
+        self.cluster.nacre("rbd", "snap", "rm", f"{self.spec}@{name}")
         del self.snapshots[name]
 
     def verify(self, ranges: list[range], snapshot: str | None = None) -> None:
@@ -105,9 +103,11 @@ class Image:
             if found == b"".join(write.data[block] for block in part):
                 applied += part
             elif found != b"".join(self.content[part.start : part.stop]):
-                raise Trouble(f"{write.request.name}: after ENOSPC, an object has neither the old nor the new data")
+                raise AssertionError(
+                    f"{write.request.name}: after ENOSPC, an object has neither the old nor the new data"
+                )
         if len(applied) == len(write.blocks):
-            raise Trouble(f"{write.request.name}: ENOSPC, but it was applied")
+            raise AssertionError(f"{write.request.name}: ENOSPC, but it was applied")
         return applied
 
     def _parts(self, blocks: range) -> dict[int, range]:
@@ -123,4 +123,4 @@ def compare(connection: Connection, content: Content, ranges: list[range]) -> No
             found = data[index * BLOCK : (index + 1) * BLOCK]
             if found != content[block]:
                 starts = f"it begins with {found[:8].hex()}, and must begin with {content[block][:8].hex()}"
-                raise Trouble(f"wrong block at {block * BLOCK} of {connection.name}: {starts}")
+                raise AssertionError(f"wrong block at {block * BLOCK} of {connection.name}: {starts}")

@@ -5,24 +5,24 @@ copies must take about the space of the lost ones. If they take less, the lost o
 inflated copies show when a deep scrub lets them share their blocks again.
 """
 
-import json
 from collections.abc import Callable
 
-from thrash_cluster import OSD, Cluster, Trouble, run, wait_for
-
+from ..cluster import OSD, ThrashCluster, wait_strictly
 from . import osds
 from .connection import KIB, MIB
 
 LARGEST_RATIO = 1.15
 UNIT = 64 * KIB
+# Seconds in which PGs must become clean, and moved copies must be removed.
+REST_TIMEOUT = 220
 
 
 class SpaceCheck:
     """The cluster must be idle."""
 
-    def __init__(self, cluster: Cluster, note: Callable[[str], None]) -> None:
+    def __init__(self, cluster: ThrashCluster, log: Callable[[str], None]) -> None:
         self.cluster = cluster
-        self.note = note
+        self.log = log
         self.space: dict[OSD, int] = {}
 
     def refill(self) -> None:
@@ -43,33 +43,29 @@ class SpaceCheck:
     def _compare(self, osd: OSD, old: int, new: int, event: str) -> None:
         text = f"the copies of {osd} took {old / MIB:.1f} MiB, and take {new / MIB:.1f} MiB after {event}"
         if max(old, new) > LARGEST_RATIO * min(old, new):
-            raise Trouble(f"unequal space: {text}")
-        self.note(text)
+            raise AssertionError(f"unequal space: {text}")
+        self.log(text)
 
 
-def measure(cluster: Cluster) -> dict[OSD, int]:
+def measure(cluster: ThrashCluster) -> dict[OSD, int]:
     """Stops the OSDs meanwhile, because a running store also counts units that wait to be freed."""
-    wait_for(osds.SETTLE, "clean PGs and a steady use of space", lambda: is_at_rest(cluster))
-    for osd in cluster.osds:
-        osd.halt()
-    space = {osd: allocated_bytes(osd) for osd in cluster.osds}
-    osds.start(*cluster.osds)
-    osds.await_clean(cluster)
+    wait_strictly("PGs are clean and the used space is steady", lambda: is_at_rest(cluster), REST_TIMEOUT)
+    cluster.stop_osds()
+    space = {osd: allocated_bytes(osd) for osd in cluster.all_osds}
+    cluster.start_osds()
+    osds.wait_until_clean(cluster)
     return space
 
 
-def is_at_rest(cluster: Cluster) -> bool:
+def is_at_rest(cluster: ThrashCluster) -> bool:
     """Copies that have moved are removed only after their PG is clean."""
 
     def used() -> list[int]:
-        return [node["kb_used"] for node in cluster.report("osd", "df")["nodes"]]
+        return [node["kb_used"] for node in cluster.nacre.json("osd", "df")["nodes"]]
 
     before = used()
     return osds.stays_clean(cluster) and osds.stays_clean(cluster) and used() == before
 
 
 def allocated_bytes(osd: OSD) -> int:
-    status, text = run([osd.cluster.nacre, "osd", "store", "stat", osd.directory, "--format", "json"], 60)
-    if status:
-        raise Trouble(f"store stat of {osd}: exit status {status}: {text}")
-    return int(json.loads(text)["contents"]["units"]) * UNIT
+    return int(osd.cluster.nacre.json("osd", "store", "stat", osd.directory)["contents"]["units"]) * UNIT

@@ -4,9 +4,8 @@ import errno
 import random
 import time
 
-from thrash_cluster import Cluster, Trouble, wait_for
-
-from .connection import BLOCK, MIB, PATIENCE, Connection, Request
+from ..cluster import ThrashCluster, wait_strictly
+from .connection import BLOCK, MIB, REQUEST_TIMEOUT, Connection, Request
 
 OBJECT_MIB = 4
 SCATTERED_MIB = 64
@@ -15,14 +14,14 @@ SCATTERED_MIB = 64
 class Filler:
     """It has no snapshots. It begins with scattered blocks, whose holes a recovery must keep. Positions count MiB."""
 
-    def __init__(self, cluster: Cluster, dice: random.Random) -> None:
+    def __init__(self, cluster: ThrashCluster, rng: random.Random) -> None:
         self.cluster = cluster
-        self.dice = dice
+        self.rng = rng
         self.spec = f"{cluster.pool}/filler"
-        self.data = dice.randbytes(MIB)
+        self.data = rng.randbytes(MIB)
         self.writes: list[tuple[int, Request]] = []
         self.position = 0
-        wait_for(PATIENCE, "space to create the filler", self._create)
+        wait_strictly("the filler is created", self._create, REQUEST_TIMEOUT)
         self.connection = Connection(cluster, "filler")
         for position in range(SCATTERED_MIB):
             self._write(position, BLOCK)
@@ -30,7 +29,7 @@ class Filler:
 
     def grow(self) -> bool:
         """Writes a burst, so that OSDs run full with writes in flight. Returns whether any of it was accepted."""
-        count = self.dice.choice((4, 8, 16))
+        count = self.rng.choice((4, 8, 16))
         burst = [self._write(self.position + index, MIB) for index in range(count)]
         self.position += count
         self._await_writes(3)
@@ -42,7 +41,7 @@ class Filler:
         if self.writes:
             self._make_space_for_writes()
         self.connection.close()
-        wait_for(PATIENCE, "the gateway to close the filler", lambda: self._attempt(errno.EBUSY, "rm"))
+        wait_strictly("the gateway closes the filler", lambda: self._attempt(errno.EBUSY, "rm"), REQUEST_TIMEOUT)
 
     def _make_space_for_writes(self) -> None:
         """A write with too few copies waits for space, and keeps the image open. So the other objects go first."""
@@ -71,7 +70,7 @@ class Filler:
         return self._attempt(errno.ENOSPC, "create", "--size", "8G", "--object-size", f"{OBJECT_MIB}M")
 
     def _attempt(self, passing_error: int, *command: str) -> bool:
-        status, text = self.cluster.ask("rbd", *command, self.spec)
-        if status not in (0, passing_error):
-            raise Trouble(f"rbd {command[0]} of the filler: exit status {status}: {text}")
+        result = self.cluster.nacre.attempt("rbd", *command, self.spec)
+        status = result.returncode
+        assert status in (0, passing_error), f"rbd {command[0]} of the filler: exit status {status}: {result.stderr}"
         return status == 0

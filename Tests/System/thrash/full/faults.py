@@ -5,8 +5,9 @@ import time
 from collections import Counter
 from collections.abc import Callable
 
-from thrash_cluster import OSD, Cluster, Trouble, wait_for
+from harness.processes import FAILURES
 
+from ..cluster import OSD, ThrashCluster, wait_strictly
 from . import osds
 from .filler import Filler
 from .workload import Workload
@@ -18,11 +19,13 @@ DOWN_OUT = 4
 class Faults:
     """Each fault returns whether it was possible. All OSDs run between two faults."""
 
-    def __init__(self, cluster: Cluster, workload: Workload, dice: random.Random, note: Callable[[str], None]) -> None:
+    def __init__(
+        self, cluster: ThrashCluster, workload: Workload, rng: random.Random, log: Callable[[str], None]
+    ) -> None:
         self.cluster = cluster
         self.workload = workload
-        self.dice = dice
-        self.note = note
+        self.rng = rng
+        self.log = log
         self.filler: Filler | None = None
         self.names: list[str] = []
         self.counts: Counter[str] = Counter()
@@ -33,34 +36,34 @@ class Faults:
         end = time.monotonic() + seconds
         while time.monotonic() < end:
             self._work(1)
-            for name in self.dice.sample(names, len(names)):
+            for name in self.rng.sample(names, len(names)):
                 if FAULTS[name](self):
                     self.counts[name] += 1
-                    self._work(self.dice.choice((0.2, 1, 2)))
+                    self._work(self.rng.choice((0.2, 1, 2)))
 
     def heal(self) -> None:
         """Without the filler the data fits. So the cluster must become clean and take writes, without a command."""
         try:
             self.empty()
-            osds.await_clean(self.cluster)
-            wait_for(30, "OSD_FULL to end", lambda: "OSD_FULL" not in self.cluster.report("health")["checks"])
+            osds.wait_until_clean(self.cluster)
+            wait_strictly("OSD_FULL ends", lambda: "OSD_FULL" not in self.cluster.nacre.json("health")["checks"], 30)
             self.workload.write_everywhere()
-        except Trouble as trouble:
-            raise Trouble(f"no healing without a command: {trouble}") from trouble
-        self.note("the cluster is clean, and takes writes")
+        except FAILURES as failure:
+            raise AssertionError(f"no healing without a command: {failure}") from failure
+        self.log("the cluster is clean, and takes writes")
 
     def fill(self) -> bool:
-        self.filler = self.filler or Filler(self.cluster, random.Random(self.dice.random()))
+        self.filler = self.filler or Filler(self.cluster, random.Random(self.rng.random()))
         while self.filler.grow():
             self._work(0.05)
-        self.note(f"full, with the filler at {self.filler.position} MiB; {len(self.filler.writes)} of its writes wait")
+        self.log(f"full, with the filler at {self.filler.position} MiB; {len(self.filler.writes)} of its writes wait")
         self.workload.verify_images()
         return True
 
     def empty(self) -> bool:
         if not self.filler:
             return False
-        self.note("remove the filler")
+        self.log("remove the filler")
         self.filler.remove()
         self.filler = None
         return True
@@ -73,10 +76,9 @@ class Faults:
         return self._keep_away(DOWN_OUT + 4)
 
     def storm(self) -> bool:
-        self.note("kill -9 all OSDs, and start them")
-        for osd in self.cluster.osds:
-            osds.kill(osd)
-        osds.start(*self.cluster.osds)
+        self.log("kill -9 all OSDs, and start them")
+        self.cluster.kill_osds(*self.cluster.all_osds)
+        self.cluster.start_osds()
         self.workload.verify_images()
         return True
 
@@ -87,49 +89,50 @@ class Faults:
         self._perhaps_fill()
         if not osds.stays_clean(self.cluster):
             self.heal()
-        osd = self.dice.choice(self.cluster.osds)
-        osd.capacity = osds.any_capacity(self.dice)
-        self.note(f"replace {osd} by a disk of {osd.capacity}")
+        osd = self.rng.choice(self.cluster.all_osds)
+        osd.capacity = osds.any_capacity(self.rng)
+        self.log(f"replace {osd} by a disk of {osd.capacity}")
         osds.replace(osd)
         return True
 
     def scale(self) -> bool:
         """Waits for the first step of automatic pg_num. The other steps meet the next faults."""
         self.heal()
-        count = len(self.cluster.groups())
-        limit = self.dice.choice([limit for limit in (6, 8, 12, 16) if abs(limit - count) > 1])
-        self.note(f"pg_num is {count}, and its limits become {limit}")
+        count = len(self.cluster.pgs())
+        limit = self.rng.choice([limit for limit in (6, 8, 12, 16) if abs(limit - count) > 1])
+        self.log(f"pg_num is {count}, and its limits become {limit}")
         for name, value in ("pg_num_min", 1), ("pg_num_max", limit), ("pg_num_min", limit):
-            self.cluster.must("osd", "pool", "set", self.cluster.pool, name, value)
-        wait_for(osds.SETTLE, "a step of automatic pg_num", lambda: len(self.cluster.groups()) != count)
+            self.cluster.nacre("osd", "pool", "set", self.cluster.pool, name, value)
+        wait_strictly("pg_num changes", lambda: len(self.cluster.pgs()) != count, osds.CLEAN_TIMEOUT)
         return True
 
     def _keep_away(self, seconds: float) -> bool:
         osd = self._spare_osd()
         if not osd:
             self.heal()
-            osd = wait_for(osds.SETTLE, "an OSD that may stop", self._spare_osd)
-        self.note(f"kill -9 {osd}, away for at least {seconds} s")
-        osds.kill(osd)
+            osd = wait_strictly("an OSD may stop", self._spare_osd, osds.CLEAN_TIMEOUT)
+        self.log(f"kill -9 {osd}, away for at least {seconds} s")
+        self.cluster.kill_osds(osd)
         self._perhaps_fill()
         self._work(seconds)
-        self.note(f"start {osd}")
-        osds.start(osd)
+        self.log(f"start {osd}")
+        osd.start()
+        osd.wait_until_ready()
         self.workload.verify_images()
         return True
 
     def _spare_osd(self) -> OSD | None:
-        candidates = self.dice.sample(self.cluster.osds, len(self.cluster.osds))
-        return next((osd for osd in candidates if self.cluster.ask("osd", "ok-to-stop", osd.number)[0] == 0), None)
+        candidates = self.rng.sample(self.cluster.all_osds, len(self.cluster.all_osds))
+        return next((osd for osd in candidates if self.cluster.nacre.succeeds("osd", "ok-to-stop", osd.number)), None)
 
     def _perhaps_fill(self) -> None:
-        if "fill" in self.names and self.dice.random() < 0.5:
+        if "fill" in self.names and self.rng.random() < 0.5:
             self.counts["fill"] += self.fill()
 
     def _work(self, seconds: float) -> None:
         end = time.monotonic() + seconds
         while time.monotonic() < end:
-            osds.check_running(self.cluster)
+            self.cluster.check_daemons()
             self.workload.step()
 
 

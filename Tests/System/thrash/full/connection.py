@@ -6,13 +6,14 @@ from dataclasses import dataclass
 from typing import Any
 
 import nbd  # type: ignore
-from thrash_cluster import Cluster, Trouble
+
+from ..cluster import ThrashCluster
 
 KIB = 1 << 10
 MIB = 1 << 20
 BLOCK = 4 * KIB
 # After so many seconds, a request that must not wait for space counts as hanging.
-PATIENCE = 60
+REQUEST_TIMEOUT = 60
 
 
 @dataclass
@@ -30,18 +31,18 @@ class Request:
 class Connection:
     """A connection to an image or a snapshot. Only writes may wait or fail, and only for lack of space."""
 
-    def __init__(self, cluster: Cluster, name: str) -> None:
+    def __init__(self, cluster: ThrashCluster, name: str) -> None:
         self.name = name
         self.handle: Any = nbd.NBD()
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + REQUEST_TIMEOUT
         try:
-            self.handle.aio_connect_uri(cluster.uri(name))
+            self.handle.aio_connect_uri(cluster.uri(f"{cluster.pool}/{name}"))
             while not self.handle.aio_is_ready():
                 if time.monotonic() > deadline:
-                    raise Trouble(f"opening {name}: no answer in {PATIENCE} s")
+                    raise AssertionError(f"opening {name}: no answer in {REQUEST_TIMEOUT} s")
                 self.handle.poll(100)
         except nbd.Error as error:
-            raise Trouble(f"opening {name}: {error}") from error
+            raise AssertionError(f"opening {name}: {error}") from error
 
     def close(self) -> None:
         """libnbd closes the socket with the last reference."""
@@ -73,17 +74,17 @@ class Connection:
         except nbd.Error as error:
             request.status = error.errnum
             if not request.is_refused:
-                raise Trouble(f"{request.name}: {error}") from error
+                raise AssertionError(f"{request.name}: {error}") from error
         return True
 
     def finish(self, request: Request) -> None:
-        if not self.has_ended(request, PATIENCE):
-            raise Trouble(f"{request.name}: no answer in {PATIENCE} s")
+        if not self.has_ended(request, REQUEST_TIMEOUT):
+            raise AssertionError(f"{request.name}: no answer in {REQUEST_TIMEOUT} s")
 
     def _require(self, request: Request) -> None:
         self.finish(request)
         if request.is_refused:
-            raise Trouble(f"{request.name}: ENOSPC")
+            raise AssertionError(f"{request.name}: ENOSPC")
 
     def _request(self, kind: str, offset: int, length: int, cookie: int) -> Request:
         return Request(f"{kind} of {length} bytes at {offset} of {self.name}", cookie)

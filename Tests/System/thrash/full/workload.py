@@ -3,25 +3,24 @@
 import random
 import time
 
-from thrash_cluster import Cluster, Trouble
-
+from ..cluster import ThrashCluster
 from .connection import BLOCK, MIB
 from .image import Image
 
 # The manual's example of a schedule keeps so many snapshots.
 MOST_SNAPSHOTS = 35
-# Between two snapshots, an image is written at so many places. So its versions share most blocks, and always fit.
-PLACES_PER_SNAPSHOT = 3
+# Between two snapshots, an image is written in so many extents. So its versions share most blocks, and always fit.
+EXTENTS_PER_SNAPSHOT = 3
 IMAGE_SIZE = 16 * MIB
 
 
 class Workload:
-    def __init__(self, cluster: Cluster, dice: random.Random, object_size: int) -> None:
-        self.dice = dice
+    def __init__(self, cluster: ThrashCluster, rng: random.Random, object_size: int) -> None:
+        self.rng = rng
         self.thick = Image(cluster, "thick", IMAGE_SIZE, object_size, "--thick-provision")
         self.thin = Image(cluster, "thin", IMAGE_SIZE, object_size)
         self.images = [self.thick, self.thin]
-        self.places = {image: self._new_places(image) for image in self.images}
+        self.extents = {image: self._new_extents(image) for image in self.images}
         self.steps = 0
 
     def create_history(self) -> None:
@@ -32,25 +31,25 @@ class Workload:
             self.thin.must_write(range(end // BLOCK - 1, end // BLOCK))
         for image in self.images * MOST_SNAPSHOTS:
             if not image.take_snapshot():
-                raise Trouble(f"no space for a snapshot of {image.name}, although the data fits")
-            for blocks in self._new_places(image):
+                raise AssertionError(f"no space for a snapshot of {image.name}, although the data fits")
+            for blocks in self._new_extents(image):
                 image.must_write(blocks)
 
     def step(self) -> None:
         self.steps += 1
-        image = self.dice.choice(self.images)
-        image.collect_answers()
-        place = self.dice.choice(self.places[image])
-        roll = self.dice.randrange(100)
+        image = self.rng.choice(self.images)
+        image.collect_replies()
+        extent = self.rng.choice(self.extents[image])
+        roll = self.rng.randrange(100)
         if roll < 6 and not image.writes:
             self._rotate_snapshots(image)
-        elif roll < 50 and not image.is_busy(place):
-            image.write(place)
-        elif roll < 60 and not image.is_busy(place):
-            image.discard(self._discarded_blocks(image, place))
+        elif roll < 50 and not image.is_busy(extent):
+            image.write(extent)
+        elif roll < 60 and not image.is_busy(extent):
+            image.discard(self._discarded_blocks(image, extent))
         else:
-            snapshot = self.dice.choice(list(image.snapshots)) if roll >= 90 else None
-            image.verify([place, self._any_blocks(image)], snapshot)
+            snapshot = self.rng.choice(list(image.snapshots)) if roll >= 90 else None
+            image.verify([extent, self._any_blocks(image)], snapshot)
         time.sleep(0.01)
 
     def write_everywhere(self) -> None:
@@ -72,24 +71,24 @@ class Workload:
         if len(image.snapshots) == MOST_SNAPSHOTS:
             # Most often the oldest, as a schedule does.
             names = list(image.snapshots)
-            image.remove_snapshot(self.dice.choice(names) if self.dice.random() < 0.3 else names[0])
+            image.remove_snapshot(self.rng.choice(names) if self.rng.random() < 0.3 else names[0])
         if image.take_snapshot():
-            self.places[image] = self._new_places(image)
+            self.extents[image] = self._new_extents(image)
 
-    def _discarded_blocks(self, image: Image, place: range) -> range:
+    def _discarded_blocks(self, image: Image, extent: range) -> range:
         """Sometimes a whole object of the thin image, so that it stays thin."""
-        if image is self.thin and self.dice.random() < 0.05:
-            return next(blocks for blocks in image.objects if place.start in blocks)
-        return place
+        if image is self.thin and self.rng.random() < 0.05:
+            return next(blocks for blocks in image.objects if extent.start in blocks)
+        return extent
 
-    def _new_places(self, image: Image) -> list[range]:
-        return [self._any_blocks(image) for _ in range(PLACES_PER_SNAPSHOT)]
+    def _new_extents(self, image: Image) -> list[range]:
+        return [self._any_blocks(image) for _ in range(EXTENTS_PER_SNAPSHOT)]
 
     def _any_blocks(self, image: Image) -> range:
         """Some ranges cross the end of an object, and some are whole stripes."""
-        count = self.dice.choice((1, 1, 2, 16, 32))
-        if self.dice.random() < 0.1:
-            first = self.dice.choice(image.objects[1:]).start - count // 2
+        count = self.rng.choice((1, 1, 2, 16, 32))
+        if self.rng.random() < 0.1:
+            first = self.rng.choice(image.objects[1:]).start - count // 2
         else:
-            first = self.dice.randrange(0, len(image.content) - count, self.dice.choice((1, count)))
+            first = self.rng.randrange(0, len(image.content) - count, self.rng.choice((1, count)))
         return range(first, first + count)

@@ -1,0 +1,1 @@
+"""Records releases in tools/releases, and checks the program against those records."""

@@ -1,0 +1,58 @@
+"""The cluster of a sample, and the scripts in this folder, which are its clients."""
+
+import sys
+from pathlib import Path
+
+from harness.processes import CommandError, Process
+from harness.single_host import SingleHost
+from harness.workspace import NACRE, TOP, Environment, Workspace
+
+RELEASES = TOP / "tools/releases"
+# Seconds after which a script, a start or a scrub counts as hanging. A sample has more than 10,000 objects.
+LONG_TIMEOUT = 600
+
+
+def run_script(workspace: Workspace, name: str, *arguments: object, env: Environment = None) -> str:
+    """Returns its output. Clients are processes, because a call that hangs in a C library cannot be interrupted."""
+    script = Path(__file__).with_name(name)
+    result = workspace.attempt(sys.executable, script, *arguments, env=env, timeout=LONG_TIMEOUT)
+    if result.returncode:
+        raise CommandError(f"{name}: exit status {result.returncode}\n{result.stdout[:2000]}{result.stderr}")
+    return str(result.stdout)
+
+
+class SampleHost(SingleHost):
+    """Starts `nacre up` in the directory `cluster`, with the master keys for S3 beside it, if there are any."""
+
+    def __init__(self, workspace: Workspace) -> None:
+        self.s3 = workspace.address()
+        sizes = "--osds", 4, "--capacity", "1G"
+        super().__init__(workspace, *sizes, "--s3-listen", self.s3, directory="cluster")
+        self.rbd = self.nacre.extended("rbd")
+        self.uri = f"nbd://{self.gateway}"
+        keys = workspace / "cluster.master-keys"
+        self.up(*(("--s3-master-keys", keys) if keys.exists() else ()), timeout=LONG_TIMEOUT)
+
+    def script(self, name: str, *arguments: object) -> str:
+        return run_script(self.workspace, name, *arguments, env=self.env)
+
+    def start_second_mds(self) -> Process:
+        mds = self.nacre.spawn("mds", "mds", "--name", "second")
+        mds.wait_for_output("^ready")
+        return mds
+
+    def files(self, action: str) -> str:
+        conf = self.workspace / "ceph.conf"
+        conf.write_text(self.nacre("config", "generate-minimal-conf"))
+        return self.script("files.py", action, conf)
+
+
+def run_results_script(workspace: Workspace, action: str, file: Path) -> str:
+    """Runs results.py on a new cluster. Its commands need an empty directory `backups`."""
+    (workspace / "backups").mkdir()
+    host = SampleHost(workspace)
+    # The names of device classes are keys in some JSON output, and a detected class depends on the machine.
+    host.nacre("osd", "crush", "rm-device-class", 0, 1, 2)
+    output = host.script("results.py", action, NACRE, file)
+    host.process.stop()
+    return output

@@ -1,0 +1,51 @@
+"""The paths in scripts exist. Many of these scripts run only in the soak tier, or as benchmarks."""
+
+import os
+import re
+import subprocess
+
+from suites import table
+from suites.table import TOP
+
+FOLDERS = "tools", "Tests/System", "Tests/Conformance", "Benchmarks/scripts"
+
+
+def is_shell_script(path):
+    if path.is_symlink() or not path.is_file():
+        return False
+    with path.open("rb") as file:
+        return path.suffix == ".sh" or file.readline(80) == b"#!/usr/bin/env bash\n"
+
+
+def named_paths(script):
+    """The paths below $top, and those below $here if that is the script's folder."""
+    text = script.read_text()
+    paths = [TOP / name for name in re.findall(r"(?:\$top/|shellcheck source=)((?:tools|Tests)/[\w./-]+)", text)]
+    if re.search(r"^here=[^/\n]*$", text, re.MULTILINE):
+        paths += [script.parent / name for name in re.findall(r"\$here/([\w./-]+)", text)]
+    return paths
+
+
+def test_paths_in_shell_scripts_exist():
+    scripts = [path for folder in FOLDERS for path in (TOP / folder).rglob("*") if is_shell_script(path)]
+    paths = [(script, path) for script in scripts for path in named_paths(script)]
+    assert paths
+    assert [(script, path) for script, path in paths if not path.exists()] == []
+
+
+def test_commands_of_suites_are_executable():
+    names = {name for suite in table.load() for name in re.findall(r"\b(?:tools|Tests)/[\w./-]+", suite.command)}
+    assert names
+    assert [name for name in names if not os.access(TOP / name, os.X_OK)] == []
+
+
+def test_linked_runners_load_their_libraries_from_any_directory(tmp_path):
+    links = [path for path in (TOP / "tools").iterdir() if path.is_symlink()]
+    assert links
+    for link in links:
+        assert f"usage: tools/{link.name}" in subprocess.check_output([link, "--help"], cwd=tmp_path, text=True)
+
+
+def test_scripts_that_are_not_linted_exist():
+    names = (TOP / "tools/lib/not-linted.txt").read_text().splitlines()[1:]
+    assert [name for name in names if not (TOP / name).exists()] == []
