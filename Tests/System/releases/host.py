@@ -10,6 +10,8 @@ from harness.workspace import NACRE, TOP, Environment, Workspace
 RELEASES = TOP / "tools/releases"
 # Seconds after which a script, a start or a scrub counts as hanging. A sample has more than 10,000 objects.
 LONG_TIMEOUT = 600
+# Seconds in which a daemon must exit after SIGTERM.
+STOP_TIMEOUT = 60
 
 
 def run_script(workspace: Workspace, name: str, *arguments: object, env: Environment = None) -> str:
@@ -54,5 +56,5 @@ def run_results_script(workspace: Workspace, action: str, file: Path) -> str:
     # The names of device classes are keys in some JSON output, and a detected class depends on the machine.
     host.nacre("osd", "crush", "rm-device-class", 0, 1, 2)
     output = host.script("results.py", action, NACRE, file)
-    host.process.stop()
+    host.process.stop(STOP_TIMEOUT)
     return output

@@ -7,7 +7,7 @@ from harness.erasure import Pool
 from harness.processes import wait_until
 from harness.workspace import NACRE
 
-from .host import LONG_TIMEOUT, SampleHost, run_script
+from .host import LONG_TIMEOUT, STOP_TIMEOUT, SampleHost, run_script
 
 
 def checks_for(host: SampleHost) -> list[Callable[[SampleHost], None]]:
@@ -119,7 +119,7 @@ def check_files(host: SampleHost) -> None:
     host.nacre("fs", "check", "files", "--data-objects")
     assert subvolume.lines("metadata", "get", "files", "mail", "owner") == ["anna"], "a value of a subvolume is gone"
     subvolume("snapshot", "rm", "files", "mail", "first")
-    mds.stop()
+    mds.stop(STOP_TIMEOUT)
 
 
 def check_new_changes(host: SampleHost) -> None:
@@ -135,7 +135,7 @@ def check_new_changes(host: SampleHost) -> None:
 
 
 def check_stopped_stores(host: SampleHost) -> None:
-    host.process.stop()
+    host.process.stop(STOP_TIMEOUT)
     stores = sorted(host.path.glob("osd.*"))
     assert stores, "the sample has no OSD"
     for store in stores:
