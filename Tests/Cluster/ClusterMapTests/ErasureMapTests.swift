@@ -90,7 +90,7 @@ import Wire
         expect(map, up: [0, 2, 3])
     }
 
-    @Test func laterKeeperLeadsIfAllCopiesAreDown() throws {
+    @Test func laterShardHolderLeadsIfAllCopiesAreDown() throws {
         expect(try map(down: [0, 1, 2]), up: [3])
         expect(try map(down: [0, 1, 2, 3, 4]), up: [])
     }

@@ -62,7 +62,7 @@ struct Party {
             owner.echoes = echoes
             owner.messenger = Messenger(
                 identity: Identity(cluster: nil, entity: entity, incarnation: incarnation),
-                authenticator: keys.map { FixedGatekeeper($0) }, encryption: keys?.encryption ?? .betweenHosts,
+                authenticator: keys.map { FixedAuthenticator($0) }, encryption: keys?.encryption ?? .betweenHosts,
                 handler: owner, on: loop,
                 logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
             return NIOLoopBound(owner, eventLoop: loop)

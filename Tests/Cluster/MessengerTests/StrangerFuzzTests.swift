@@ -25,7 +25,7 @@ import Wire
             node = Node("a", .monitor("a"), incarnation: 1, in: SimulatedNetwork(Seeded(seed: 1)))
             node.core = MessengerCore(
                 identity: Identity(cluster: UniqueID(high: 1, low: 2), entity: .monitor("a"), incarnation: 1),
-                authenticator: FixedGatekeeper(.knowing()), environment: node)
+                authenticator: FixedAuthenticator(.knowing()), environment: node)
         }
 
         /// Opens a connection and delivers the bytes in pieces.

@@ -39,7 +39,7 @@ struct TestKeys: Sendable, CustomTestStringConvertible {
     }
 }
 
-final class FixedGatekeeper: Authenticator {
+final class FixedAuthenticator: Authenticator {
     private let keys: TestKeys
 
     init(_ keys: TestKeys) { self.keys = keys }

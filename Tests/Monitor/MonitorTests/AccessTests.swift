@@ -279,31 +279,31 @@ import Wire
         #expect(try ServiceKeys(decoding: keys.serviceKeys).keys.count == 3)
         #expect(!ticket.label.isEmpty && ticket.secret.count == 32)
         // The OSD accepts the client's ticket, and learns its identity.
-        let (osdGatekeeper, clientGatekeeper) = (TicketAuthenticator(), TicketAuthenticator())
-        try osdGatekeeper.adopt(keys)
-        try clientGatekeeper.adopt(ticket)
-        let shown = try #require(clientGatekeeper.credential(for: .osd))
-        let admitted = try #require(osdGatekeeper.admission(for: shown.label))
+        let (osdAuthenticator, clientAuthenticator) = (TicketAuthenticator(), TicketAuthenticator())
+        try osdAuthenticator.adopt(keys)
+        try clientAuthenticator.adopt(ticket)
+        let shown = try #require(clientAuthenticator.credential(for: .osd))
+        let admitted = try #require(osdAuthenticator.admission(for: shown.label))
         #expect(admitted.secret == shown.secret && admitted.peer.entity == "client.x")
         #expect(admitted.peer.capabilities.rights(in: "rbd").poolWide == .read)
-        #expect(clientGatekeeper.admission(for: shown.label) == nil)
+        #expect(clientAuthenticator.admission(for: shown.label) == nil)
         // The service keys rotate every hour. A ticket is valid until its key is dropped and the OSD has learned of
         // that.
         for isGood in [true, false] {
             world.holdUp(3_600_000)
-            #expect(osdGatekeeper.admission(for: shown.label) != nil)
+            #expect(osdAuthenticator.admission(for: shown.label) != nil)
             world.receive(.wantTickets, from: daemon)
-            try osdGatekeeper.adopt(try #require(grants(world, to: daemon).last))
-            #expect((osdGatekeeper.admission(for: shown.label) != nil) == isGood)
+            try osdAuthenticator.adopt(try #require(grants(world, to: daemon).last))
+            #expect((osdAuthenticator.admission(for: shown.label) != nil) == isGood)
             // A connected client must authenticate again by then.
-            #expect(osdGatekeeper.isStillValid(admitted.peer) == isGood)
+            #expect(osdAuthenticator.isStillValid(admitted.peer) == isGood)
         }
         world.receive(.wantTickets, from: user)
-        try clientGatekeeper.adopt(try #require(grants(world, to: user).last))
-        #expect(try osdGatekeeper.admission(for: #require(clientGatekeeper.credential(for: .osd)).label) != nil)
+        try clientAuthenticator.adopt(try #require(grants(world, to: user).last))
+        #expect(try osdAuthenticator.admission(for: #require(clientAuthenticator.credential(for: .osd)).label) != nil)
     }
 
-    @Test func gatekeeperKnowsAllKeys() throws {
+    @Test func authenticatorKnowsAllKeys() throws {
         let world = try World()
         try make(world, "client.x", mon: "allow r")
         let authenticator = MonitorAuthenticator(monitor: "a") { world.core.records }

@@ -184,7 +184,7 @@ import Wire
         #expect(try run("osd ok-to-stop", [up[5]]).errno == EBUSY)
     }
 
-    @Test func formerKeeperIsNeededUntilTheShardsAreInPlace() throws {
+    @Test func formerShardHolderIsNeededUntilTheShardsAreInPlace() throws {
         let group = try onlyGroup("k=2 m=2"), former = world.map.placement(of: group).up[3]
         report(group, .activeClean)
         #expect(try run("osd safe-to-destroy", [former]).errno == EBUSY)

@@ -5,7 +5,7 @@ import Testing
 import Wire
 
 /// Monitors of hosts that have joined become voters automatically.
-@Suite struct VolunteerTests {
+@Suite struct MonitorCandidateTests {
     /// A cluster whose first monitor is the only voter.
     private func alone() throws -> World {
         let world = try World()
