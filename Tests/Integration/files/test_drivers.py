@@ -5,6 +5,7 @@ import json
 
 import pytest
 from harness.commands import Command
+from harness.processes import wait_until
 
 pytestmark = pytest.mark.soak("file-clients")
 
@@ -52,3 +53,37 @@ def test_calls_of_manila(files):
         assert "doesn't exist" in call("subvolume deauthorize", errno.ENOENT, sub_name="two", auth_id="guest")
         refusal = call("subvolume authorize", errno.EPERM, sub_name="one", auth_id="manila", tenant_id="project")
         assert "not allowed" in refusal.lower()
+
+
+def test_manila_shrinks_and_deletes_a_share(files):
+    """The driver tells errors apart by their words."""
+    files.create_key("manila", "mon", "allow r", "mgr", "allow rw")
+    with files.manager("manila") as call:
+        call("subvolume create", sub_name="share", size=1 << 30, namespace_isolated=True, mode="755")
+        with files.library(files.path_of("share")) as client:
+            client.write(client.open("/file", "w", 0o644), b"text", 0)
+        wait_until("the file counts", lambda: json.loads(call("subvolume info", sub_name="share"))["bytes_used"])
+        refusal = call("subvolume resize", errno.EINVAL, sub_name="share", new_size=1, no_shrink=True)
+        assert "would be lesser than" in refusal
+        assert "does not exist" in call("subvolume snapshot info", errno.ENOENT, sub_name="share", snap_name="absent")
+        call("subvolume snapshot rm", sub_name="share", snap_name="absent", force=True)
+        assert "not allowed on subvolume" in call("clone status", errno.ENOTSUP, clone_name="share")
+        call("subvolume rm", sub_name="share", force=True)
+        assert "does not exist" in call("clone status", errno.ENOENT, clone_name="share")
+        for query in "getpath", "authorized_list":
+            assert "does not exist" in call(f"subvolume {query}", errno.ENOENT, sub_name="share")
+
+
+def test_drivers_can_repeat_their_calls(files):
+    files.create_key("driver", "mon", "allow r", "mgr", "allow rw")
+    share = {"group_name": "team", "sub_name": "share"}
+    with files.manager("driver") as call:
+        for mode in "700", "750":
+            call("subvolumegroup create", group_name="team", uid=7, gid=8)
+            call("subvolume create", mode=mode, **share)
+            call("subvolume snapshot create", snap_name="s", **share)
+        info = json.loads(call("subvolume info", **share))
+        assert (info["uid"], info["gid"], info["mode"]) == (7, 8, 0o40750)
+        assert json.loads(call("subvolume snapshot ls", **share)) == [{"name": "s"}]
+        for kind, setting in ("distributed", "0"), ("random", "0.01"), ("export", "0"):
+            call("subvolumegroup pin", group_name="team", pin_type=kind, pin_setting=setting)

@@ -5,6 +5,7 @@ import os
 
 import pytest
 from harness.commands import Command
+from harness.disks import MIB
 from harness.processes import wait_until
 
 pytestmark = pytest.mark.soak("file-clients")
@@ -28,12 +29,16 @@ def save(files, name, user=None):
     files.fs("subvolume", "snapshot", "create", "files", "anna", name)
 
 
-def restore(files, name, user=None):
+def remove_but_retain_snapshots(files):
     files.fs("subvolume", "rm", "files", "anna", "--retain-snapshots")
     # Ceph refuses until it has purged the files.
     if not files.is_nacre:
         with files.library() as client:
             wait_until("it is purged", lambda: client.getxattr(TRASH, "ceph.dir.entries") == b"0")
+
+
+def restore(files, name, user=None):
+    remove_but_retain_snapshots(files)
     files.clone("anna", name, "anna")
     assert read(files, user) == name
 
@@ -64,6 +69,35 @@ def test_subvolume_is_restored_again_and_again(files):
     subvolume("rm", "files", "anna")
     assert subvolume.json("ls", "files") == []
     files.check()
+
+
+def test_subvolume_that_is_created_again_is_empty_and_keeps_its_snapshots(files):
+    files.fs("subvolume", "create", "files", "anna")
+    save(files, "first")
+    remove_but_retain_snapshots(files)
+    files.fs("subvolume", "create", "files", "anna")
+    assert not os.listdir(files.mount(files.path_of("anna"))[0])
+    assert snapshots(files) == ["first"]
+    files.clone("anna", "first", "copy")
+    assert (files.mount(files.path_of("copy"))[0] / "file").read_text() == "first"
+    files.check()
+
+
+def test_restoring_a_sparse_file_costs_what_it_has(files):
+    # One request for each possible object would take too long for the test. Ceph even writes the holes.
+    offsets = 0, 9 * MIB, 15 << 40 if files.is_nacre else 20 * MIB
+    files.fs("subvolume", "create", "files", "anna", "--namespace-isolated")
+    with files.library(files.path_of("anna")) as client:
+        for offset in offsets:
+            client.write(client.open("/sparse", os.O_WRONLY | os.O_CREAT, 0o644), b"x", offset)
+    save(files, "first")
+    # The write waits for the truncation. Then two of the objects exist only in the snapshot.
+    with files.library(files.path_of("anna")) as client:
+        client.write(client.open("/sparse", "w"), b"y", 0)
+    restore(files, "first")
+    with files.library(files.path_of("anna")) as client:
+        file = client.open("/sparse", "r")
+        assert [client.read(file, offset, 2) for offset in offsets] == [b"x\0", b"x\0", b"x"]
 
 
 @pytest.mark.only_nacre("on Ceph, a restored subvolume has a new path")
