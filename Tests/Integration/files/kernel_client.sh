@@ -61,7 +61,7 @@ echo mixed >/mixed/tree/new
 sync /mixed/tree/new
 ls /mixed/$mail
 echo "guest: awaits an eviction"
-until [ -e /two/evicted ]; do sleep 1; done
+until [ -e /two/volumes/evicted ]; do sleep 1; done
 same "$(cat /two/tree/new)" mixed
 echo again >/two/$mail/file
 until [ "$(cat /mixed/$mail/file)" = again ]; do sleep 1; done
@@ -71,7 +71,7 @@ dmesg | grep 'auto reconnect'
 
 echo "guest: writes"
 number=0
-until [ -e /two/stop ]; do
+until [ -e /two/volumes/stop ]; do
   number=$((number + 1))
   echo $number >>/one/log
   same "$(tail -n 1 /two/log)" $number

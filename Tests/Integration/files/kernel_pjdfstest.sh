@@ -1,11 +1,11 @@
 #!/bin/sh
-# Runs in the guest of test_kernel_suites.py. /settings has MONITOR and KEY.
+# Runs in the guest of test_kernel_suites.py. /settings has MONITOR, and the key ALL.
 set -eu
 # shellcheck source=/dev/null
 . /settings
 
 ip route add default via 10.0.2.2
-mount -t ceph "$MONITOR:/" /mnt -o "name=all,secret=$KEY,mds_namespace=files,ms_mode=prefer-crc"
+mount -t ceph "$MONITOR:/" /mnt -o "name=all,secret=$ALL,mds_namespace=files,ms_mode=prefer-crc"
 
 # pjdfstest makes up names with `openssl md5`.
 printf '#!/bin/sh\nmd5sum | cut -c 1-32\n' >/usr/bin/openssl

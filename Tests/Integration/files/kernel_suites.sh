@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs in the guest of test_kernel_suites.py. /settings has MONITOR and KEY.
+# Runs in the guest of test_kernel_suites.py. /settings has MONITOR, and the key ALL.
 set -eu
 # shellcheck source=/dev/null
 . /settings
@@ -8,7 +8,7 @@ export PATH="$PATH:/usr/bin"
 ip route add default via 10.0.2.2
 for mount in one two; do
   mkdir /$mount
-  mount -t ceph "$MONITOR:/" /$mount -o "name=all,secret=$KEY,mds_namespace=files,ms_mode=prefer-crc,noshare"
+  mount -t ceph "$MONITOR:/" /$mount -o "name=all,secret=$ALL,mds_namespace=files,ms_mode=prefer-crc,noshare"
 done
 
 echo "guest: stresses"

@@ -7,50 +7,47 @@ import os
 from pathlib import Path
 
 import pytest
+from harness.disks import MIB
 from harness.guest import GuestSystem
 from harness.processes import wait_until
 
 pytestmark = [pytest.mark.soak("kernel-clients"), pytest.mark.timeout(1800)]
 
 
+def wait_for_requests(files, rank):
+    def count():
+        if not files.is_nacre:
+            return files.ceph.json("tell", files.active(rank=rank), "perf", "dump")["mds"]["request"]
+        server = files.servers()[rank]
+        return server["requests"] if server["state"] == "active" else 0
+
+    wait_until("a server works", lambda: count() > 200)
+
+
 @pytest.mark.parametrize("ranks", [1, 2])
-@pytest.mark.only_nacre("it needs `nacre up`")
-def test_two_mounts_agree_while_servers_are_killed(hosts, workspace, ranks):
-    system = GuestSystem(workspace, os.environ.get("KERNEL", ""))
-    hosts.start()
-    first = hosts[0]
-    nacre, fs = first.nacre, first.nacre.extended("fs")
-    monitor = fs("volume", "create", "files").split("mount -t ceph ")[1].split(":/ ")[0]
-    fs("set", "files", "max_mds", ranks)
-    wait_until("all ranks are active", lambda: nacre("mds", "stat").count("up:active") == ranks)
-    fs("subvolume", "create", "files", "mail", "--size", "20M")
-    assert fs.json("subvolume", "info", "files", "mail")["rank"] == ranks - 1
-    settings = [f"MONITOR={monitor}"]
-    for user, grants in ("all", ["/", "rws"]), ("mixed", ["/", "r", "/tree", "rw"]):
-        fs("authorize", "files", f"client.{user}", *grants, "-o", f"{user}.keyring")
-        settings.append(f"{user.upper()}={nacre('auth', 'get-key', f'client.{user}')}")
-    (system.files / "settings").write_text("\n".join(settings) + "\n")
-    guest = system.boot(first.run, "guest", Path(__file__).with_name("kernel_client.sh").read_text())
+def test_two_mounts_agree_while_servers_are_killed(host_files, workspace, ranks):
+    files, system = host_files, GuestSystem(workspace, os.environ.get("KERNEL", ""))
+    if ranks > 1:
+        files.add_rank()
+    if files.is_nacre:
+        files.fs("subvolume", "create", "files", "mail", "--size", "20M")
+        assert files.fs.json("subvolume", "info", "files", "mail")["rank"] == ranks - 1
+    else:
+        files.create_tree("/volumes/_nogroup/mail", size=20 * MIB, rank=ranks - 1)
+    files.authorize("all", "/", "rws")
+    files.authorize("mixed", "/", "r", "/tree", "rw")
+    guest = files.boot(system, Path(__file__).with_name("kernel_client.sh").read_text(), "all", "mixed")
     guest.wait_for("awaits an eviction")
-    clients = fs.json("client", "ls", "files")
-    fs("client", "evict", "files", next(c["id"] for c in clients if c["client_metadata"]["entity_id"] == "mixed"))
-    fs("subvolume", "create", "files", "evicted", "--path", "/evicted")
+    files.evict("mixed")
+    files.fs("subvolumegroup", "create", "files", "evicted")
     guest.wait_for("writes")
-
-    def active(rank=0):
-        server = fs.json("status")["mdsmap"][rank]
-        return server["state"] == "active" and server["requests"] > 200 and server["name"]
-
     for count in range(4):
-        name = wait_until("a server works", lambda rank=count % ranks: active(rank))
-        host = next(host for host in hosts if host.name == name)
-        host.process.kill()
-        host.up()
-        first.wait_until_healthy()
-    wait_until("a server works", active)
-    fs("subvolume", "create", "files", "stop", "--path", "/stop")
+        wait_for_requests(files, count % ranks)
+        files.fail_over(count % ranks)
+    wait_for_requests(files, 0)
+    files.fs("subvolumegroup", "create", "files", "stop")
     guest.finish()
-    assert fs.json("check", "files")["found"] == 0
+    files.check()
 
 
 def test_paused_reader_goes_on_and_evicted_client_changes_nothing(files, workspace):

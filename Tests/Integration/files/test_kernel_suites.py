@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 from harness.guest import GuestSystem
-from harness.processes import wait_until
 from harness.workspace import TOP
 
 pytestmark = pytest.mark.timeout(7200)
@@ -17,45 +16,33 @@ def needs(variable):
 
 
 @pytest.fixture
-def system(hosts, workspace):
+def system(host_files, workspace):
     """A guest that can mount a file system with two ranks. The second one has /other."""
     system = GuestSystem(workspace, os.environ.get("KERNEL", ""))
-    hosts.start()
-    nacre, fs = hosts[0].nacre, hosts[0].nacre.extended("fs")
-    monitor = fs("volume", "create", "files").split("mount -t ceph ")[1].split(":/ ")[0]
-    fs("set", "files", "max_mds", 2)
-    wait_until("both ranks are active", lambda: nacre("mds", "stat").count("up:active") == 2)
-    fs("subvolume", "create", "files", "other", "--path", "/other")
-    fs("authorize", "files", "client.all", "/", "rw")
-    (system.files / "settings").write_text(f"MONITOR={monitor}\nKEY={nacre('auth', 'get-key', 'client.all')}\n")
+    host_files.add_rank()
+    host_files.create_tree("/other", rank=1)
+    host_files.authorize("all", "/", "rw")
     return system
 
 
 @pytest.mark.soak("kernel-xfstests")
 @needs("XFSTESTS")
-@pytest.mark.only_nacre("it needs `nacre up`")
-def test_fsx_and_fsstress_pass_while_servers_are_killed(hosts, system):
+def test_fsx_and_fsstress_pass_while_servers_are_killed(host_files, system):
     for name in "fsx", "fsstress":
         system.add_program(Path(os.environ["XFSTESTS"]) / "ltp" / name)
-    first = hosts[0]
-    nacre, fs = first.nacre, first.nacre.extended("fs")
-    guest = system.boot(first.run, "guest", Path(__file__).with_name("kernel_suites.sh").read_text())
+    guest = host_files.boot(system, Path(__file__).with_name("kernel_suites.sh").read_text(), "all")
     guest.wait_for("stresses")
     for rank in 0, 1, 0, 1:
-        wait_until("both ranks are active", lambda: nacre("mds", "stat").count("up:active") == 2)
-        host = next(host for host in hosts if host.name == fs.json("status")["mdsmap"][rank]["name"])
-        host.process.kill()
-        host.up()
-        first.wait_until_healthy()
+        host_files.active(rank=1 - rank)
+        host_files.fail_over(rank)
     assert not guest.messages("has stressed"), "the servers were killed too late"
     guest.finish()
-    assert fs.json("check", "files", "--data-objects")["found"] == 0
+    host_files.check()
 
 
 @pytest.mark.soak("kernel-pjdfstest")
 @needs("PJDFSTEST")
-@pytest.mark.only_nacre("it needs `nacre up`")
-def test_pjdfstest_passes(hosts, system):
+def test_pjdfstest_passes(host_files, system):
     source = Path(os.environ["PJDFSTEST"])
     system.add_program(source / "pjdfstest")
     system.add_program("getconf")
@@ -64,11 +51,11 @@ def test_pjdfstest_passes(hosts, system):
     shutil.copytree(source / "tests", system.files / "usr/bin/tests")
     script = Path(__file__).with_name("kernel_pjdfstest.sh").read_text()
     # Each case starts several programs. At random addresses, the emulator would translate them each time.
-    guest = system.boot(hosts[0].run, "guest", script, parameters="norandmaps mitigations=off")
+    guest = host_files.boot(system, script, "all", parameters="norandmaps mitigations=off")
     for file in sorted(source.glob("tests/*/*.t")):
         guest.wait_for(f"[0-9]+ cases of {file.parent.name}/{file.name} passed")
     guest.finish()
     failures, known = guest.messages(r"(\S+\.t): not ok"), (TOP / "tools/lib/pjdfstest.txt").read_text()
     print(f"pjdfstest: {sum(map(int, guest.messages('([0-9]+) cases')))} passed, {len(failures)} failed")
     assert not [name for name in failures if f"\n{name} " not in f"\n{known}"]
-    assert hosts[0].nacre.json("fs", "check", "files", "--data-objects")["found"] == 0
+    host_files.check()

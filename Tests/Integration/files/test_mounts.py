@@ -91,14 +91,15 @@ def test_caches_of_libcephfs_stay_right(files):
 
 
 @pytest.mark.long
-@pytest.mark.only_nacre("Ceph removes a subvolume file by file")
 def test_open_file_outlives_its_subvolume(files):
     path, _ = files.mount()
-    files.fs("subvolume", "create", "files", "v", "--path", "/v")
-    with open(path / "v/file", "wb+", buffering=0) as file:
+    files.fs("subvolume", "create", "files", "v")
+    with open(f"{path}{files.path_of('v')}/file", "wb+", buffering=0) as file:
         file.write(b"before")
         files.fs("subvolume", "rm", "files", "v")
-        assert not os.listdir(path)
+        assert not os.listdir(path / "volumes/_nogroup")
+        if not files.is_nacre:
+            wait_until("Ceph has unlinked the files", lambda: not os.listdir(path / "volumes/_deleting"))
         file.write(b" and after")
         os.fsync(file.fileno())
         assert os.pread(file.fileno(), 16, 0) == b"before and after"
@@ -146,7 +147,6 @@ for number in itertools.count():
 
 
 @pytest.mark.long
-@pytest.mark.only_nacre("it kills monitors and OSDs")
 def test_delivered_mail_survives_the_loss_of_all_daemons_and_clients(files):
     mounts = [files.mount(buffers=True), files.mount()]
     for name in "tmp", "new":
@@ -194,7 +194,7 @@ if sys.argv[3:]:
 
 
 @pytest.mark.long
-@pytest.mark.only_nacre("it needs `nacre up`")
+@pytest.mark.only_nacre("Ceph waits for such a client")
 def test_nobody_waits_for_the_client_on_a_lost_host(hosts):
     hosts.start()
     fs = hosts[0].nacre.extended("fs")
@@ -256,20 +256,25 @@ def test_evicted_client_cannot_write_and_its_synced_data_stays(files):
 
 
 @pytest.mark.long
-@pytest.mark.only_nacre("on Ceph, requests wait while the metadata pool is full")
 def test_full_pool_refuses_new_files_and_allows_removals(files):
     path, _ = files.mount()
     for name in "abc":
         with open(path / name, "wb") as file:
             file.write(random_bytes(MIB, name))
             os.fsync(file.fileno())
-    for pool in "meta", "data":
+    # On Ceph, all requests wait while the metadata pool is full.
+    pools = ["meta", "data"] if files.is_nacre else ["data"]
+    for pool in pools:
         files.cluster.nacre("osd", "pool", "set-quota", f"cephfs.files.{pool}", "max_objects", 1)
     run = Command(files.workspace)
-    wait_until("both are full", lambda: "2 pool(s) full" in files.cluster.nacre("health"))
-    wait_until("creating fails", lambda: "No space" in run.attempt("mktemp", "-p", path).stderr)
+    wait_until("they are full", lambda: f"{len(pools)} pool(s) full" in files.cluster.nacre("health"))
+    if files.is_nacre:
+        wait_until("creating fails", lambda: "No space" in run.attempt("mktemp", "-p", path).stderr)
     assert "No space" in run.refused("dd", "if=/dev/zero", f"of={path}/a", "count=1", "seek=9000", "conv=notrunc,fsync")
     files.fail_over()
+    if not files.is_nacre:
+        # A new client would test its rights with a write, which waits for space.
+        files.clients.conf.write_text(files.clients.conf.read_text() + "client_check_pool_perm = false\n")
     other, _ = files.mount()
     assert_same((other / "b").read_bytes(), random_bytes(MIB, "b"))
     run("rm", *path.iterdir())
@@ -277,24 +282,35 @@ def test_full_pool_refuses_new_files_and_allows_removals(files):
     wait_until("the objects are purged", lambda: not files.objects())
 
 
-@pytest.mark.long
-@pytest.mark.only_nacre("it needs small OSDs")
-def test_full_osds_refuse_writes_and_allow_removals(workspace, pytestconfig):
+@pytest.fixture
+def small_files(workspace, pytestconfig, request):
+    """A file system whose OSDs are full after less than 1 GiB."""
+    if pytestconfig.getoption("real_ceph"):
+        files = request.getfixturevalue("files")
+        used = files.ceph.json("df")["stats"]["total_used_raw_ratio"]
+        files.ceph("osd", "set-full-ratio", used + 0.02)
+        request.addfinalizer(lambda: files.ceph("osd", "set-full-ratio", 0.95))
+        return files
     cluster = Cluster(workspace, pytestconfig.getoption("monitors"), pytestconfig.getoption("encrypted"))
     for number in cluster.osds:
         mount_new_disk(workspace, cluster.path / f"osd.{number}", "1G")
     cluster.start()
-    files, run = FileSystem(cluster, workspace), Command(workspace)
+    return FileSystem(cluster, workspace)
+
+
+@pytest.mark.long
+def test_full_osds_refuse_writes_and_allow_removals(small_files, workspace):
+    files, run = small_files, Command(workspace)
     path, _ = files.mount(buffers=True)
     assert "No space" in run.refused("dd", "if=/dev/zero", f"of={path}/large", "bs=1M", "count=4096", "conv=fsync")
-    assert "pool 'cephfs.files.data' is full (no space)" in cluster.nacre("health", "detail")
+    assert "pool 'cephfs.files.data' is full (no space)" in files.cluster.nacre("health", "detail")
     (path / "large").unlink()
     write = ("dd", "if=/dev/zero", f"of={path}/next", "bs=1M", "count=64", "conv=fsync")
     wait_until("there is space again", lambda: run.succeeds(*write))
 
 
 @pytest.mark.long
-@pytest.mark.only_nacre("it needs `nacre up`")
+@pytest.mark.only_nacre("it tests `nacre up`")
 def test_one_command_creates_a_file_system_on_a_host(workspace):
     host = SingleHost(workspace)
     host.up()

@@ -33,17 +33,17 @@ signal.pause()
 
 
 @pytest.mark.long
-@pytest.mark.only_nacre("it restarts monitors")
 def test_client_keeps_its_locks_if_it_changes_monitors_during_a_takeover(ranks):
     (path, process), cluster = ranks.mount(), ranks.cluster
     ranks.fs("set", "files", "session_timeout", 3600)
     names = "file", "mail/file"
     ranks.python("holder", HOLDER, *(path / name for name in names)).wait_for_output("locked")
     process.suspend()
-    for name in cluster.monitors:
+    # All tests share the monitor of Ceph, so there the client only misses the start of the takeover.
+    for name in cluster.monitors if ranks.is_nacre else []:
         cluster.restart(f"mon.{name}", kill=True)
     cluster.kill(ranks.active(rank=1))
-    wait_until("a successor waits", lambda: "reconnect" in ranks.fs.attempt("status").stdout)
+    wait_until("a successor waits", lambda: "reconnect" in cluster.nacre("mds", "stat"))
     process.resume()
     ranks.active(rank=1)
     other, _ = ranks.mount()
@@ -73,7 +73,7 @@ def test_mounts_cross_ranks_and_survive_their_takeovers(ranks, workspace):
 
 
 @pytest.mark.long
-@pytest.mark.only_nacre("Ceph moves trees that are in use")
+@pytest.mark.only_nacre("it tests that a subvolume in use does not move, and on Ceph it does")
 def test_rank_is_removed_and_added_while_a_client_stays(ranks, workspace):
     (stays, _), (leaves, _), run = ranks.mount(), ranks.mount("/mail"), Command(workspace)
     run("cp", "-a", TOP / "docs", leaves)
@@ -100,16 +100,16 @@ def test_rank_is_removed_and_added_while_a_client_stays(ranks, workspace):
 
 
 @pytest.mark.long
-@pytest.mark.only_nacre("it checks Nacre's messages")
 def test_other_ranks_serve_while_one_has_no_server(ranks):
     path, _ = ranks.mount()
     (path / "mail/file").write_text("kept")
-    standby = next(each["name"] for each in ranks.fs.json("status")["mdsmap"] if each["state"] == "standby")
     lost = ranks.active(rank=1)
-    ranks.cluster.stop(f"mds.{standby}")
+    (standby,) = {"mds.a", "mds.b", "mds.c"} - {ranks.active(), lost}
+    ranks.cluster.stop(standby)
     ranks.cluster.kill(lost)
-    wait_until("health names the rank", lambda: "rank 1 of 'files'" in ranks.cluster.nacre("health", "detail"))
-    assert "has no server" in ranks.fs.error("subvolume", "info", "files", "mail", status=errno.EAGAIN)
+    if ranks.is_nacre:
+        wait_until("health names the rank", lambda: "rank 1 of 'files'" in ranks.cluster.nacre("health", "detail"))
+        assert "has no server" in ranks.fs.error("subvolume", "info", "files", "mail", status=errno.EAGAIN)
     for number in range(6):
         with ranks.library() as client:
             client.mkdir(f"/{number}", 0o755)

@@ -12,12 +12,11 @@ from harness.processes import wait_until
 
 
 @pytest.mark.long
-@pytest.mark.only_nacre("Ceph's subvolumes have other paths and rules")
 def test_quota_snapshots_and_clones(files, workspace):
     subvolume = files.fs.extended("subvolume")
-    subvolume("create", "files", "mail", "--size", "20M")
-    assert subvolume("getpath", "files", "mail") == "/volumes/_nogroup/mail\n"
-    (top, _), (mail, _) = files.mount(), files.mount("/volumes/_nogroup/mail", buffers=True)
+    subvolume("create", "files", "mail", "--size", "20M" if files.is_nacre else 20 * MIB)
+    root = files.path_of("mail")
+    (top, _), (mail, _) = files.mount(), files.mount(root, buffers=True)
     old, run = random_bytes(6 * MIB), Command(workspace)
     (mail / "box").mkdir()
     (mail / "box/gone").write_text("gone")
@@ -29,19 +28,20 @@ def test_quota_snapshots_and_clones(files, workspace):
         os.pwrite(file.fileno(), b"new", 0)
     (mail / "box/gone").unlink()
     files.fail_over()
-    assert_same((mail / "box/.snap/monday/file").read_bytes(), old)
-    assert sorted(os.listdir(mail / ".snap/monday/box")) == ["file", "gone"]
-    assert "Read-only" in run.refused("touch", mail / ".snap/monday/x")
+    # Ceph keeps the files one directory further down, where the snapshot has a longer name.
+    (monday,) = os.listdir(mail / ".snap")
+    assert (root, monday) == ("/volumes/_nogroup/mail", "monday") or not files.is_nacre
+    assert_same((mail / f"box/.snap/{monday}/file").read_bytes(), old)
+    assert sorted(os.listdir(mail / f".snap/{monday}/box")) == ["file", "gone"]
+    assert "Read-only" in run.refused("touch", mail / f".snap/{monday}/x")
     assert "not permitted" in run.refused("mkdir", mail / "box/.snap/s")
-    assert "cross-device" in run.refused("ln", top / "volumes/_nogroup/mail/box/file", top / "link")
+    assert "cross-device" in run.refused("ln", f"{top}{root}/box/file", top / "link")
     assert "quota" in run.refused("dd", "if=/dev/zero", f"of={mail}/large", "bs=1M", "count=100")
 
-    subvolume("snapshot", "clone", "files", "mail", "monday", "copy")
-    wait_until(
-        "it is copied", lambda: files.fs.json("clone", "status", "files", "copy")["status"]["state"] == "complete"
-    )
-    assert_same((top / "volumes/_nogroup/copy/box/file").read_bytes(), old)
-    assert subvolume.json("info", "files", "copy")["bytes_used"] == len(old) + 4
+    files.clone("mail", "monday", "copy")
+    assert_same((top / files.path_of("copy")[1:] / "box/file").read_bytes(), old)
+    # Ceph updates the usage some seconds later.
+    assert subvolume.json("info", "files", "copy")["bytes_used"] == len(old) + 4 or not files.is_nacre
     files.check()
 
     assert "has snapshots" in subvolume.error("rm", "files", "mail", status=errno.ENOTEMPTY)
@@ -53,29 +53,38 @@ def test_quota_snapshots_and_clones(files, workspace):
     files.check()
 
 
-@pytest.mark.only_nacre("Ceph's `fs authorize` knows no namespaces")
 def test_key_for_an_isolated_subvolume_reaches_no_other_name_or_data(files):
     import cephfs  # The smoke tests run without it.
 
     for name, options in ("anna", ["--namespace-isolated"]), ("bert", []):
-        files.fs("subvolume", "create", "files", name, "--path", f"/{name}", *options)
-    assert "not isolated" not in files.authorize("anna", "/anna", "rw")
-    assert "data is not isolated" in files.authorize("bert", "/bert", "rw", "/anna", "r")
-    for user in "anna", "bert":
-        (files.mount(f"/{user}", user)[0] / "file").write_text(user)
-    with files.library("/anna", "bert") as client:
+        files.fs("subvolume", "create", "files", name, *options)
+    anna, bert = files.path_of("anna"), files.path_of("bert")
+    warning = files.authorize("bert", bert, "rw", anna, "r")
+    if files.is_nacre:
+        assert "data is not isolated" in warning
+        assert "not isolated" not in files.authorize("anna", anna, "rw")
+    else:
+        # Ceph's `fs authorize` knows no namespaces.
+        files.fs("subvolume", "authorize", "files", "anna", "anna")
+        files.create_key("anna")
+    for user, root in ("anna", anna), ("bert", bert):
+        (files.mount(root, user)[0] / "file").write_text(user)
+    with files.library(anna, "bert") as client:
         assert client.read(client.open("/file", "r"), 0, 10) == b"anna"
         with pytest.raises(cephfs.PermissionDenied):
             client.open("/file", "w")
-    for root in "/", "/bert":
+    for root in "/", bert:
         with pytest.raises(cephfs.Error), files.library(root, "anna"):
             pass
 
-    (name,) = wait_until("the file is written", files.objects)
+    name, *others = wait_until("the file is written", files.objects)
+    # Ceph has a file with the settings of each subvolume.
+    assert not others or not files.is_nacre
     files.cluster.nacre(
         "auth", "get-or-create", "client.vms", "mon", "profile rbd", "osd", "profile rbd", "-o", "vms.keyring"
     )
-    for user in "anna", "vms":
+    # On Ceph, `profile rbd` without a pool reaches all pools.
+    for user in ["anna", "vms"] if files.is_nacre else ["anna"]:
         key = ("--id", user, "--keyring", f"{user}.keyring")
         assert "not permitted" in files.clients.rados.refused(*key, "-p", "cephfs.files.data", "stat", name)
         assert "not permitted" in files.clients.rados.refused(*key, "-p", "cephfs.files.meta", "stat", "table.0")
