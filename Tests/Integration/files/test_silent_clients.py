@@ -4,6 +4,7 @@ import os
 
 import pytest
 from harness.commands import Command
+from harness.processes import wait_until
 
 pytestmark = pytest.mark.soak("file-clients")
 
@@ -24,6 +25,36 @@ def test_client_reads_its_own_writes_while_another_does_not_answer(files):
             writer.fsync(file, 1)
         process.resume()
     assert (path / "counter").read_text() == "5"
+
+
+READ = """
+import cephfs, sys
+client = cephfs.LibCephFS(conffile=sys.argv[1])
+client.mount()
+print("has read", client.read(client.open("/file", "r"), 0, 100).decode())
+client.shutdown()
+"""
+
+
+@pytest.mark.only_nacre("it tests Nacre's workaround for a fault of libcephfs")
+def test_revocation_completes_if_the_writer_flushes_while_its_session_has_expired(files):
+    """libcephfs confirms such a revocation only if the server repeats it after the next renewal."""
+    files.shorten_timeout()
+    conf = files.clients.conf
+    conf.write_text(conf.read_text() + "client_oc_max_dirty_age = 3600\n")
+    with files.library() as writer:
+        file = writer.open("/file", "w", 0o644)
+        writer.write(file, b"buffered", 0)
+        # The session still expires after the short timeout, but the client renews it only after a third of this one.
+        files.fs("set", "files", "session_timeout", 90)
+
+        def distrusts_its_cache():
+            writer.fstat(file)
+            return files.servers()[0]["requests"] > requests + 5
+
+        requests = files.servers()[0]["requests"]
+        wait_until("the session has expired", distrusts_its_cache)
+        files.python("reader", READ, conf).wait_for_output("has read buffered")
 
 
 def start_reader(files):
