@@ -256,6 +256,19 @@ final class CapabilityManager: ServerComponent {
         if capability.session.isStale { scheduler.addTask { [self] in didRevokeFromStale(capability) } }
     }
 
+    /// Call it after a session was renewed. If libcephfs finishes a flush while it considers its session expired, it
+    /// confirms the revocation only after another one.
+    func repeatRevocations(to session: Session) {
+        guard isActive, !session.isLinux else { return }
+        let overdue = table.revoking.filter { $0.session === session && now >= $0.revokedSince + Self.repeatMilliseconds }
+        for inode in overdue.map(\.inode).sorted() {
+            perform { [self] _ in
+                guard let capability = table[inode, session], !capability.revoked.isEmpty else { return }
+                sendUpdate(capability, .revoke, capability.granted, try view(of: inode))
+            }
+        }
+    }
+
     func scheduleGrantUpdate(where isAffected: (Capability) -> Bool) {
         for inode in table.inodes(where: isAffected) { scheduleGrantUpdate(inode) }
     }
