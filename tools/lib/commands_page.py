@@ -1,4 +1,4 @@
-"""Keeps the tables of all commands in docs/commands.md as the program describes itself.
+"""Keeps the tables of all commands in docs/reference/commands.md as the program describes itself.
 
 usage: nacre --experimental-dump-help | commands_page.py PAGE            writes them anew
        nacre --experimental-dump-help | commands_page.py --check PAGE    exits with 1 if they are not up to date
@@ -12,10 +12,15 @@ MARK = "<!-- Below this line: tools/lib/commands_page.py -->\n"
 
 
 def commands(command, words):
-    """The words and the purpose of each command that has none below it."""
+    """The name and the purpose of each command. The commands of a group, such as `rbd snap`, share a row."""
     below = [c for c in command.get("subcommands", []) if c["commandName"] != "help"]
     if not below:
         yield " ".join(words), command.get("abstract", "")
+    leaves = [c for c in below if c.get("shouldDisplay", True) and not c.get("subcommands")]
+    if len(words) > 1 and len(leaves) > 1:
+        names = ", ".join(sorted(f"`{c['commandName']}`" for c in leaves))
+        yield " ".join(words), f"{command['abstract'].rstrip('.')}: {names}."
+        below = [c for c in below if c not in leaves]
     for other in below:
         if other.get("shouldDisplay", True):
             yield from commands(other, (*words, other["commandName"]))

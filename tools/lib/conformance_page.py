@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Checks that the record of results fits tools/suites, and generates docs/conformance.md from it."""
+"""Checks that the record of results fits tools/suites, and generates docs/reference/conformance.md from it."""
 
 import argparse
 import sys

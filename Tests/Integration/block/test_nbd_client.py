@@ -71,9 +71,9 @@ def test_lines_of_the_manual(images, system, boot, workspace):
     cluster.start_gateway("tls", "--tls-certificates", authority.pki, "--tls-verify-peer")
     plain, tls = cluster.gateways["plain"], cluster.gateways["tls"]
     shutil.copytree(authority.pki, system.files / "etc/pki/nbd")
-    (entry,) = re.findall("^nbd0 .*\n", (TOP / "docs/nbd.md").read_text(), re.MULTILINE)
+    (entry,) = re.findall("^nbd0 .*\n", (TOP / "docs/block/nbd.md").read_text(), re.MULTILINE)
     (system.files / "etc/nbdtab").write_text(entry)
-    disconnect = manual_line("docs/nbd.md", "nbd-client -d", plain)
+    disconnect = manual_line("docs/block/nbd.md", "nbd-client -d", plain)
     guest = boot(
         "guest",
         f"""
@@ -83,7 +83,7 @@ nc -ll -p 10809 -e nc {HOST} {port(plain)} &
 {manual_line("README.md", "sudo nbd-client", plain)}
 mkfs.ext4 -q /dev/nbd0
 {disconnect}
-{manual_line("docs/nbd.md", r"nbd-client -N .*/dev/nbd0(?= +#|$)", plain)}
+{manual_line("docs/block/nbd.md", r"nbd-client -N .*/dev/nbd0(?= +#|$)", plain)}
 mount -t ext4 /dev/nbd0 /mnt
 dmesg -n 7
 step full
@@ -91,12 +91,12 @@ write large 16
 step grown
 umount /mnt
 {disconnect}
-{manual_line("docs/nbd.md", "nbd-client nbd0", plain)}
+{manual_line("docs/block/nbd.md", "nbd-client nbd0", plain)}
 [ $(cat /sys/block/nbd0/size) = 327680 ]
 e2fsck -f -p /dev/nbd0
 resize2fs /dev/nbd0
 {disconnect}
-{manual_line("docs/nbd.md", "nbd-client .*-certfile", tls).replace("gateway.example", "localhost")}
+{manual_line("docs/block/nbd.md", "nbd-client .*-certfile", tls).replace("gateway.example", "localhost")}
 mount -t ext4 /dev/nbd0 /mnt
 sha256sum -c /mnt/sums
 write secret

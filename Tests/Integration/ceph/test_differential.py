@@ -127,7 +127,7 @@ def names(action):
 
 
 def may_be_refused(action):
-    """True if Nacre may answer EOPNOTSUPP and change nothing. docs/ceph-clients.md must list these requests."""
+    """True if Nacre may answer EOPNOTSUPP and change nothing. docs/block/ceph-clients.md must list these."""
     if not isinstance(action, Request):
         return False
     words = [operation[0] for operation, _ in action.operations]

@@ -24,7 +24,7 @@ def start_s3_server(host):
 
 
 def start_again(systems, broken):
-    ((stop, reset),) = Page("install.md").blocks("Start again")
+    ((stop, reset),) = Page("start/install.md").blocks("Start again")
     for system in systems:
         system.sh(stop)
         assert not [line for line in system.run.lines("journalctl", "-u", "nacre*") if "nacre has crashed" in line]
@@ -39,7 +39,7 @@ def test_cluster_starts_again_from_its_backups(hosts, systems):
     first, second, third = systems
     url, key = start_s3_server(hosts.add())
     (first.root / "s3.keys").write_text(json.dumps(key))
-    page = Page("disaster-recovery.md", {"https://s3.example.org": url})
+    page = Page("operate/disaster-recovery.md", {"https://s3.example.org": url})
     (add_target, *back_up), restore, export = page.blocks("Make backups", "Restore in an empty cluster")
     shells = Shells(old=first.sh, new=first.sh, any=first.sh)
     first.sh("nacre osd pool create vms", "nacre rbd pool init vms", "nacre rbd namespace create vms/tenant")

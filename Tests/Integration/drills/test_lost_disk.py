@@ -41,7 +41,7 @@ def test_dead_disk_with_a_bad_copy_is_replaced(systems):
             workload.wait_for_progress()
 
         victim.plug_new(new)
-        page = Page("disks.md", {"osd.3": f"osd.{osd}", "/dev/sde": f"/dev/{new}"})
+        page = Page("operate/disks.md", {"osd.3": f"osd.{osd}", "/dev/sde": f"/dev/{new}"})
         assert "failed" in other.sh(page.line("", "disk ls"))
         assert f"/dev/{new}" in victim.sh(page.line("", "disk scan"))
         assert f"removed osd.{osd}" in victim.sh(page.line("", "disk replace"))

@@ -36,7 +36,7 @@ def test_host_with_a_new_system_disk_keeps_its_osd(workspace, systems, package):
         victim.host.reconnect()
         victim = Container(workspace, victim.host, package)
         victim.plug(disk, "sdb")
-        (procedure,) = Page("hosts.md", {"TOKEN": second.invite()}).blocks("A host's system disk is lost")
+        (procedure,) = Page("operate/hosts.md", {"TOKEN": second.invite()}).blocks("A host's system disk is lost")
         victim.sh(*procedure)
         wait_until_whole([victim, second, third])
         assert stores() == before
@@ -58,7 +58,7 @@ def test_dead_host_is_replaced(workspace, hosts, systems, package):
         new = Container(workspace, host, package)
         new.plug_new("sdb")
         join(new, administrator)
-        (procedure,) = Page("hosts.md", {"HOST": victim.name}).blocks("Removing and replacing a host")
+        (procedure,) = Page("operate/hosts.md", {"HOST": victim.name}).blocks("Removing and replacing a host")
         administrator.sh(*procedure)
         wait_until_whole([new, second, third])
         moving.stop()

@@ -18,7 +18,7 @@ class Drill:
 
     def __init__(self, sites):
         self.a, self.b, witness = sites.a, sites.b, sites.witness
-        self.page, self.shells = Page("disaster-recovery.md", {"192.0.2.3": witness.address}), Shells()
+        self.page, self.shells = Page("operate/disaster-recovery.md", {"192.0.2.3": witness.address}), Shells()
         self.resync, self.handover, _ = self.page.blocks("Fail back")
         (start, *self.enrolment), _ = self.page.blocks("Add a witness")
         self.shells.add("w", witness.run)

@@ -55,7 +55,8 @@ def test_pjdfstest_passes(host_files, system):
     for file in sorted(source.glob("tests/*/*.t")):
         guest.wait_for(f"[0-9]+ cases of {file.parent.name}/{file.name} passed")
     guest.finish()
-    failures, known = guest.messages(r"(\S+\.t): not ok"), (TOP / "tools/lib/pjdfstest.txt").read_text()
+    failures = guest.messages(r"(\S+\.t): not ok")
+    known = (TOP / "Tests/Conformance/lists/pjdfstest.txt").read_text()
     print(f"pjdfstest: {sum(map(int, guest.messages('([0-9]+) cases')))} passed, {len(failures)} failed")
     assert not [name for name in failures if f"\n{name} " not in f"\n{known}"]
     host_files.check()

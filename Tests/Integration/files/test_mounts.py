@@ -28,7 +28,7 @@ def test_two_mounts_see_the_same_tree(files, workspace):
     run = Command(workspace)
     run("cp", "-a", TOP / "docs", one)
     run("diff", "-r", TOP / "docs", two / "docs")
-    assert (two / "docs/s3.md").stat().st_mtime_ns == (TOP / "docs/s3.md").stat().st_mtime_ns
+    assert (two / "docs/objects/s3.md").stat().st_mtime_ns == (TOP / "docs/objects/s3.md").stat().st_mtime_ns
 
     odd = os.fsdecode(b"\xff \n\xc3\xa4" + b"x" * 250)
     (one / odd).write_text("one")

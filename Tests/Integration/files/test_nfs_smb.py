@@ -30,7 +30,7 @@ def configuration(files, title, user):
     """The last block of a section, for this cluster."""
     conf = files.workspace / f"{user}.conf"
     conf.write_text(f"{files.clients.conf.read_text()}[client.{user}]\nkeyring = {files.workspace / user}.keyring\n")
-    return Page("nfs-smb.md").sections[title].split("```\n")[-2].replace("/etc/ceph/ceph.conf", str(conf))
+    return Page("files/nfs-smb.md").sections[title].split("```\n")[-2].replace("/etc/ceph/ceph.conf", str(conf))
 
 
 def test_nfs_client_reads_a_snapshot_while_ganesha_restarts(files, share, workspace):

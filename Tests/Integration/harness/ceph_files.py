@@ -2,6 +2,7 @@
 
 from .ceph import RealCeph
 from .files import FileSystem
+from .processes import kill_all
 
 
 class CephServers:
@@ -10,12 +11,18 @@ class CephServers:
     def __init__(self, clients):
         self.run, self.nacre, self.daemons = clients.run, clients.ceph, {}
 
-    def start_again(self, name):
-        self.daemons[name] = self.run.spawn(name, "ceph-mds", "-d", "-n", name)
+    def start_again(self, *names):
+        for name in names or [name for name, daemon in self.daemons.items() if daemon.was_ended]:
+            self.daemons[name] = self.run.spawn(name, "ceph-mds", "-d", "-n", name)
 
-    def kill(self, name):
-        self.daemons[name].kill()
-        self.nacre("mds", "fail", name.removeprefix("mds."))
+    def kill(self, *names):
+        """The default is all metadata servers. The monitor and the OSD keep running, because all tests share them."""
+        names = names or list(self.daemons)
+        kill_all([self.daemons[name] for name in names])
+        for name in names:
+            self.nacre("mds", "fail", name.removeprefix("mds."))
+
+    stop = kill
 
 
 class CephFileSystem(FileSystem):
@@ -43,8 +50,7 @@ class CephFileSystem(FileSystem):
 
     def remove(self):
         self.fs("volume", "rm", self.name, "--yes-i-really-mean-it")
-        for name in self.cluster.daemons:
-            self.cluster.kill(name)
+        self.cluster.kill()
         for key in self._keys() - self.former_keys:
             self.ceph("auth", "rm", key)
 

@@ -118,12 +118,12 @@ class FileSystem:
 
             yield call
 
-    def boot(self, system, script, *users):
+    def boot(self, system, script, *users, **options):
         """Starts a guest. Its file /settings has MONITOR, and the key of each user under that name in capitals."""
         monitor = re.search(r"127\.0\.0\.1:\d+", self.clients.conf.read_text())[0]
         keys = [f"{user.upper()}={self.cluster.nacre('auth', 'get-key', f'client.{user}')}" for user in users]
         (system.files / "settings").write_text("\n".join([f"MONITOR={monitor}", *keys, ""]))
-        return system.boot(Command(self.workspace), "guest", SHARE_LOOPBACK + script)
+        return system.boot(Command(self.workspace), "guest", SHARE_LOOPBACK + script, **options)
 
     def _key_options(self, user):
         return ("--id", user, "--keyring", self.workspace / f"{user}.keyring") if user else ()

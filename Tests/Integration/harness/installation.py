@@ -1,4 +1,4 @@
-"""Sets containers up with the commands of docs/three-hosts.md."""
+"""Sets containers up with the commands of docs/start/three-hosts.md."""
 
 from .health import wait_for_health_ok
 from .manual import Page
@@ -8,7 +8,7 @@ from .processes import wait_until
 def create_cluster(systems):
     """Each system needs an empty /dev/sdb."""
     first, *others = systems
-    _, creation, _, _ = Page("three-hosts.md", {"10.0.0.1": first.address}).blocks("")
+    _, creation, _, _ = Page("start/three-hosts.md", {"10.0.0.1": first.address}).blocks("")
     first.sh(*creation)
     for system in others:
         join(system, first)
@@ -16,7 +16,7 @@ def create_cluster(systems):
 
 
 def join(system, member):
-    _, _, joining, _ = Page("three-hosts.md", {"TOKEN": member.invite()}).blocks("")
+    _, _, joining, _ = Page("start/three-hosts.md", {"TOKEN": member.invite()}).blocks("")
     system.sh(*joining)
 
 

@@ -1,4 +1,4 @@
-"""A mail host that is set up by the commands of docs/mail.md."""
+"""A mail host that is set up by the commands of docs/objects/mail.md."""
 
 import imaplib
 import os
@@ -35,7 +35,7 @@ systemctl() {
 
 def page_blocks():
     """The commands for the cluster, and those for the mail host."""
-    text = (TOP / "docs/mail.md").read_text()
+    text = (TOP / "docs/objects/mail.md").read_text()
     _diagram, for_cluster, *for_host = re.split(r"^```\n", text, flags=re.MULTILINE)[1::2]
     return for_cluster, "".join(for_host)
 

@@ -1,4 +1,4 @@
-"""The commands of docs/disaster-recovery.md."""
+"""The commands of docs/operate/disaster-recovery.md."""
 
 import json
 import time
@@ -18,7 +18,7 @@ MIRROR = ["Set up a mirror", "Add a witness", "Fail over", "Fail back"]
 
 def blocks_of(titles, values):
     """The code blocks of these sections. A test takes them in turn, and the two tests cover the page."""
-    page = Page("disaster-recovery.md", values)
+    page = Page("operate/disaster-recovery.md", values)
     assert list(page.sections) == ["", *BACKUPS, *MIRROR] and not page.blocks("")
     return page.blocks(*titles)
 

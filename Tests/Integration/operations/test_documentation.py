@@ -1,4 +1,4 @@
-"""The first steps of a new user: tools/quickstart, and the commands of the README and of docs/commands.md."""
+"""The first steps of a new user: tools/quickstart, and the examples of the README and the list of commands."""
 
 import os
 import re
@@ -32,7 +32,7 @@ def example_lines(page):
             yield from filter(None, (" ".join(re.sub(" +#.*", "", line).split()) for line in block.splitlines()))
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/commands.md"])
+@pytest.mark.parametrize("page", ["README.md", "docs/reference/commands.md"])
 def test_examples_succeed_in_their_order(workspace, page):
     lines = list(example_lines(page))
     assert lines
@@ -52,7 +52,7 @@ def test_examples_succeed_in_their_order(workspace, page):
 def test_tables_of_commands_are_up_to_date(workspace):
     (workspace / "help.json").write_text(Command(workspace, NACRE)("--experimental-dump-help"))
     generator = Command(workspace, sys.executable, TOP / "tools/lib/commands_page.py")
-    reading(generator, "help.json")("--check", TOP / "docs/commands.md")
+    reading(generator, "help.json")("--check", TOP / "docs/reference/commands.md")
 
 
 def test_quickstart_serves_an_image_from_a_new_and_an_existing_directory(workspace):

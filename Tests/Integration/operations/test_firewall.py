@@ -11,7 +11,8 @@ from harness.workspace import TOP
 
 def documented_ports(network):
     """The ports that the manual's table lists for a network."""
-    rows = re.findall(r"^\| (\d+)(?: to (\d+))? \| ([^|]*)\|", (TOP / "docs/hosts.md").read_text(), re.MULTILINE)
+    page = (TOP / "docs/operate/hosts.md").read_text()
+    rows = re.findall(r"^\| (\d+)(?: to (\d+))? \| ([^|]*)\|", page, re.MULTILINE)
     return ", ".join(f"{first}-{last or first}" for first, last, where in rows if network in where)
 
 

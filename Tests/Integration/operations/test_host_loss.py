@@ -155,8 +155,9 @@ def test_restored_osd_does_not_serve_old_data_while_the_newest_copy_is_away(host
 
 
 def apply_documented_rule(host, workspace):
-    """Runs the commands of docs/hosts.md that put two copies on each of two hosts."""
-    script = re.search("^nacre osd getcrushmap -o map.*?(?=^```)", (TOP / "docs/hosts.md").read_text(), re.M | re.S)[0]
+    """Runs the commands of docs/operate/hosts.md that put two copies on each of two hosts."""
+    page = (TOP / "docs/operate/hosts.md").read_text()
+    script = re.search("^nacre osd getcrushmap -o map.*?(?=^```)", page, re.M | re.S)[0]
     host.client("sh")("-ec", f'nacre() {{ "$0" "$@"; }}\n{script}', NACRE)
 
 

@@ -433,7 +433,7 @@ def test_hosts_of_an_earlier_release_move_over_while_clients_write(workspace, ho
     assert first.nacre.json("osd", "pool", "get", "rbd", "pg_autoscale_mode")["pg_autoscale_mode"] == "off"
     assert first.nacre("config", "get", "osd", "osd_scrub_auto_repair") == "false\n"
 
-    # The way back, as docs/upgrades.md describes it.
+    # The way back, as docs/operate/upgrades.md describes it.
     first.systemctl("stop", "nacre")
     first.install(former)
     first.systemctl("start", "nacre")

@@ -105,7 +105,8 @@ def test_bucket_of_an_earlier_release_gets_versions(workspace):
     nacre("s3", "sweep", "--include-all")
     for cover in covers:
         s3.delete_object(**cover)
-    assert Command(workspace, sys.executable)(RELEASES / "objects.py", "compare", address, "objects.json") == ""
+    objects = Command(workspace, sys.executable, TOP / "Tests/System/releases/objects.py")
+    assert objects("compare", address, "objects.json") == ""
     s3.close()
     host.process.stop()
 

@@ -1,4 +1,4 @@
-"""Dovecot, set up as in docs/mail.md, keeps acknowledged mail when a gateway and the mail host are lost."""
+"""Dovecot, set up as in docs/objects/mail.md, keeps acknowledged mail when a gateway and the mail host are lost."""
 
 import imaplib
 import os

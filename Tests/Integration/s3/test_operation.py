@@ -157,7 +157,8 @@ def test_rule_of_the_manual_frees_a_deleted_object(s3_cluster):
     s3 = S3Gateway(s3_cluster).client()
     s3.create_bucket(Bucket="backups")
     set_versioning(s3, "backups")
-    example = re.search("--lifecycle-configuration '([^']*)'", (TOP / "docs/s3-protection.md").read_text())[1]
+    page = (TOP / "docs/objects/s3-protection.md").read_text()
+    example = re.search("--lifecycle-configuration '([^']*)'", page)[1]
     s3.put_bucket_lifecycle_configuration(Bucket="backups", LifecycleConfiguration=json.loads(example))
     s3.put_object(Bucket="backups", Key="pack")
     s3.delete_object(Bucket="backups", Key="pack")

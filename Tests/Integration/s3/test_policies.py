@@ -116,7 +116,7 @@ def test_policy_of_the_manual_bounds_retention(gateway, s3, bucket):
     set_versioning(s3, bucket)
     lock = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 30}}}
     s3.put_object_lock_configuration(Bucket=bucket, ObjectLockConfiguration=lock)
-    example = re.search("--policy '([^']*)'", (TOP / "docs/s3-protection.md").read_text())[1]
+    example = re.search("--policy '([^']*)'", (TOP / "docs/objects/s3-protection.md").read_text())[1]
     s3.put_bucket_policy(Bucket=bucket, Policy=example.replace("vault", bucket))
     client, target = s3_client(gateway.url, gateway.restricted_key("--bucket", bucket)), {"Bucket": bucket, "Key": "k"}
     client.put_object(**target)

@@ -12,7 +12,7 @@ import sys
 
 # These depend on when the cluster is asked.
 CHANGING = ("access_timestamp", "modify_timestamp", "current_num_bytes", "current_num_objects")
-# Release 0.2 listed these for images that did not have them. See "Answers that were corrected" in docs/upgrades.md.
+# Release 0.2 listed these for images that did not have them. See release 0.3 in CHANGELOG.md.
 CORRECTED = r', object-map, fast-diff, deep-flatten|,"object-map","fast-diff","deep-flatten"'
 
 
