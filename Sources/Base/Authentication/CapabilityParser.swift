@@ -93,7 +93,8 @@ struct CapabilityParser {
     private mutating func parseTag() throws(AuthenticationError) -> FileSystemTag {
         let mark = position
         let roles: [String: FileSystemPool.Role] = ["data": .data, "metadata": .metadata]
-        guard readToken() == FileSystemPool.application, let key = readArgumentName(), key == "*" || roles[key] != nil else {
+        guard readToken() == FileSystemPool.application, let key = readArgumentName(), key == "*" || roles[key] != nil
+        else {
             throw syntaxError(at: mark)
         }
         let name = try readValue(mayHaveSign: true)

@@ -88,7 +88,8 @@ public final class RocksDBStore: KeyValueStore {
     }
 
     /// Builds RocksDB's options for a store. The caller destroys them.
-    private static func makeRocksDBOptions(_ options: Options, create: Bool, cache: OpaquePointer?) throws(KeyValueError)
+    private static func makeRocksDBOptions(_ options: Options, create: Bool, cache: OpaquePointer?)
+        throws(KeyValueError)
         -> OpaquePointer
     {
         let base = rocksdb_options_create()

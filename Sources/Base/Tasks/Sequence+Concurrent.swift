@@ -29,7 +29,9 @@ extension Sequence where Element: Sendable {
         take: (Element, Output) async throws -> Void = { _, _ in }
     ) async throws {
         try Task.checkCancellation()
-        try await run(width: width, inOrder: true) { ($0, try await work($0)) } receive: { _, result in
+        try await run(width: width, inOrder: true) {
+            ($0, try await work($0))
+        } receive: { _, result in
             try Task.checkCancellation()
             try await take(result.0, result.1)
             try Task.checkCancellation()
@@ -46,19 +48,21 @@ extension Sequence where Element: Sendable {
             try await withThrowingTaskGroup(of: (Int, Output).self) { tasks in
                 var remaining = makeIterator()
                 var finished: [Int: Output] = [:]
-var (started, received) = (0, 0)
+                var (started, received) = (0, 0)
                 while true {
                     while started - received < width, let element = remaining.next() {
                         tasks.addTask { [started] in (started, try await work(element)) }
                         started += 1
                     }
-if let index = inOrder ? received : finished.keys.first, let output = finished.removeValue(forKey: index) {
-try await receive(index, output)
-received += 1
-} else {
-guard let (index, output) = try await tasks.next() else { return }
-finished[index] = output
-}
+                    if let index = inOrder ? received : finished.keys.first,
+                        let output = finished.removeValue(forKey: index)
+                    {
+                        try await receive(index, output)
+                        received += 1
+                    } else {
+                        guard let (index, output) = try await tasks.next() else { return }
+                        finished[index] = output
+                    }
                 }
             }
         } catch {

@@ -22,7 +22,9 @@ package func withTimeout<Output: Sendable>(
 }
 
 /// A cancellation ends the wait for the operation, but not the operation.
-private func inOwnTask<Output: Sendable>(_ operation: @escaping @Sendable () async throws -> Output) async throws -> Output {
+private func inOwnTask<Output: Sendable>(_ operation: @escaping @Sendable () async throws -> Output) async throws
+    -> Output
+{
     let (results, sink) = AsyncThrowingStream.makeStream(of: Output.self)
     Task { do { sink.yield(try await operation()) } catch { sink.finish(throwing: error) } }
     for try await result in results { return result }

@@ -50,7 +50,8 @@ struct BackupRow: Report {
     static func table(_ rows: [BackupRow]) -> String {
         let all: [(String, Alignment, (BackupRow) -> String?)] = [
             ("IMAGE", .left, { $0.image.text }), ("NAME", .left, { $0.name.text }), ("TIME", .left, { $0.time }),
-            ("SIZE", .right, { $0.size.map(TextFormat.bytes) }), ("ADDED", .right, { $0.addedBytes.map(TextFormat.bytes) }),
+            ("SIZE", .right, { $0.size.map(TextFormat.bytes) }),
+            ("ADDED", .right, { $0.addedBytes.map(TextFormat.bytes) }),
             ("ID", .left, { $0.id }), ("SNAPSHOT", .left, { $0.snapshot?.text }), ("GROUP", .left, { $0.group?.text }),
             ("LOCKED UNTIL", .left, { $0.lockedUntil }), ("ERROR", .left, { $0.error }),
         ]

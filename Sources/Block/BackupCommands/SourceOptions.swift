@@ -54,7 +54,9 @@ struct SourceOptions: ParsableArguments {
     }
 
     /// Opens the target, and lists its backups. Error messages are prefixed with the requested image, group or pool.
-    func openAndReadCatalog(for scope: BackupScope, _ clientOptions: ClientOptions) async throws -> (BackupTarget, BackupCatalog) {
+    func openAndReadCatalog(for scope: BackupScope, _ clientOptions: ClientOptions) async throws -> (
+        BackupTarget, BackupCatalog
+    ) {
         do {
             let target = try await open(clientOptions)
             return (target, try await target.catalog())

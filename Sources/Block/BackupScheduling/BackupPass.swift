@@ -70,7 +70,9 @@ struct BackupPass: Sendable {
         guard let retention = schedule.record.keepRemovedSeconds else { return }
         let removed = try await backups.backupsOfRemovedImages(
             in: schedule.poolSpec, except: schedule.otherNamespaces, schedule: schedule.tag, keep: schedule.keep)
-        let (times, now) = (try await schedule.updateRemovalTimes(of: Set(removed.keys)), UInt64(Images.systemTime().seconds))
+        let (times, now) = (
+            try await schedule.updateRemovalTimes(of: Set(removed.keys)), UInt64(Images.systemTime().seconds)
+        )
         for (id, catalog) in removed {
             // A copy of this cluster may still back up the image. So count the retention from the removal or the newest
             // backup, whichever is later.
@@ -86,7 +88,8 @@ struct BackupPass: Sendable {
 
     private func openTarget() async -> Backups? {
         do {
-            let record: BackupTargetRecord = try await cluster.fetchReport(BackupTargetRecord.fetchCommand, ["name": target])
+            let record: BackupTargetRecord = try await cluster.fetchReport(
+                BackupTargetRecord.fetchCommand, ["name": target])
             let opened = try await BackupTarget.open(try TargetSettings(record))
             try await opened.requireWritable()
             onEvent(.targetOpened(problem: nil))

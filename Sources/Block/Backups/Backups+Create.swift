@@ -60,7 +60,9 @@ extension Backups {
             job.position = results.count
             guard let group = groups[spec] else {
                 results.append(
-                    try await captureResult(of: spec, job, after: results.last) { try await backUp(try image.get(), job, &$0) }
+                    try await captureResult(of: spec, job, after: results.last) {
+                        try await backUp(try image.get(), job, &$0)
+                    }
                 )
                 continue
             }
@@ -278,7 +280,8 @@ extension Backups {
                     continue
                 }
                 let result = try await captureResult(of: member.spec, job, after: results.last) { result in
-                    guard let snapshot = ClusterImage.snapshot(token, in: try await member.readCurrentInfo().header) else {
+                    guard let snapshot = ClusterImage.snapshot(token, in: try await member.readCurrentInfo().header)
+                    else {
                         throw BackupError(errno: ESTALE, "its snapshot was removed meanwhile: try again")
                     }
                     try await write(name, of: member, at: snapshot, token: token, job, &result)

@@ -40,7 +40,8 @@ struct ClusterImage: ImageRecordStore {
 
     /// See `BackupSubject.origins`.
     func origins() async throws -> [String]? {
-        let restored = try await images.annotation(Images.originsAnnotation, ofID: info.id, info.name).map { String($0) } ?? ""
+        let restored =
+            try await images.annotation(Images.originsAnnotation, ofID: info.id, info.name).map { String($0) } ?? ""
         let all =
             restored.split(separator: " ").map(String.init) + [idBeforeMigration].compactMap(\.self)
             + (info.header.mirror.map { ["\($0.globalID)"] } ?? [])

@@ -24,7 +24,8 @@ extension ImageSpec {
         }
         do throws(RBDError) {
             let defaultPool = defaultPool ?? PoolSpec(pool: CephSettings.current.pool)
-            let location = PoolSpec(pool: pool.nonEmpty ?? defaultPool.pool, namespace: namespace.nonEmpty ?? defaultPool.namespace)
+            let location = PoolSpec(
+                pool: pool.nonEmpty ?? defaultPool.pool, namespace: namespace.nonEmpty ?? defaultPool.namespace)
             try location.check()
             try self.init(parsing: text, from: location)
             // With one '/', the text names only the pool, and not the namespace.

@@ -80,7 +80,8 @@ public struct ImageSpec: Hashable, Sendable, CustomStringConvertible {
         for scalar in name.text.unicodeScalars {
             switch scalar {
             case "/", "@":
-                throw .invalid("\(kind) name '\(displayName(name))' contains '\(scalar)': choose a name without '/' and '@'")
+                throw .invalid(
+                    "\(kind) name '\(displayName(name))' contains '\(scalar)': choose a name without '/' and '@'")
             case _ where scalar.value < 0x20 || (0x7f...0x9f).contains(scalar.value):
                 throw .invalid("\(kind) name '\(displayName(name))' contains a control character: choose another name")
             default: break

@@ -142,10 +142,10 @@ actor ClientProcesses {
     /// True when no client is left that could come back.
     func haveEnded() async -> Bool {
         let poller = Poller(every: Self.exitPollInterval, timeout: Self.exitTimeout)
-repeat {
+        repeat {
             guard found.values.allSatisfy({ $0 != nil }) else { return false }
             if found.values.allSatisfy({ $0?.hasEnded == true }) { return true }
-            } while await poller.next()
+        } while await poller.next()
         return false
     }
 }

@@ -8,7 +8,9 @@ struct GatewayLoop: Sendable {
     let use: LoopActivity
 
     /// Converts a pool handle of the first loop into a handle that uses this loop's cluster connection.
-    func localHandle(_ pool: RADOSPool) async throws -> RADOSPool { number == 0 ? pool : try await pool.through(cluster) }
+    func localHandle(_ pool: RADOSPool) async throws -> RADOSPool {
+        number == 0 ? pool : try await pool.through(cluster)
+    }
 }
 
 /// The event loops on which a gateway opens images. The first one always runs, and others start on demand. All

@@ -59,7 +59,9 @@ public final class ImageDirectory: ExportDirectory {
             if isAlone { try await Images(pool: found.pool).dropDeadClients(of: found.info) }
             let taken: @Sendable (ImageExport) async -> any Error = { export in await export.busyFailure }
             let disk = try await disks.use(key, refusal: isAlone ? taken : nil) { [self] in
-                let shared = try await sharedImages.use(key.identity) { [loops] in await SharedImage(in: found.pool, on: loops) }
+                let shared = try await sharedImages.use(key.identity) { [loops] in
+                    await SharedImage(in: found.pool, on: loops)
+                }
                 do { return try await open(found, key, for: peer, isAlone: isAlone, at: shared) } catch {
                     await sharedImages.release(shared, key.identity)
                     throw error

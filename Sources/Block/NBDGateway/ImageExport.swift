@@ -49,7 +49,8 @@ public final class ImageExport: Export, SharedDisk, @unchecked Sendable {
 
     /// Call this on the image's event loop. `closed` is called when the image is closed.
     init(
-        _ found: FoundImage, key: Key, image: ImageSession<ExportReply>, isSingleConnection: Bool, at shared: SharedImage,
+        _ found: FoundImage, key: Key, image: ImageSession<ExportReply>, isSingleConnection: Bool,
+        at shared: SharedImage,
         of gateway: GatewayContext, closed: @escaping @Sendable () async -> Void
     ) {
         (spec, isDetached, limits, use) = (found.spec, found.isDetached, shared.limits, shared.loop.use)

@@ -31,7 +31,9 @@ enum CephLockClass {
             return try run("unlock", encodeNames([name, cookie]), on: context)
         }
         classes.register(name, "set_cookie", changes: true) { context, input throws(ClassFailure) in
-            let (held, new) = try decodeArguments(input) { r throws(WireError) in (try readClaim(&r), try ObjectLock.name(&r)) }
+            let (held, new) = try decodeArguments(input) { r throws(WireError) in
+                (try readClaim(&r), try ObjectLock.name(&r))
+            }
             if let lock = try ImageLock(held.name, of: context), try lock.isOwnedByCaller(held.cookie) {
                 return try lock.changeCookie(to: new)
             }
@@ -141,7 +143,9 @@ enum CephLockClass {
         }
     }
 
-    private static func encodeNames(_ names: [Name]) -> Bytes { .encoding { w in for name in names { w.writeName(name) } } }
+    private static func encodeNames(_ names: [Name]) -> Bytes {
+        .encoding { w in for name in names { w.writeName(name) } }
+    }
 
     /// Runs a method of Nacre's own `lock` class.
     private static func run(
@@ -184,5 +188,7 @@ extension ObjectLock.Holder {
     var entity: CephEntity {
         CephEntity(.client, Int64(bitPattern: CephInstance.client(named: name)?.number ?? client))
     }
-    var address: CephAddress { CephInstance.client(named: name)?.address ?? CephInstance.address(ofNativeClient: client) }
+    var address: CephAddress {
+        CephInstance.client(named: name)?.address ?? CephInstance.address(ofNativeClient: client)
+    }
 }

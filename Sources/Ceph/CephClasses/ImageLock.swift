@@ -73,7 +73,8 @@ struct ImageLock {
     private var changeHolder: ObjectLock.Holder? {
         get throws(ClassFailure) {
             guard let change = header[ImageNaming.changing] ?? header[ImageNaming.hold] else { return nil }
-            let (client, cookie) = try decodeStored(change) { r throws(WireError) in (try r.readU64(), try r.readU64()) }
+            let (client, cookie) = try decodeStored(change) { r throws(WireError) in (try r.readU64(), try r.readU64())
+            }
             return holder(client, cookie)
         }
     }

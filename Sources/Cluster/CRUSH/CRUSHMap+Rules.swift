@@ -96,7 +96,8 @@ extension CRUSHMap {
     }
 
     /// The item that a new rule takes.
-    private mutating func resolveRoot(of rule: String, root: String, deviceClass: String?) throws(CRUSHError) -> ItemID {
+    private mutating func resolveRoot(of rule: String, root: String, deviceClass: String?) throws(CRUSHError) -> ItemID
+    {
         if self.rule(named: rule) != nil { throw CRUSHError("the CRUSH map has a rule '\(rule)' already") }
         guard let top = bucket(named: root) else { throw CRUSHError("the CRUSH map has no bucket '\(root)'") }
         guard let deviceClass else { return top.id }

@@ -91,7 +91,9 @@ struct TextParser {
 
     private mutating func parseName(_ what: String) throws(CRUSHError) -> Word {
         let token = try lexer.consume()
-        guard !token.text.isEmpty, token.text.utf8.allSatisfy(Validation.isNameByte) else { throw expected(what, token) }
+        guard !token.text.isEmpty, token.text.utf8.allSatisfy(Validation.isNameByte) else {
+            throw expected(what, token)
+        }
         return token
     }
 

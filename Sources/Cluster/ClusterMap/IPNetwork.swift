@@ -15,7 +15,8 @@ package struct IPNetwork: Hashable, Sendable {
     package init?(_ text: String) {
         let parts = text.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
         let writtenBits = parts[0].contains(":") ? 128 : 32
-        guard let address = NumericAddress(String(parts[0])), let prefix = parts.count > 1 ? Int(parts[1]) : writtenBits,
+        guard let address = NumericAddress(String(parts[0])),
+            let prefix = parts.count > 1 ? Int(parts[1]) : writtenBits,
             (0...writtenBits).contains(prefix)
         else { return nil }
         let hostBits = writtenBits - prefix

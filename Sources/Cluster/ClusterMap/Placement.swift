@@ -110,7 +110,8 @@ extension OSDMap {
             let copies = pool.erasure?.minCopies(minSize: pool.minSize) ?? Int(pool.minSize)
             return whole.placements(of: pool).allSatisfy { placement in
                 // Some OSDs of the up set may not have a complete copy yet.
-                retainsCopies(Int(pool.minSize), of: placement.up) && retainsCopies(copies, of: placement.copies?.up ?? [])
+                retainsCopies(Int(pool.minSize), of: placement.up)
+                    && retainsCopies(copies, of: placement.copies?.up ?? [])
                     && retainsCopies(copies, of: placement.copies?.acting ?? placement.acting)
             }
         }

@@ -30,7 +30,8 @@ package struct Administration: Sendable {
     }
 
     /// Sends a command that changes something, and returns the monitor's message.
-    package func sendChange(_ command: String, _ arguments: [String: String] = [:]) async throws(CommandError) -> String {
+    package func sendChange(_ command: String, _ arguments: [String: String] = [:]) async throws(CommandError) -> String
+    {
         try await reply(command, arguments).message
     }
 

@@ -116,7 +116,9 @@ package struct CredentialsFile: Hashable, Sendable {
     /// `name = value`, `name: value`, `access key  value`, or a shell's `export A=1 B=2`.
     private static func assignments(in fields: [Substring]) -> [(Field, Substring)] {
         if fields.first == "export" { return fields.dropFirst().flatMap { assignments(in: [$0]) } }
-        if fields.count == 3, fields[1] == "key", let field = Field(fields[0] + fields[1]) { return [(field, fields[2])] }
+        if fields.count == 3, fields[1] == "key", let field = Field(fields[0] + fields[1]) {
+            return [(field, fields[2])]
+        }
         let line = fields.prefix { $0 != "#" && $0 != ";" }.joined(separator: " ")
         guard let sign = line.firstIndex(where: "=:".contains), let field = Field(line[..<sign]) else { return [] }
         return [(field, line[sign...].dropFirst().drop { $0 == " " })]

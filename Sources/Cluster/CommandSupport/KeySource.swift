@@ -33,7 +33,11 @@ package struct KeySource: Sendable {
         package func or(_ others: Arguments) -> Arguments {
             var keyArguments = self
             if name == nil, id == nil { (keyArguments.name, keyArguments.id) = (others.name, others.id) }
-            if hasNoKey { (keyArguments.keyring, keyArguments.keyfile, keyArguments.key) = (others.keyring, others.keyfile, others.key) }
+            if hasNoKey {
+                (keyArguments.keyring, keyArguments.keyfile, keyArguments.key) = (
+                    others.keyring, others.keyfile, others.key
+                )
+            }
             return keyArguments
         }
     }

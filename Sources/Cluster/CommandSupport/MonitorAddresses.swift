@@ -130,7 +130,9 @@ package enum MonitorAddresses {
         // `v2` may also be a host name.
         let prefix = protocols.first { format.hasPrefix($0) && UInt16(format.dropFirst($0.count)) == nil }
         format = format.dropFirst(prefix?.count ?? 0)
-        if let slash = format.lastIndex(of: "/"), UInt32(format[slash...].dropFirst()) != nil { format = format[..<slash] }
+        if let slash = format.lastIndex(of: "/"), UInt32(format[slash...].dropFirst()) != nil {
+            format = format[..<slash]
+        }
         let endpoint = try Endpoint(reading: String(format), defaultPort: port)
         // A monitor on the default port accepts only Ceph's clients on Ceph's port, so try the default port too.
         guard prefix != nil, endpoint.port == cephPort else { return [endpoint] }

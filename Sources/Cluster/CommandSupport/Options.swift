@@ -67,7 +67,9 @@ package struct IdentityOptions: ParsableArguments {
     /// The chosen key. Prints a warning on standard error when others can read it.
     package func key(of cluster: String?) -> KeySource {
         var arguments = KeySource.Arguments()
-        (arguments.name, arguments.id, arguments.keyring, arguments.keyfile, arguments.key) = (name, id, keyring, keyfile, key)
+        (arguments.name, arguments.id, arguments.keyring, arguments.keyfile, arguments.key) = (
+            name, id, keyring, keyfile, key
+        )
         arguments.cluster = cluster
         arguments = arguments.or(Invocation.current.identity)
         var source = KeySource(CephSettings.current.addingDefaultKey(arguments))

@@ -121,7 +121,9 @@ package struct Inode: Equatable, Sendable {
             (inode.files, inode.subdirectories) = (try r.readVarint(), try r.readVarint())
             (inode.maxSize, inode.needsTruncation) = (try r.readVarint(), try r.readBool())
             for _ in 0..<(try r.readVarint() as UInt16) { inode.writers.append(try r.readU64()) }
-            (inode.parent, inode.name) = (InodeNumber(try r.readVarint()), try r.readVarintPrefixed(atMost: FileLimits.name))
+            (inode.parent, inode.name) = (
+                InodeNumber(try r.readVarint()), try r.readVarintPrefixed(atMost: FileLimits.name)
+            )
             inode.linkTarget = try r.readVarintPrefixed(atMost: FileLimits.linkTarget)
             inode.attributes.encoded = try r.readVarintPrefixed(atMost: FileLimits.attributes)
             inode.attributesVersion = try r.readVarint()

@@ -329,7 +329,8 @@ package final class FileTree {
     ) {
         let current = try store.rows(from: start, prefix: prefix, limit: limit)
         guard let generation else { return (current, current.last.map { Self.start(after: $0.key) }) }
-        let history = try store.rows(from: RowKey.togglingHistory(start), prefix: RowKey.togglingHistory(prefix), limit: limit)
+        let history = try store.rows(
+            from: RowKey.togglingHistory(start), prefix: RowKey.togglingHistory(prefix), limit: limit)
         var keys = Set(
             history.filter { RowKey.kind(ofHistory: $0.key) != nil }.map { RowKey.parts(ofHistory: $0.key).key })
         guard let bound = [current.last?.key, keys.max()].compactMap(\.self).min() else { return ([], nil) }

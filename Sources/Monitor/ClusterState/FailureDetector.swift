@@ -69,7 +69,9 @@ package struct FailureDetector {
     }
 
     /// Records that an incarnation has opened or resumed a session with the monitor.
-    package mutating func recordSessionOpened(_ incarnation: OSDIncarnation) { entries[incarnation]?.disconnectedSince = nil }
+    package mutating func recordSessionOpened(_ incarnation: OSDIncarnation) {
+        entries[incarnation]?.disconnectedSince = nil
+    }
 
     /// Records that an incarnation's session broke. The OSD can still be down in the map, if the epoch that marks it up
     /// is not committed.
@@ -169,7 +171,9 @@ package struct FailureDetector {
         guard !reporters.isEmpty else { return nil }
         let domains = domains ?? FailureDomains(map)
         self.domains = domains
-        guard Set(reporters.map { domains[$0] }).count >= domains.requiredReporters(against: incarnation.id) else { return nil }
+        guard Set(reporters.map { domains[$0] }).count >= domains.requiredReporters(against: incarnation.id) else {
+            return nil
+        }
         let names = reporters.map(\.description).joined(separator: ", ")
         return Verdict(incarnation: incarnation, reason: "\(names) get no heartbeats from it")
     }

@@ -129,6 +129,8 @@ struct Connectivity {
 
     /// True when a majority wants this member to lead.
     func isChosen(_ members: Members, now: UInt64) -> Bool {
-        members.isMajority { $0 == me || (linkQuality(with: $0, now: now) != nil && neighbours[$0]!.heartbeat.choice == me) }
+        members.isMajority {
+            $0 == me || (linkQuality(with: $0, now: now) != nil && neighbours[$0]!.heartbeat.choice == me)
+        }
     }
 }

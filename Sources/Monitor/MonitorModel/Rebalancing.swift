@@ -90,7 +90,8 @@ extension ClusterView {
 
 extension OSDMap {
     /// This map as the monitors would store it after `earlier`: with the upmaps that repair these pools, or all.
-    package func withRepairedPlacement(after earlier: OSDMap, _ records: MonitorRecords, pools: [Pool]? = nil) -> OSDMap {
+    package func withRepairedPlacement(after earlier: OSDMap, _ records: MonitorRecords, pools: [Pool]? = nil) -> OSDMap
+    {
         var map = self
         map.exceptions.apply(
             upmapChanges(of: pools ?? poolsInOrder, after: earlier, shardsPerDomain: records.shardsPerDomain))

@@ -27,7 +27,8 @@ package struct ClassDirectory {
             throw ClassLoadError("\(path) has \(names.count) libraries: at most \(MonitorLimits.loadedClasses)")
         }
         // Opening a library runs its constructors, so all files are checked before any is opened.
-        for file in try names.map({ name throws(ClassLoadError) in try Self.resolveTrustedPath("\(directory)/\(name)") }) {
+        for file in try names.map({ name throws(ClassLoadError) in try Self.resolveTrustedPath("\(directory)/\(name)") }
+        ) {
             let definition = try Self.open(file)
             do throws(ClassLoadError) { try classes.register(definition) } catch {
                 throw ClassLoadError(errno: error.errno, "\(file): \(error)")

@@ -349,7 +349,9 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     /// True if the unit's extents are valid, so that its data can be checked.
     private mutating func hasValidExtent(_ unit: UnitRecord, _ number: UInt64, _ index: Int) -> Bool {
         let owner = owners[number]
-        if owner == nil { reportFinding(.orphan, nil, "unit \(index) of object number \(number), which does not exist") }
+        if owner == nil {
+            reportFinding(.orphan, nil, "unit \(index) of object number \(number), which does not exist")
+        }
         var isReadable = true
         unit.forEachExtent { isReadable = checkExtent($0, number, index) && isReadable }
         guard isReadable else { return false }
@@ -438,7 +440,8 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
                 do throws(DeviceError) {
                     try device.readNow(into: bytes, at: (inJournal ?? finalBlock) * UInt64(StoreLimits.blockSize))
                 } catch {
-                    reportFinding(.data, owners[number]?.id, "block \(index * StoreLimits.blocksPerUnit + block): \(error)")
+                    reportFinding(
+                        .data, owners[number]?.id, "block \(index * StoreLimits.blocksPerUnit + block): \(error)")
                     continue
                 }
             }

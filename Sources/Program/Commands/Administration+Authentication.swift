@@ -16,7 +16,7 @@ extension Administration {
     package func enableAuthentication(keyring path: String?, cluster: String?) async throws(CommandError) {
         var report: AccessReport = try await report("auth prepare")
         let poller = Poller(every: .milliseconds(200), timeout: .seconds(Self.keyWaitSeconds))
-while !report.waiting.isEmpty, try await poller.wait() {
+        while !report.waiting.isEmpty, try await poller.wait() {
             report = try await self.report("auth prepare")
         }
         guard report.waiting.isEmpty else {

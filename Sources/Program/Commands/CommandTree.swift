@@ -9,7 +9,8 @@ package enum CommandTree {
 
     /// The top-level command groups of `nacre`.
     package static let commandGroups: [any ParsableCommand.Type] = [
-        rbd, rados, MonitorCommandGroup<FileSystemCommandGroups>.self, HostCommand.self, PoolCommand.self, PlacementGroupCommand.self,
+        rbd, rados, MonitorCommandGroup<FileSystemCommandGroups>.self, HostCommand.self, PoolCommand.self,
+        PlacementGroupCommand.self,
         CrushToolCommand.self,
         AuthCommand.self, SettingsCommand.self, LogCommand.self, WatchCommand.self, ImageCommandTree.slow,
         TopCommand.self,
@@ -18,7 +19,8 @@ package enum CommandTree {
     /// The commands that are listed last.
     package static let others: [any ParsableCommand.Type] =
         [UpgradeCommand.self, MaintenanceLockCommand.self, ReportCommand.self]
-        + ClusterCommands.subcommands("").filter { $0._commandName != ReportCommand._commandName } + CephCommandGroups.all
+        + ClusterCommands.subcommands("").filter { $0._commandName != ReportCommand._commandName }
+        + CephCommandGroups.all
 
     /// The commands of `nacre mds`.
     package static let mds = ClusterCommands.subcommands("mds")

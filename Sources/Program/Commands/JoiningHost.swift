@@ -77,8 +77,8 @@ package struct JoiningHost: Sendable {
     /// Revokes the token, once the host is running.
     package func end(monitors: [Endpoint], key: KeySource) async throws(CommandError) {
         let poller = Poller(every: .milliseconds(500), timeout: .seconds(Self.timeLimit))
-try await poller.retry(on: ETIMEDOUT) { try await revoke(monitors, key) }
-try Membership.change(in: directory) { $0.isInvited = false }
+        try await poller.retry(on: ETIMEDOUT) { try await revoke(monitors, key) }
+        try Membership.change(in: directory) { $0.isInvited = false }
     }
 
     private func revoke(_ monitors: [Endpoint], _ key: KeySource) async throws(CommandError) {

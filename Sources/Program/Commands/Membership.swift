@@ -88,7 +88,8 @@ package struct Membership: Hashable, Sendable {
         isInvited = file.value(of: Key.invited) != nil
         known = KnownDaemons(file.value(of: Key.known) ?? "")
         if let address = file.value(of: Key.monitor) {
-            monitor = address == "none" ? .none : .at(try Endpoint(reading: address, defaultPort: MonitorAddresses.port))
+            monitor =
+                address == "none" ? .none : .at(try Endpoint(reading: address, defaultPort: MonitorAddresses.port))
         }
     }
 

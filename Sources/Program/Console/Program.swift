@@ -61,7 +61,8 @@ package enum Program {
         var last: CommandError?
         while let line = readLine() {
             do {
-                let arguments = CephArguments.normal(OutputFormat.splitAttachedValues(in: try CephArguments.split(line)))
+                let arguments = CephArguments.normal(
+                    OutputFormat.splitAttachedValues(in: try CephArguments.split(line)))
                 if arguments.isEmpty { continue }
                 if ["quit", "exit", "q"].contains(arguments[0]) { break }
                 try await run(options + arguments, of: path)
@@ -123,7 +124,8 @@ package enum Program {
         func commandPaths(_ command: any ParsableCommand.Type, _ arguments: [String]) -> [String] {
             let commands = command.configuration.subcommands
             return commands.isEmpty
-                ? [arguments.joined(separator: " ")] : commands.flatMap { commandPaths($0, arguments + [$0._commandName]) }
+                ? [arguments.joined(separator: " ")]
+                : commands.flatMap { commandPaths($0, arguments + [$0._commandName]) }
         }
         return commandPaths(CommandTree.rbd, [])
     }

@@ -10,7 +10,9 @@ enum Shortcut {
     /// Parses the arguments of the program with this name. Nil if the full parser is needed: for help, for errors, or
     /// for other command groups.
     static func command(_ arguments: [String], of program: String?) -> (any ParsableCommand)? {
-        func commandGroup(_ name: String?) -> (any ParsableCommand.Type)? { commandGroups.first { $0._commandName == name } }
+        func commandGroup(_ name: String?) -> (any ParsableCommand.Type)? {
+            commandGroups.first { $0._commandName == name }
+        }
         let called = commandGroup(program)
         guard let commandGroup = called ?? commandGroup(arguments.first),
             let ordered = try? CommandName(commandGroup).ordered(Array(arguments.dropFirst(called == nil ? 1 : 0)))

@@ -27,7 +27,9 @@ extension RunningDaemon {
             await cluster.shutdown()
             throw error
         }
-        return startBackgroundTask(ready: "\(service.rawValue) \(name)") { await service.run(on: cluster, name: name, logger) }
+        return startBackgroundTask(ready: "\(service.rawValue) \(name)") {
+            await service.run(on: cluster, name: name, logger)
+        }
     }
 
     /// A daemon that consists of a task, which is cancelled to stop it.

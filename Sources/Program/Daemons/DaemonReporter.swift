@@ -19,7 +19,10 @@ struct DaemonReporter: Sendable {
     /// caused, and the cluster request's age is rounded down.
     private static let marginSeconds: UInt64 = 10
 
-    init(_ cluster: Cluster, kind: String, name: String, more: @escaping @Sendable () async -> GatewayDetails = { GatewayDetails() }) {
+    init(
+        _ cluster: Cluster, kind: String, name: String,
+        more: @escaping @Sendable () async -> GatewayDetails = { GatewayDetails() }
+    ) {
         task = Task {
             var report = DaemonReport(kind: kind, name: name)
             await PeriodicJobs().run("report", every: DaemonReport.period) {

@@ -106,7 +106,8 @@ actor OSDLookups: CephLookups {
     // MARK: Images
 
     /// Nil if no image has this object.
-    private static func imageObject(at locator: CephLookup.ObjectLocator, _ cluster: Cluster) async throws -> ImageObject?
+    private static func imageObject(at locator: CephLookup.ObjectLocator, _ cluster: Cluster) async throws
+        -> ImageObject?
     {
         guard let found = ImageNaming.image(ofData: locator.name) else { return nil }
         let pools = try await cluster.map().pools
@@ -115,7 +116,8 @@ actor OSDLookups: CephLookups {
         return try await ImageObject(locator.name, number: found.number, in: locator.pool, ofImage: found.id, images)
     }
 
-    private func checkVersions(at locator: CephLookup.ObjectLocator, _ cluster: Cluster) async throws -> CephLookup.Result
+    private func checkVersions(at locator: CephLookup.ObjectLocator, _ cluster: Cluster) async throws
+        -> CephLookup.Result
     {
         let image = ImageKey(pool: locator.pool, namespace: locator.namespace, prefix: locator.name.array.dropLast(16))
         guard !imagesWithoutGaps.contains(image), let object = try await Self.imageObject(at: locator, cluster) else {

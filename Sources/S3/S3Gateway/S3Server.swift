@@ -49,7 +49,9 @@ public final class S3Server: Sendable {
             .childChannelOption(.writeBufferWaterMark, value: marks)
             .childChannelInitializer { [limits] channel in
                 channel.eventLoop.makeCompletedFuture {
-                    guard let (responseWriter, connection) = try state.value.accept() else { throw ConnectionRejected() }
+                    guard let (responseWriter, connection) = try state.value.accept() else {
+                        throw ConnectionRejected()
+                    }
                     let pipeline = channel.pipeline.syncOperations
                     try pipeline.addHandler(
                         InboundHandler(responseWriter) { [unowned connection] in connection.admitBytes($0) })

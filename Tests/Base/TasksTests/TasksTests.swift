@@ -33,7 +33,8 @@ import Testing
 
     @Test func slowElementDoesNotDelayTheOthers() async {
         let (gate, release) = AsyncStream.makeStream(of: Void.self)
-        let results = await (0..<9).concurrentMap(width: 2, progress: { if $0 == 8 { release.finish() } }) { number -> Int? in
+        let results = await (0..<9).concurrentMap(width: 2, progress: { if $0 == 8 { release.finish() } }) {
+            number -> Int? in
             if number == 0 { for await _ in gate {} }
             return number == 3 ? nil : number
         }
@@ -49,7 +50,8 @@ import Testing
         }
         await #expect(throws: Failure()) { try await (0..<3).concurrentMap(width: 1, transform) }
         #expect(calls.withLock { $0 } == 2)
-        #expect(await (0..<3).concurrentResults(width: 1, transform) == [.success(0), .failure(Failure()), .success(2)])
+        #expect(
+            await (0..<3).concurrentResults(width: 1, transform) == [.success(0), .failure(Failure()), .success(2)])
     }
 
     @Test func pipelineKeepsOrderAndBoundsMemory() async throws {

@@ -258,7 +258,8 @@ import Wire
         var random = Seeded(seed: Seeded.ofThisRun(#function))
         for _ in 0..<Seeded.rounds(2000) {
             let form = [NegotiatedOptions.ReplyFormat.simple, .structured, .extended].randomElement(using: &random)!
-            let session = Session(terms: NegotiatedOptions(format: form, contexts: ["base:allocation", "x-test:colour"]))
+            let session = Session(
+                terms: NegotiatedOptions(format: form, contexts: ["base:allocation", "x-test:colour"]))
             var bytes = (0..<Int.random(in: 1...20, using: &random)).flatMap { cookie in
                 randomRequest(cookie: UInt64(cookie), size: session.export.size, form, &random).bytes.prefix(5000)
             }

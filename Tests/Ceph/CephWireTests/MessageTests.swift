@@ -50,7 +50,9 @@ import Wire
     @Test func addressesMapToInstanceNumbers() throws {
         let own = CephAddress(.any, try #require(CephAddress.Host("10.0.0.5")), port: 0, nonce: 3041)
         #expect(CephInstance.number(of: own) == 0x0a00_0005_0000_0be1)
-        #expect(CephInstance.number(of: CephInstance.address(ofNativeClient: 0x1122_3344_5566_7788)) == 0x1122_3344_5566_7788)
+        #expect(
+            CephInstance.number(of: CephInstance.address(ofNativeClient: 0x1122_3344_5566_7788))
+                == 0x1122_3344_5566_7788)
         #expect(CephInstance.number(of: .blank) == nil)
     }
 }

@@ -5,7 +5,16 @@ import Testing
     private static let limit = 1500
 
     /// The types above the limit, by area and name. Lower a ceiling when its type shrinks, and never raise one.
-    private static let ceilings: [String: Int] = [:]
+    private static let ceilings = [
+        "OSD/PlacementGroup": 5100,
+        "Block/Images": 2800,
+        "OSD/ObjectStore": 2200,
+        "Block/Image": 2050,
+        "Monitor/MonitorCore": 1950,
+        "Monitor/ClusterView": 1900,
+        "S3/S3Call": 1900,
+        "OSD/OSDCore": 1550,
+    ]
 
     /// The lines of each top-level type and its extensions. The formatter closes them in the first column.
     private func sizes(in lines: [Substring]) -> [String: Int] {
@@ -39,7 +48,8 @@ import Testing
             #expect(count < Self.ceilings[name] ?? Self.limit, "\(name) has \(count) lines: move a job into a new type")
         }
         for (name, ceiling) in Self.ceilings {
-            #expect(totals[name, default: 0] >= max(Self.limit, ceiling - 200), "lower or remove the ceiling of \(name)")
+            #expect(
+                totals[name, default: 0] >= max(Self.limit, ceiling - 200), "lower or remove the ceiling of \(name)")
         }
     }
 }

@@ -6,7 +6,8 @@ import Testing
     /// Words that must not occur, not even within a name, each with what to use instead.
     private static let banned = [
         "accus": "failure report", "colleague": "peer monitor", "dispensable": "optional", "door": "listener or server",
-        "estrangement": "partition", "examination": "comparison", "gatekeeper": "authenticator", "outlet": "writer", "inadmissible": "denied", "namesake": "duplicate name",
+        "estrangement": "partition", "examination": "comparison", "gatekeeper": "authenticator", "outlet": "writer",
+        "inadmissible": "denied", "namesake": "duplicate name",
         "objection": "denial or error", "patience": "timeout", "pledge": "lease", "primer": "bootstrap state",
         "reluctant": "reduced primary affinity", "standstill": "stall", "superfluous": "expired or unneeded",
         "unvouched": "damaged", "whoever": "the client, or the caller",

@@ -202,7 +202,9 @@ private final class FakeHost: HostServices, CommandTransport {
     }
 
     @Test func daemonsAreRecognizedByCommandLine() {
-        func call(_ line: String) -> DaemonCommandLine? { DaemonCommandLine(line.split(separator: " ").map(String.init)) }
+        func call(_ line: String) -> DaemonCommandLine? {
+            DaemonCommandLine(line.split(separator: " ").map(String.init))
+        }
         for service in ["backup", "mirror"] {
             #expect(call("nacre \(service) serve --id x")?.command == "nacre \(service) serve")
             #expect(call("nacre up --data d --only \(service)")?.kind == .gateway)

@@ -89,7 +89,8 @@ struct BackupCodec: Sendable {
         if let key {
             guard stored.count >= AESGCM.nonceSize,
                 let opened = AESGCM.open(
-                    stored[AESGCM.nonceSize..<stored.count], header: Bytes(label), key: key.deriveSubkey("seal \(label)"),
+                    stored[AESGCM.nonceSize..<stored.count], header: Bytes(label),
+                    key: key.deriveSubkey("seal \(label)"),
                     nonce: stored[0..<AESGCM.nonceSize])
             else { return nil }
             frame = opened

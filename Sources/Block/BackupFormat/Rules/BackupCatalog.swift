@@ -236,7 +236,8 @@ extension Chain {
                 }
             }
             // If the newest manifest is missing, check for a newer commit: the backup may have been removed since.
-            guard catalog.damaged.last?.error == .missingManifest, case let now = try await self.readHighestCommitNumber(),
+            guard catalog.damaged.last?.error == .missingManifest,
+                case let now = try await self.readHighestCommitNumber(),
                 now > highest
             else { return catalog }
             highest = now

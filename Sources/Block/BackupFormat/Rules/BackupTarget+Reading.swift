@@ -25,7 +25,8 @@ extension BackupTarget {
                 case .success(let content): try await body(range.lowerBound, content)
                 case .failure(let error):
                     // Do not skip blocks that are missing because the backup was removed.
-                    guard let skip, case let failure = await annotateError(error, backup), failure.errno != ENOENT else {
+                    guard let skip, case let failure = await annotateError(error, backup), failure.errno != ENOENT
+                    else {
                         throw error
                     }
                     skip(range, failure)
@@ -80,7 +81,8 @@ extension BackupTarget {
     }
 
     private func blocks(of backup: StoredBackup) async throws -> [BlockEntry] {
-        guard let manifest = try await self[backup.chain].readManifest(backup.attempt), manifest.head == backup.head else {
+        guard let manifest = try await self[backup.chain].readManifest(backup.attempt), manifest.head == backup.head
+        else {
             throw BackupError.missingManifest
         }
         return manifest.blocks

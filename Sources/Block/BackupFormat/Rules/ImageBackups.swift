@@ -150,7 +150,8 @@ extension BackupTarget {
 
     /// The cluster's backups of all images except `imageIDs`.
     package func catalog(ofCluster clusterID: String, except imageIDs: Set<String>) async throws -> BackupCatalog {
-        try await catalog(of: try await listChains().filter { $0.clusterID == clusterID && !imageIDs.contains($0.imageID) })
+        try await catalog(
+            of: try await listChains().filter { $0.clusterID == clusterID && !imageIDs.contains($0.imageID) })
     }
 
     /// Deletes the cluster's unfinished backups of all images except `imageIDs`. False if there are none.

@@ -161,7 +161,8 @@ final class DirectoryStore: BackupStore {
         _ label: String, _ body: @escaping @Sendable () throws -> Output
     ) async throws -> Output {
         let time = BackupLimits.directoryTime
-        guard let output = try await withTimeout(time, { try await BlockingCall<Output>.run { _ in try body() } }) else {
+        guard let output = try await withTimeout(time, { try await BlockingCall<Output>.run { _ in try body() } })
+        else {
             throw BackupError(
                 errno: ETIMEDOUT, "\(label) has not answered for \(time.components.seconds) s: check its share",
                 kind: .unavailable)

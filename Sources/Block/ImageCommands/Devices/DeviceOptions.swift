@@ -15,7 +15,8 @@ struct DeviceOptions: Sendable {
     ) throws(CommandError) {
         for text in texts {
             for argument in text.split(separator: ",") {
-                let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+                let parts = argument.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(
+                    String.init)
                 try set(parts[0], parts.count == 2 ? parts[1] : nil)
             }
         }

@@ -54,7 +54,7 @@ struct HostDevices {
             if (try? DeviceMapper.resizeToImage(device)) != nil { continue }
             guard machine != nil else { continue }
             let poller = Poller(every: .milliseconds(50), timeout: .seconds(5))
-while table.device(device.number)?.size != size, poller.nextBlocking() {}
+            while table.device(device.number)?.size != size, poller.nextBlocking() {}
         }
         try machine?.resize(disk(identity), to: size)
     }

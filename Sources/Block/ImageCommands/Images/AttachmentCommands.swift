@@ -44,7 +44,8 @@ struct AttachmentCommand: AsyncParsableCommand {
         func run() async throws {
             let (spec, arguments) = try target.split(["holder"])
             try await clientOptions.images(in: spec.place) { images in
-                let added = try await images.addAttachment(for: Name(arguments[0]), isReadOnly: readOnly, to: spec.image)
+                let added = try await images.addAttachment(
+                    for: Name(arguments[0]), isReadOnly: readOnly, to: spec.image)
                 clientOptions.output.show(AttachmentRow(added), as: XMLNames("attachment")) { "\($0.number)" }
             }
         }
@@ -78,7 +79,8 @@ struct AttachmentCommand: AsyncParsableCommand {
             }
             guard let number = held ?? UInt64(argument) else {
                 throw CommandError(
-                    errno: ENOENT, "'\(ImageSpec.displayName(argument))' has no attachment of '\(spec)': see `rbd attachment ls`")
+                    errno: ENOENT,
+                    "'\(ImageSpec.displayName(argument))' has no attachment of '\(spec)': see `rbd attachment ls`")
             }
             return number
         }

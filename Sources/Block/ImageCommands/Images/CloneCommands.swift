@@ -44,7 +44,8 @@ extension RBDCommand {
             get throws(CommandError) {
                 var arguments = specs[...]
                 let source = try ImageSpec(
-                    spec: location.image == nil ? arguments.popFirst() : nil, pool: location.pool, namespace: location.namespace,
+                    spec: location.image == nil ? arguments.popFirst() : nil, pool: location.pool,
+                    namespace: location.namespace,
                     image: location.image, snapshot: snap)
                 guard let snapshot = source.snapshot else {
                     throw CommandError(errno: EINVAL, "'\(source)' names no snapshot: give [pool/]image@snap")

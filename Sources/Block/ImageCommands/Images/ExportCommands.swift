@@ -16,7 +16,8 @@ extension RBDCommand {
                 "A new file, or - for standard output. Default: the image's name.", valueName: "path-name"))
         var file: String?
         @Option(help: "The same.") var path: String?
-        @Option(help: "1: the bytes of the image. 2: the image with its snapshots.") var exportFormat = ExportVersion.raw
+        @Option(help: "1: the bytes of the image. 2: the image with its snapshots.") var exportFormat = ExportVersion
+            .raw
         @OptionGroup var progress: ProgressOptions
         @OptionGroup var clientOptions: ClientOptions
         var targets: [String] { get throws { [try target.specAndArgument(file).0.description] } }

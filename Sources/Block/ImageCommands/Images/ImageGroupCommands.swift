@@ -63,7 +63,8 @@ struct ImageGroupCommand: AsyncParsableCommand {
             get throws(CommandError) {
                 let (group, arguments) = try target.split(destGroup == nil ? ["new name"] : [])
                 let other = try ImageSpec(
-                    spec: arguments.first, pool: destPool, namespace: destNamespace, image: destGroup, from: group.place)
+                    spec: arguments.first, pool: destPool, namespace: destNamespace, image: destGroup, from: group.place
+                )
                 return (group, other)
             }
         }

@@ -70,7 +70,8 @@ struct ImageSelectorOptions: ParsableArguments, TargetArguments {
             guard let imageId else { return .named(try target.imageSpec) }
             let location = target.location
             guard target.spec == nil, location.image == nil else { throw .namedAndIdentified }
-            return .identified(try TrashedImage(spec: nil, pool: location.pool, namespace: location.namespace, id: imageId))
+            return .identified(
+                try TrashedImage(spec: nil, pool: location.pool, namespace: location.namespace, id: imageId))
         }
     }
     var targets: [String] { get throws { [try image.description] } }
@@ -96,7 +97,8 @@ struct SnapshotSelectorOptions: ParsableArguments, TargetArguments {
         if let imageId {
             let location = target.location
             guard target.spec == nil, location.image == nil else { throw .namedAndIdentified }
-            image = .identified(try TrashedImage(spec: nil, pool: location.pool, namespace: location.namespace, id: imageId))
+            image = .identified(
+                try TrashedImage(spec: nil, pool: location.pool, namespace: location.namespace, id: imageId))
         } else {
             let spec = try target.imageOrSnapshotSpec
             image = .named(spec)

@@ -92,7 +92,8 @@ extension RBDCommand {
         private var image: ImageSpec {
             get throws(CommandError) {
                 let found = try ImageSpec(
-                    spec: path == nil ? spec : file, pool: location.pool, namespace: location.namespace, image: location.image)
+                    spec: path == nil ? spec : file, pool: location.pool, namespace: location.namespace,
+                    image: location.image)
                 guard found.snapshot == nil else {
                     throw CommandError(errno: EINVAL, "'\(found)' names a snapshot: changes are made to an image")
                 }

@@ -90,7 +90,8 @@ extension RBDCommand {
                 guard let imageId else { return .named(try target.imageOrSnapshotSpec) }
                 return .identified(
                     try TrashedImage(
-                        spec: target.spec, pool: target.location.pool, namespace: target.location.namespace, id: imageId))
+                        spec: target.spec, pool: target.location.pool, namespace: target.location.namespace, id: imageId
+                    ))
             }
         }
         var targets: [String] { get throws { [try image.description] } }
@@ -375,10 +376,13 @@ private struct FencingReport: Codable {
     init?(from info: ImageInfo, in images: Images) async throws {
         let barred = try await images.barred(from: info)
         guard !barred.isEmpty, let owner = info.header.owner else { return nil }
-        clients = barred.map { .init(gateway: $0.gateway, until: $0.isDevice ? nil : $0.until.map(TextFormat.localTime)) }
+        clients = barred.map {
+            .init(gateway: $0.gateway, until: $0.isDevice ? nil : $0.until.map(TextFormat.localTime))
+        }
         self.owner = owner.name
         let location = try await images.location(of: info).place
-        liftedBy = "rbd lock rm \(location)/\(info.name) 'auto \(owner.client)' client.\(String(owner.client, radix: 16))"
+        liftedBy =
+            "rbd lock rm \(location)/\(info.name) 'auto \(owner.client)' client.\(String(owner.client, radix: 16))"
     }
 
     var text: String {

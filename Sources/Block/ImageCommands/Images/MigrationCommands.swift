@@ -53,7 +53,8 @@ extension RBDCommand {
                     let options = try request.options(like: try await images.info(spec.image).header.layout)
                     let location = target?.place ?? spec.place
                     try await cluster.migrator(spec.place).prepare(
-                        spec.image, to: target == spec ? nil : target?.image, in: try await cluster.images(in: location),
+                        spec.image, to: target == spec ? nil : target?.image,
+                        in: try await cluster.images(in: location),
                         options: options)
                 }
             }

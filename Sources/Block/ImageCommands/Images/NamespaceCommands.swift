@@ -63,7 +63,8 @@ extension ClientOptions {
             throw CommandError(errno: EINVAL, "no namespace is named: give pool/namespace or --namespace")
         }
         try await rbd { cluster in
-            try await body(Namespaces(pool: try await cluster.pool(named: location.pool)), try await cluster.pool(location))
+            try await body(
+                Namespaces(pool: try await cluster.pool(named: location.pool)), try await cluster.pool(location))
         }
     }
 }

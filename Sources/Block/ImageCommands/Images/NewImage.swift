@@ -64,7 +64,8 @@ package struct NewImage: Sendable {
         let names = arguments.flatMap { $0.split(separator: ",") }
         for name in names where !ignorable.contains(where: { $0.name == name }) {
             guard name != ImageFeature.dataPool.name else {
-                throw invalidArgumentError("image feature 'data-pool' comes with the option --data-pool POOL: leave it out")
+                throw invalidArgumentError(
+                    "image feature 'data-pool' comes with the option --data-pool POOL: leave it out")
             }
             let isKnown = ImageFeature.allCases.contains { $0.name == name }
             throw CommandError(

@@ -40,7 +40,8 @@ struct ImageOptionsGroup: ParsableArguments, TargetArguments {
 
     var imageSpec: ImageSpec {
         get throws(CommandError) {
-            let spec = try ImageSpec(spec: spec, pool: location.pool, namespace: location.namespace, image: location.image)
+            let spec = try ImageSpec(
+                spec: spec, pool: location.pool, namespace: location.namespace, image: location.image)
             guard spec.snapshot == nil else {
                 throw CommandError(errno: EINVAL, "'\(spec)' names a snapshot: this command needs an image")
             }
@@ -104,7 +105,9 @@ extension RBDCommand {
         }
 
         /// Fills the whole space of a new image with zeros.
-        private static func fillWithZeros(_ name: Name, _ pool: RADOSPool, as actor: ImageActor, _ size: UInt64, _ report: Progress?) async throws {
+        private static func fillWithZeros(
+            _ name: Name, _ pool: RADOSPool, as actor: ImageActor, _ size: UInt64, _ report: Progress?
+        ) async throws {
             try await AsyncImage.writing(to: name, in: pool, as: actor) { writer in
                 let zeros = Bytes(repeating: 0, count: 4 << 20)
                 for offset in stride(from: 0, to: size, by: zeros.count) {

@@ -26,7 +26,8 @@ struct RenamingOptions: ParsableArguments {
     func currentSpec(snapshot: Name? = nil) throws(CommandError) -> (ImageSpec, ArraySlice<String>) {
         var arguments = words[...]
         let spec = try ImageSpec(
-            spec: location.image == nil ? arguments.popFirst() : nil, pool: location.pool, namespace: location.namespace,
+            spec: location.image == nil ? arguments.popFirst() : nil, pool: location.pool,
+            namespace: location.namespace,
             image: location.image, snapshot: snapshot)
         return (spec, arguments)
     }

@@ -86,7 +86,9 @@ struct SlowCommand: AsyncParsableCommand {
     ) async throws {
         let map = try await cluster.map()
         let location = rows[0].spec.place
-        guard let headerPool = map.pool(named: location.pool), let pool = map.pools[info.header.dataPool ?? headerPool.id] else {
+        guard let headerPool = map.pool(named: location.pool),
+            let pool = map.pools[info.header.dataPool ?? headerPool.id]
+        else {
             return
         }
         for index in rows.indices {

@@ -61,7 +61,8 @@ extension SnapshotOptionsGroup {
     func specAndArgument(_ second: String?) throws(CommandError) -> (ImageSpec, String?) {
         let isNamed = location.image != nil && second == nil
         let found = try ImageSpec(
-            spec: isNamed ? nil : spec, pool: location.pool, namespace: location.namespace, image: location.image, snapshot: snap
+            spec: isNamed ? nil : spec, pool: location.pool, namespace: location.namespace, image: location.image,
+            snapshot: snap
         )
         return (found, isNamed ? spec : second)
     }

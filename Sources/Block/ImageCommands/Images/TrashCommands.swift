@@ -54,7 +54,8 @@ struct TrashCommand: AsyncParsableCommand {
                 source = "USER"
                 deletedAt = TextFormat.localTime(entry.deleted)
                 status =
-                    (entry.keptUntil <= now ? "expired at " : "protected until ") + TextFormat.localTime(entry.keptUntil)
+                    (entry.keptUntil <= now ? "expired at " : "protected until ")
+                    + TextFormat.localTime(entry.keptUntil)
             }
         }
 

@@ -27,7 +27,8 @@ struct MirrorCommand: AsyncParsableCommand {
 
         func run() throws {
             let typed = words.prefix { !$0.hasPrefix("-") }.prefix(2).joined(separator: " ")
-            let problem = typed.isEmpty ? "a command is missing" : "there is no command '\(ImageSpec.displayName(typed))'"
+            let problem =
+                typed.isEmpty ? "a command is missing" : "there is no command '\(ImageSpec.displayName(typed))'"
             throw CommandError(errno: EINVAL, "\(problem): see 'nacre rbd mirror --help'", isUsage: true)
         }
     }

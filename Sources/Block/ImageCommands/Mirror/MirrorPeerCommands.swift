@@ -106,7 +106,8 @@ struct MirrorWitnessCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await clientOptions.rbd { cluster in
-                Terminal.show(try await cluster.createWitnessToken(reachedAt: try clientOptions.cluster.monitors).text + "\n")
+                Terminal.show(
+                    try await cluster.createWitnessToken(reachedAt: try clientOptions.cluster.monitors).text + "\n")
             }
         }
     }

@@ -30,7 +30,8 @@ struct MirrorPoolCommand: AsyncParsableCommand {
             let (location, positionals) = try arguments.split(["mode, 'image' or 'pool',"])
             guard let mode = MirrorMode(rawValue: positionals[0]) else {
                 throw CommandError(
-                    errno: EINVAL, "there is no mode '\(ImageSpec.displayName(positionals[0]))': give 'image' or 'pool'")
+                    errno: EINVAL, "there is no mode '\(ImageSpec.displayName(positionals[0]))': give 'image' or 'pool'"
+                )
             }
             try await clientOptions.rbd { cluster in
                 if !location.namespace.isEmpty {
@@ -137,7 +138,9 @@ struct MirrorPoolCommand: AsyncParsableCommand {
                     try await cluster.withMirror(in: location) { try await $0.requireNoCephClients() }
                 }
                 try await cluster.withMirror(in: location) { try await $0.setWitness(token) }
-                for location in locations { try await cluster.withMirror(in: location) { try await $0.applyWitnessToAll() } }
+                for location in locations {
+                    try await cluster.withMirror(in: location) { try await $0.applyWitnessToAll() }
+                }
             }
             clientOptions.output.show(
                 line: remove
@@ -193,7 +196,8 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            try await changeImages("Promoted", in: try location.spec, clientOptions, where: { $0 != .primary }) { [promotion] in
+            try await changeImages("Promoted", in: try location.spec, clientOptions, where: { $0 != .primary }) {
+                [promotion] in
                 promotion.force ? [] : try await $0.awaitNewCopies()
             } then: { [promotion] images, mirror in
                 try await promotion.promote(images, of: mirror)
@@ -238,7 +242,8 @@ struct MirrorPoolCommand: AsyncParsableCommand {
     ) async throws {
         try await clientOptions.rbd { cluster in
             _ = try await cluster.withMirror(in: location) { try await $0.requireMode() }
-            let locations = location.namespace.isEmpty ? try await cluster.mirroredLocations(in: location.pool) : [location]
+            let locations =
+                location.namespace.isEmpty ? try await cluster.mirroredLocations(in: location.pool) : [location]
             try await warnOfUnmirroredNamespaces(of: location, cluster)
             let tasks = locations.map { location in
                 Task {
@@ -271,7 +276,8 @@ struct MirrorPoolCommand: AsyncParsableCommand {
             let images = try await cluster.images(in: location)
             guard try await MirrorDirectory(images).mode() == nil, try await !images.list().isEmpty else { continue }
             Notice.printMessage(
-                "the images of '\(location)' are not mirrored: run 'rbd mirror pool enable \(location) pool' at both sites")
+                "the images of '\(location)' are not mirrored: run 'rbd mirror pool enable \(location) pool' at both sites"
+            )
         }
     }
 }

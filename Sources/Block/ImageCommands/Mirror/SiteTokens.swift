@@ -22,7 +22,8 @@ extension Cluster {
     }
 
     /// Creates the token of a pool. If the pool is not mirrored yet, this enables per-image mirroring.
-    func createToken(of mirror: PoolMirror, named siteName: String?, _ options: ClientOptions) async throws -> SiteToken {
+    func createToken(of mirror: PoolMirror, named siteName: String?, _ options: ClientOptions) async throws -> SiteToken
+    {
         try await mirror.enable(try await mirror.directory.mode() ?? .image, siteName: siteName)
         let (pool, name) = (mirror.images.poolID, mirror.images.pool.name.text)
         let commands: [MirrorRequest.Command] = [.voters, .setPeer, .setWitness]
@@ -31,7 +32,8 @@ extension Cluster {
         let quote = name.contains("'") ? "\"" : "'"
         // The data and the parents of images can be in any pool.
         let osd = "profile rbd-mirror-peer pool=\(quote)\(name)\(quote), allow r class-read object_prefix rbd_"
-        let key = try await getOrCreateKey(Self.entities(of: pool).peer, ["mon": monitor.joined(separator: ", "), "osd": osd])
+        let key = try await getOrCreateKey(
+            Self.entities(of: pool).peer, ["mon": monitor.joined(separator: ", "), "osd": osd])
         return SiteToken(
             name: try await mirror.network.link()?.siteName ?? "",
             address: try await address(of: pool, key, reachedAt: try options.cluster.monitors),
@@ -103,7 +105,8 @@ extension SiteToken {
         do { connection = try await ClusterConnection.open(monitors: monitors, timeoutSeconds: 10) } catch {
             let reason =
                 error.errno == EACCES
-                ? "the witness at \(monitors[0]) requires a key" : "'\(argument)' is no file, and no witness answers there"
+                ? "the witness at \(monitors[0]) requires a key"
+                : "'\(argument)' is no file, and no witness answers there"
             throw CommandError(errno: error.errno, "\(reason): give the file from 'nacre rbd mirror witness token'")
         }
         do {

@@ -30,7 +30,8 @@ struct ImageArguments: ParsableArguments, TargetArguments {
     func split(_ others: [String], orMore: Bool = false) throws(CommandError) -> (spec: ImageSpec, others: [String]) {
         var arguments = words[...]
         let spec = try ImageSpec(
-            spec: location.image == nil ? arguments.popFirst() : nil, pool: location.pool, namespace: location.namespace,
+            spec: location.image == nil ? arguments.popFirst() : nil, pool: location.pool,
+            namespace: location.namespace,
             image: location.image)
         guard spec.snapshot == nil else {
             throw CommandError(errno: EINVAL, "'\(spec)' names a snapshot: this command needs an image")
@@ -49,7 +50,8 @@ struct ImageArguments: ParsableArguments, TargetArguments {
         }
         guard orMore || arguments.count == names.count else {
             throw CommandError(
-                errno: EINVAL, "'\(arguments.dropFirst(names.count).first ?? "")' is an unexpected argument", isUsage: true)
+                errno: EINVAL, "'\(arguments.dropFirst(names.count).first ?? "")' is an unexpected argument",
+                isUsage: true)
         }
         return Array(arguments)
     }
@@ -62,7 +64,8 @@ struct DestinationOptions: ParsableArguments {
     @Option(help: "The new image's name.") var dest: String?
 
     /// The second spec of a command. Parts that it does not name are taken from `old`.
-    func spec(_ argument: String?, from old: ImageSpec? = nil, snapshot: Name? = nil) throws(CommandError) -> ImageSpec {
+    func spec(_ argument: String?, from old: ImageSpec? = nil, snapshot: Name? = nil) throws(CommandError) -> ImageSpec
+    {
         try ImageSpec(
             spec: argument, pool: destPool, namespace: destNamespace, image: dest, snapshot: snapshot, from: old?.place)
     }

@@ -44,7 +44,8 @@ enum ImageImport {
         // The first diff contains the size.
         try await create(name, pool, ImageLimits.size.lowerBound, options) { [metadata] creator in
             try await creator.setMetadata(metadata, of: name)
-            try await withImporter(DiffImporter(name, in: pool, as: creator.actor, isNew: true, grain: grain)) { importer in
+            try await withImporter(DiffImporter(name, in: pool, as: creator.actor, isNew: true, grain: grain)) {
+                importer in
                 while true {
                     let record = try readRecord(&input, file) { (input: inout StreamInput) throws(WireError) in
                         try decoder.next(from: &input)
@@ -127,7 +128,8 @@ enum ImageImport {
 
     /// Creates an image that appears only after `body` has written it, with the actor that it receives.
     static func create(
-        _ name: Name, _ pool: RADOSPool, _ size: ByteCount, _ layout: ImageOptions, _ body: (Images) async throws -> Void
+        _ name: Name, _ pool: RADOSPool, _ size: ByteCount, _ layout: ImageOptions,
+        _ body: (Images) async throws -> Void
     ) async throws {
         try await Images(pool: pool).importImage(name, size: size, options: layout) { creator async throws(RBDError) in
             do { try await body(creator) } catch {

@@ -32,7 +32,8 @@ public final class AsyncImage: ImageAccess {
         var user = ImageUser()
         (user.yields, user.actor) = (toWrite, actor)
         let image = try await ImageSession<PendingOutcome>.open(name, at: snapshot, in: pool, for: user)
-        let label = "\(pool.name)/\(ImageSpec.displayName(name))" + (snapshot.map { "@\(ImageSpec.displayName($0))" } ?? "")
+        let label =
+            "\(pool.name)/\(ImageSpec.displayName(name))" + (snapshot.map { "@\(ImageSpec.displayName($0))" } ?? "")
         do {
             let size = try await image.loop.submit { image.size }.get()
             return AsyncImage(image, label: label, size: size)

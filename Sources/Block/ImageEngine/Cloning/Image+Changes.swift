@@ -87,7 +87,8 @@ extension Image {
     private func continueComparison(_ comparison: ObjectComparison) {
         guard let (step, scope) = comparison.nextQuery else {
             let output = DepthExtent.encode(comparison.result)
-            return handlePartReply(comparison.part, OperationReply(number: 1, outcome: .done(errno: 0), outputs: [output]))
+            return handlePartReply(
+                comparison.part, OperationReply(number: 1, outcome: .done(errno: 0), outputs: [output]))
         }
         let token = PartToken.comparison(comparisons.add(comparison))
         objects.submit([step], on: comparison.object, scope: scope, token: token.packed, isUrgent: false)

@@ -35,7 +35,8 @@ extension Image {
         switch requests[index].kind {
         case .map(let query, _):
             let hasDepth = query == .depth
-            assembleFromLayers(.extents(hasDepth: hasDepth), layout.ranges(of: range, in: object), from: 0, part, layering)
+            assembleFromLayers(
+                .extents(hasDepth: hasDepth), layout.ranges(of: range, in: object), from: 0, part, layering)
         case .read:
             guard layout.position(of: range.lowerBound, in: object) < layering.layers[0].overlap,
                 !layering.owns(range, object)
@@ -80,7 +81,8 @@ extension Image {
 
     /// The partly covered blocks at both ends of a range, if they may still come from the parent. The result is in
     /// image offsets.
-    private func partialEdgeBlocks(of range: Range<UInt64>, in object: UInt64, _ layering: Layering) -> [Range<UInt64>] {
+    private func partialEdgeBlocks(of range: Range<UInt64>, in object: UInt64, _ layering: Layering) -> [Range<UInt64>]
+    {
         let block = OwnBlocks.block
         let overlap = layering.layers[0].overlap
         var starts: [UInt64] = []

@@ -12,7 +12,9 @@ extension Image {
     }
 
     /// Creates the object with the parent's data, and applies the part's change.
-    func applyWholeObjectChange(_ part: RequestPart, parentData pieces: [(offset: UInt64, data: Bytes)], _ layering: Layering) {
+    func applyWholeObjectChange(
+        _ part: RequestPart, parentData pieces: [(offset: UInt64, data: Bytes)], _ layering: Layering
+    ) {
         let (index, _, range) = locate(of: part)
         let parent = pieces.map { (offset: layout.locate(of: $0.offset).offset, data: $0.data) }
         var kept = [0..<layout.objectSize]
@@ -41,8 +43,9 @@ extension Image {
 
     /// Handles the reply to a copy-up. Unless it failed, the object now has the parent's data, from this client or
     /// another.
-    func handleCopyUpReply(_ part: RequestPart, _ object: UInt64, _ reply: OperationReply, _ errno: Int32, _ layering: Layering)
-    {
+    func handleCopyUpReply(
+        _ part: RequestPart, _ object: UInt64, _ reply: OperationReply, _ errno: Int32, _ layering: Layering
+    ) {
         layering.endChange(of: object)
         layering.queues[object]?.isFetching = false
         if !reply.isAnswer || errno != 0 && errno != Errno.exists {
@@ -87,6 +90,7 @@ extension Image {
         layering.queues[object, default: Layering.Queue()].isFetching = true
         let overlap = layering.layers[0].overlap
         let displayName = layout.ranges(of: 0..<layout.objectSize, in: object).filter { $0.lowerBound < overlap }
-        assembleFromLayers(.fill, displayName.map { $0.lowerBound..<min($0.upperBound, overlap) }, from: 1, part, layering)
+        assembleFromLayers(
+            .fill, displayName.map { $0.lowerBound..<min($0.upperBound, overlap) }, from: 1, part, layering)
     }
 }

@@ -39,7 +39,9 @@ extension Images {
         // Snapshots are not written to.
         if snapshot == nil {
             steps.append(
-                .setOmap(entries: [KeyValue(ImageNaming.openHandleKey(cookie), handleRecord ?? ImageNaming.number(client))])
+                .setOmap(entries: [
+                    KeyValue(ImageNaming.openHandleKey(cookie), handleRecord ?? ImageNaming.number(client))
+                ])
             )
         }
         do throws(RBDError) {

@@ -35,7 +35,8 @@ extension SiteNetwork {
     }
 
     /// Sends a request, and decodes the fences in the reply.
-    package func requestFences(_ request: MirrorRequest, at address: SiteAddress?) async throws(RBDError) -> [SiteTerm] {
+    package func requestFences(_ request: MirrorRequest, at address: SiteAddress?) async throws(RBDError) -> [SiteTerm]
+    {
         let output = try await send(request, to: address)
         do { return try SiteTerm.list(decoding: output) } catch { throw unreadableReplyError(error) }
     }

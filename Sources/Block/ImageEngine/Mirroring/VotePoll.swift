@@ -19,7 +19,8 @@ package struct VotePoll: Sendable {
 
     /// One vote for each term.
     package mutating func votes(on terms: [Term]) async -> [Vote] {
-        guard let site = try? await network.site(), let fences = try? await fetchFences(of: terms.map(\.image), at: site)
+        guard let site = try? await network.site(),
+            let fences = try? await fetchFences(of: terms.map(\.image), at: site)
         else { return terms.map { _ in .unanswered } }
         let byImage = Dictionary(fences.map { ($0.image, $0) }) { $1 }
         return terms.map {

@@ -63,7 +63,9 @@ extension Images {
             guard let outputs = try? await pool.perform([.getOmap(keys: [key])], on: header) else { return }
             var reader = ByteReader(outputs.first ?? .empty)
             let entries = try? reader.readArray(atMost: 1) { r throws(WireError) in try KeyValue(from: &r) }
-            guard let before = entries?.first?.value, var record = try? OpenHandleRecord(decoding: before) else { return }
+            guard let before = entries?.first?.value, var record = try? OpenHandleRecord(decoding: before) else {
+                return
+            }
             record.peers = peers
             do {
                 try await pool.perform(

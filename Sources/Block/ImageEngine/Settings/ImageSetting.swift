@@ -55,7 +55,8 @@ public struct ImageSetting: Hashable, Sendable {
             guard let value else { return true }
             guard !flags.contains(where: { $0.name == name }) else {
                 guard isOn(value) != nil else {
-                    throw .invalid("'\(ImageSpec.displayName(value))' is not a valid value for \(name): give true or false")
+                    throw .invalid(
+                        "'\(ImageSpec.displayName(value))' is not a valid value for \(name): give true or false")
                 }
                 return true
             }
@@ -71,7 +72,8 @@ public struct ImageSetting: Hashable, Sendable {
         let isRBDs = name.hasPrefix("rbd_") && name.utf8.allSatisfy { $0 == UInt8(ascii: "_") || $0.isLowerOrDigit }
         guard isRBDs, !name.hasPrefix("rbd_qos_") else {
             let near = all.min { name.difference(from: $0.name).count < name.difference(from: $1.name).count }
-            throw .invalid("'\(ImageSpec.displayName(name))' is not an image setting, the nearest is '\(near?.name ?? "")'")
+            throw .invalid(
+                "'\(ImageSpec.displayName(name))' is not an image setting, the nearest is '\(near?.name ?? "")'")
         }
         return false
     }

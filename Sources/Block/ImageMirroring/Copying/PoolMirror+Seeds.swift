@@ -135,7 +135,9 @@ extension PoolMirror {
         return copy.info.name
     }
 
-    private func startCopyJob(if known: MirroredImage?, _ description: CopyDescription) async throws(RBDError) -> CopyJob {
+    private func startCopyJob(if known: MirroredImage?, _ description: CopyDescription) async throws(RBDError)
+        -> CopyJob
+    {
         let copy = if let known { known } else { try await createCopy(description) }
         // Retry, because the mirror service may be starting a job on the same copy.
         for _ in 1..<ImageLimits.attempts {
@@ -161,7 +163,9 @@ private final class SeedReader {
     }
 
     private func readMore() throws(RBDError) {
-        guard let piece = try read() else { throw damagedSeedError("it ends at byte \(input.position + UInt64(input.count))") }
+        guard let piece = try read() else {
+            throw damagedSeedError("it ends at byte \(input.position + UInt64(input.count))")
+        }
         input.append(piece)
     }
 
@@ -207,6 +211,8 @@ private final class SeedReader {
             case .from, .to, .isProtected, .size, .end: break
             }
         }
-        guard try readUInt32() == sum else { throw damagedSeedError("the data before byte \(input.position) is damaged") }
+        guard try readUInt32() == sum else {
+            throw damagedSeedError("the data before byte \(input.position) is damaged")
+        }
     }
 }

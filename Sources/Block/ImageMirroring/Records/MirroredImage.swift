@@ -39,7 +39,9 @@ package struct MirroredImage: Sendable {
     }
 
     /// Makes the services of both sites reconcile the image.
-    func requestReconciliation() async throws(RBDError) { try await MirrorDirectory(images).announce(mirror.globalID, id: info.id) }
+    func requestReconciliation() async throws(RBDError) {
+        try await MirrorDirectory(images).announce(mirror.globalID, id: info.id)
+    }
 
     // MARK: Snapshots
 

@@ -29,7 +29,9 @@ extension PoolMirror {
         let (peer, own) = (try await pairedLink().peer, try await mirroredImages().filter(\.isSource))
         guard !own.isEmpty else { return }
         let remote: Images
-        do { remote = try await sites.remote(at: peer.address).images } catch { throw error.prefixedWithSite(peer.name) }
+        do { remote = try await sites.remote(at: peer.address).images } catch {
+            throw error.prefixedWithSite(peer.name)
+        }
         let fences = try await network.requestFences(
             .ask(own.map(\.mirror.globalID), by: try await network.site()), at: peer.address)
         let byImage = Dictionary(fences.map { ($0.image, $0) }) { $1 }

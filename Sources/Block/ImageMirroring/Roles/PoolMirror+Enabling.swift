@@ -86,7 +86,11 @@ extension PoolMirror {
         }
         guard let entry = try await directory.entry(of: image.mirror.globalID) else { return }
         // A primary keeps its directory entry as a tombstone, which tells the other site to discard its copy.
-        if isPrimary { try await image.requestReconciliation() } else { try await removeEntry(entry, of: image.mirror.globalID) }
+        if isPrimary {
+            try await image.requestReconciliation()
+        } else {
+            try await removeEntry(entry, of: image.mirror.globalID)
+        }
     }
 
     /// Stops the job that writes to a copy, and rolls the copy back to its base.

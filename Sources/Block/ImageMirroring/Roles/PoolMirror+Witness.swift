@@ -29,7 +29,9 @@ extension PoolMirror {
 
     /// Makes two sites peers. `own` is the token that the other site gets.
     package func pair(with peer: SiteToken, as own: SiteToken) async throws(RBDError) {
-        do { _ = try await network.send(.setPeer(own), to: peer.address) } catch { throw error.prefixedWithSite(peer.name) }
+        do { _ = try await network.send(.setPeer(own), to: peer.address) } catch {
+            throw error.prefixedWithSite(peer.name)
+        }
         _ = try await network.send(.setPeer(peer), to: nil)
     }
 
@@ -46,14 +48,18 @@ extension PoolMirror {
             }
         }
         let there: MirrorLink?
-        do { there = try await network.link(.voters, at: peer.address) } catch { throw error.prefixedWithSite(peer.name) }
+        do { there = try await network.link(.voters, at: peer.address) } catch {
+            throw error.prefixedWithSite(peer.name)
+        }
         var configuration = WitnessSetting(
             generation: max(link.witness.generation, there?.witness.generation ?? 0) + 1, enrolment: newID(),
             token: token ?? link.witness.token)
         let fences = try await storeAtBothSites(on: configuration, with: peer)
         if let token {
             let request = MirrorRequest.enrol(configuration.enrolment, fences, replacing: link.witness.enrolment)
-            do { _ = try await network.send(request, to: token.address) } catch { throw error.prefixedWithSite("the witness") }
+            do { _ = try await network.send(request, to: token.address) } catch {
+                throw error.prefixedWithSite("the witness")
+            }
         } else {
             // The witness does not know the enrolment that both sites now use, so neither site can store a fence there.
             // It is therefore safe for writers to stop asking for votes.
@@ -97,7 +103,8 @@ extension PoolMirror {
     /// Applies a witness configuration to a primary image. The header records the witness only after all writers use
     /// it, because a forced promotion relies on that record.
     @discardableResult
-    func applyWitness(_ configuration: WitnessSetting?, _ primary: MirroredImage) async throws(RBDError) -> MirroredImage
+    func applyWitness(_ configuration: WitnessSetting?, _ primary: MirroredImage) async throws(RBDError)
+        -> MirroredImage
     {
         let generation = configuration?.token == nil ? 0 : configuration?.generation ?? 0
         guard primary.mirror.witness != generation || primary.info.header.isWitnessed != (generation != 0) else {
@@ -160,7 +167,8 @@ extension PoolMirror {
     /// Throws EINVAL unless the value of `--site-is-off` is the peer's name.
     static func check(_ name: String, _ peer: SiteToken) throws(RBDError) {
         guard name == peer.name else {
-            throw .invalid("the other site is \(peer.name), not '\(ImageSpec.displayName(name))': correct --site-is-off")
+            throw .invalid(
+                "the other site is \(peer.name), not '\(ImageSpec.displayName(name))': correct --site-is-off")
         }
     }
 }

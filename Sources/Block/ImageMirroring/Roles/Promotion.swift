@@ -38,7 +38,9 @@ package struct Promotion {
         for image in images where !forced.contains(where: { $0.info.id == image.info.id }) {
             do throws(RBDError) {
                 guard try await promoteOrRequireForce(image) else { continue }
-                forced += try await imagesToPromoteWith(image).filter { new in !forced.contains { $0.info.id == new.info.id } }
+                forced += try await imagesToPromoteWith(image).filter { new in
+                    !forced.contains { $0.info.id == new.info.id }
+                }
             } catch { failures.append(error) }
         }
         return forced.isEmpty ? failures : failures + (try await promoteByForce(forced))

@@ -60,7 +60,8 @@ package struct MirrorService: Sendable {
     private func startWorker(_ pool: RADOSPool) -> RunningWorker {
         let connections = SiteConnections(pool)
         let worker = PoolWorker(ClusterSites(pool, connections), name: name, log: log)
-        return RunningWorker(worker: worker, task: Task { await worker.run(among: cluster.jobs) }, connections: connections)
+        return RunningWorker(
+            worker: worker, task: Task { await worker.run(among: cluster.jobs) }, connections: connections)
     }
 
     private func mirroredPools() async throws -> [PoolKey: RADOSPool] {

@@ -147,7 +147,8 @@ package final class PoolWorker: Sendable {
         do throws(RBDError) {
             try await directory.recordContact(hasService: !MirrorDirectory(remote.site.images).services().isEmpty)
             let ids = Array(try await directory.entries().keys)
-            let fences = try await sites.network.requestFences(.ask(ids, by: try await sites.network.site()), at: peer.address)
+            let fences = try await sites.network.requestFences(
+                .ask(ids, by: try await sites.network.site()), at: peer.address)
             state.withLock { $0.fences[false] = fences }
             guard try await !images.isSitePresent() || link.isResumed else { return }
             for fence in fences {
@@ -286,7 +287,8 @@ package final class PoolWorker: Sendable {
             guard let time = outcome.copiedTime else { continue }
             samples.append(.init(.mirrorLag, image: label, now - min(now, time)))
             guard outcome.interval > 0, now > time + 3 * outcome.interval else { continue }
-            problems.append(.init(.mirrorLag, "the copy of \(label) lacks what was written since \(TextFormat.time(time))"))
+            problems.append(
+                .init(.mirrorLag, "the copy of \(label) lacks what was written since \(TextFormat.time(time))"))
             isWaiting = isWaiting || report.role == .primary
         }
         if isWaiting, await isSpaceShort() {

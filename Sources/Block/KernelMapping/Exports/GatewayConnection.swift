@@ -34,7 +34,8 @@ package final class GatewayConnection {
             Self.setSocketOption(connected, SOL_SOCKET, SO_KEEPALIVE, 1)
             Self.setSocketOption(connected, Int32(IPPROTO_TCP), TCP_KEEPIDLE, MappingLimits.keepAliveIdleSeconds)
             Self.setSocketOption(connected, Int32(IPPROTO_TCP), TCP_KEEPINTVL, MappingLimits.keepAliveIdleSeconds)
-            Self.setSocketOption(connected, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, Int32(MappingLimits.sendTimeoutMilliseconds))
+            Self.setSocketOption(
+                connected, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, Int32(MappingLimits.sendTimeoutMilliseconds))
         }
         guard failure != EACCES else { throw MappingError(EACCES, "\(address) needs root: use sudo") }
         guard connected >= 0 else {
@@ -76,7 +77,8 @@ package final class GatewayConnection {
             }
         }
         for name in plain {
-            if let refusal = refusals.last, case .success(let facts) = try runQuery(.describe, name), facts.takesOptions {
+            if let refusal = refusals.last, case .success(let facts) = try runQuery(.describe, name), facts.takesOptions
+            {
                 throw Self.failure(refusal)
             }
             if name == plain.last { return try request(purpose, name) }

@@ -58,7 +58,8 @@ package final class KernelDriver {
             throw .system(ETIMEDOUT, "the kernel")
         }
         do throws(MappingError) {
-            for case .result(let code) in try decodeReplies(try helper.run(capacity: replyBufferBytes)) where code != 0 {
+            for case .result(let code) in try decodeReplies(try helper.run(capacity: replyBufferBytes)) where code != 0
+            {
                 throw .system(code, "the kernel refuses")
             }
         } catch {

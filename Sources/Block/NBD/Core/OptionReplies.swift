@@ -48,7 +48,9 @@ extension ByteBuffer {
     }
 
     /// The reply to NBD_OPT_EXPORT_NAME, the only one without a header.
-    mutating func writeOldStyleExport(_ export: ExportDescription, _ format: NegotiatedOptions.ReplyFormat, zeroes: Bool) {
+    mutating func writeOldStyleExport(
+        _ export: ExportDescription, _ format: NegotiatedOptions.ReplyFormat, zeroes: Bool
+    ) {
         writeMultipleIntegers(format.size(of: export.size), TransmissionFlags(for: export, format).rawValue)
         if zeroes { writeRepeatingByte(0, count: 124) }
     }

@@ -33,7 +33,8 @@ public enum KeyFile {
             // Other programs skip lines that are not keys; here, a damaged key is an error.
             guard let colon = line.lastIndex(of: UInt8(ascii: ":")) else { continue }
             if line.first == UInt8(ascii: "#"), parseUser(line[..<colon]) == nil { continue }
-            guard let user = parseUser(line[..<colon]), let secret = decodeHex(line[(colon + 1)...]).flatMap({ Secret($0) })
+            guard let user = parseUser(line[..<colon]),
+                let secret = decodeHex(line[(colon + 1)...]).flatMap({ Secret($0) })
             else {
                 throw Failure(
                     description:

@@ -115,7 +115,8 @@ final class ServerState<Directory: ExportDirectory> {
 
     /// Hands a connection over to the event loop of its export. The result is false when the server is stopping: then the
     /// connection is closed, and the export is still to be closed.
-    func move(_ arrival: MigratingConnection<Directory.Disk>, to loop: any EventLoop) -> EventLoopFuture<Bool>.Isolated {
+    func move(_ arrival: MigratingConnection<Directory.Disk>, to loop: any EventLoop) -> EventLoopFuture<Bool>.Isolated
+    {
         let parts = parts
         return loop.submit { parts.part(on: loop)?.state.value.adopt(arrival) ?? arrival.refuse() }
             .hop(to: self.loop).assumeIsolated()

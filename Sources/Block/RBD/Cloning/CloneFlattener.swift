@@ -191,7 +191,9 @@ struct CloneFlattener: Sendable {
             guard let parent = info.header.parent else { return }
             let (dataImages, seen, before) = (try await images.usingDataPool(info.header, info.name), info, done)
             let numbers = Array(copy.numbers[done..<min(done + batchSize, copy.numbers.count)])
-            _ = try await numbers.concurrentMap(progress: { progress?(UInt64(before + $0), UInt64(copy.numbers.count) + 1) }
+            _ = try await numbers.concurrentMap(progress: {
+                progress?(UInt64(before + $0), UInt64(copy.numbers.count) + 1)
+            }
             ) { number throws(RBDError) in
                 try await CloneFlattener(dataImages).copyUp(
                     number, upTo: parent.overlap.rawValue, from: copy.reader, seen, lease)

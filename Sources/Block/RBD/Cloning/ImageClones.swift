@@ -78,7 +78,8 @@ struct ImageClones: Sendable {
         else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "snapshot '\(images.displayName(parent.name))@\(ImageSpec.displayName(snapshot.name))' was removed meanwhile")
+                "snapshot '\(images.displayName(parent.name))@\(ImageSpec.displayName(snapshot.name))' was removed meanwhile"
+            )
         }
         return now
     }

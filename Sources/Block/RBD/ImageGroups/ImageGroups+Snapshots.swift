@@ -95,7 +95,8 @@ extension ImageGroups {
     private func snapshotExistsError(_ snapshot: Name, _ name: Name) -> RBDError {
         RBDError(
             errno: Errno.exists,
-            "group snapshot '\(displayName(name))@\(ImageSpec.displayName(snapshot))' already exists: choose another name")
+            "group snapshot '\(displayName(name))@\(ImageSpec.displayName(snapshot))' already exists: choose another name"
+        )
     }
 
     // MARK: Making
@@ -195,7 +196,8 @@ extension ImageGroups {
             guard try await images.performGuarded(steps, on: Self.header(id), snapshot.name) else {
                 throw RBDError(
                     errno: Errno.busy,
-                    "group snapshot '\(ImageSpec.displayName(snapshot.name))' is being changed by someone else: try again")
+                    "group snapshot '\(ImageSpec.displayName(snapshot.name))' is being changed by someone else: try again"
+                )
             }
         }
         try await deleteSnapshot(snapshot, ofID: id)
@@ -252,7 +254,8 @@ extension ImageGroups {
         guard snapshot.isComplete else {
             throw RBDError(
                 errno: Errno.invalid,
-                "group snapshot '\(displayName(name))@\(ImageSpec.displayName(snapshotName))' is not complete: remove it")
+                "group snapshot '\(displayName(name))@\(ImageSpec.displayName(snapshotName))' is not complete: remove it"
+            )
         }
         let members = try await self.members(ofID: id).filter(\.isAttached).map(\.id)
         guard Set(members) == Set(snapshot.images) else {

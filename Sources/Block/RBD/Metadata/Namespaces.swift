@@ -25,7 +25,8 @@ public struct Namespaces: Sendable {
         guard try await list().contains(name) else {
             throw RBDError(
                 errno: Errno.noEntry,
-                "namespace '\(pool.name)/\(ImageSpec.displayName(name))' does not exist: make it with 'rbd namespace create'")
+                "namespace '\(pool.name)/\(ImageSpec.displayName(name))' does not exist: make it with 'rbd namespace create'"
+            )
         }
     }
 
@@ -40,7 +41,8 @@ public struct Namespaces: Sendable {
             .setOmap(entries: [KeyValue(key, .empty)]),
         ]
         guard try await images.performGuarded(steps, on: ImageNaming.namespaces, name) else {
-            throw RBDError(errno: Errno.exists, "namespace '\(pool.name)/\(ImageSpec.displayName(name))' already exists")
+            throw RBDError(
+                errno: Errno.exists, "namespace '\(pool.name)/\(ImageSpec.displayName(name))' already exists")
         }
     }
 

@@ -46,7 +46,8 @@ struct ImageSnapshots: Sendable {
             do throws(RBDError) {
                 let silent = try await images.notifyWriters(
                     of: seen, for: lease, progress,
-                    undone: "snapshot '\(images.displayName(name))@\(ImageSpec.displayName(snapshotName))' was not made")
+                    undone: "snapshot '\(images.displayName(name))@\(ImageSpec.displayName(snapshotName))' was not made"
+                )
                 // Unresponsive clients' requests in transit could land in the snapshot after it was copied, and no
                 // later diff would show them.
                 if images.actor == .migration { try await images.blocklist(silent, of: seen, for: lease) }

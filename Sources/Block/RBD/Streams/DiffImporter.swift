@@ -111,7 +111,9 @@ public final class DiffImporter {
         await scan.end()
         guard !isSame else { return }
         let before =
-            snapshot.map { "has changed since its snapshot '\(ImageSpec.displayName($0.name))', at which the diff begins" }
+            snapshot.map {
+                "has changed since its snapshot '\(ImageSpec.displayName($0.name))', at which the diff begins"
+            }
             ?? "has data already, and the diff begins with an empty image"
         report("image '\(displayName)' \(before): it will differ from the source wherever only the copy was written")
     }

@@ -189,7 +189,9 @@ package final class BlockQueue: Requester {
             else { return finishRequest(reply, .failed, written: 0) }
             let data = Bytes(count: length) { slots[index].chain.copyReadable(from: 16, to: $0) }
             // Nothing can be stored beyond the end of the disk.
-            guard inside == length || data[inside..<length].isAllZero else { return finishRequest(reply, .failed, written: 0) }
+            guard inside == length || data[inside..<length].isAllZero else {
+                return finishRequest(reply, .failed, written: 0)
+            }
             disk.write(offset: offset, data: data[0..<inside], fua: false, reply: reply)
         case 4: disk.flush(reply: reply)
         case 8:

@@ -78,7 +78,8 @@ struct CephxServer {
         let session = authenticator.sessionKey(admission.secret.cipher), seal = authenticator.seal(session)
         (peer, key) = (admission.peer, session)
         let label = authenticator.loginTicket(for: admission.peer, number: number)
-        let login = encodeTicket(.login, label, session, Self.loginValiditySeconds, under: authenticator.seal(admission.secret))
+        let login = encodeTicket(
+            .login, label, session, Self.loginValiditySeconds, under: authenticator.seal(admission.secret))
         let encryptedSecret = seal.seal(.connectionSecret) { $0.writeBytes(connectionSecret) }
         let further = try issueTickets(wanted, for: admission.peer, under: session)
         return .encoding { w in
@@ -139,7 +140,8 @@ struct CephxServer {
                 }
                 label = made
             }
-            tickets.append(encodeTicket(target, label, secret, Self.validitySeconds, under: authenticator.seal(session)))
+            tickets.append(
+                encodeTicket(target, label, secret, Self.validitySeconds, under: authenticator.seal(session)))
         }
         return Self.encodeTicketList(tickets)
     }

@@ -50,7 +50,8 @@ public final class CephListener {
     public static func owns(_ session: SessionID) -> Bool { session.rawValue >> 62 == 1 }
 
     public init(
-        of daemon: CephDaemon, authenticator: any CephAuthenticator, owner: any CephListenerOwner, on loop: any EventLoop,
+        of daemon: CephDaemon, authenticator: any CephAuthenticator, owner: any CephListenerOwner,
+        on loop: any EventLoop,
         logger: Logger
     ) {
         (self.daemon, self.authenticator, self.owner) = (daemon, authenticator, owner)

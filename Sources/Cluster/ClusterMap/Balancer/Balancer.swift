@@ -154,7 +154,8 @@ public struct Balancer {
     }
 
     /// The best copy to move from one OSD to another; nil when the rule allows none.
-    private mutating func bestCopyToMove(from source: Int, to target: Int, _ scope: Scope) -> (pool: Int, seed: UInt32)? {
+    private mutating func bestCopyToMove(from source: Int, to target: Int, _ scope: Scope) -> (pool: Int, seed: UInt32)?
+    {
         guard source != target else { return nil }
         let (from, to) = (OSDID(Int32(source)), OSDID(Int32(target)))
         var best: (pool: Int, seed: UInt32)?

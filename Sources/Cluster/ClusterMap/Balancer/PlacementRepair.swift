@@ -30,7 +30,8 @@ struct PlacementRepair {
         var chosen = interleaved(isShifted ? padded(raw) : raw)
         if isShifted { chosen = realigned(chosen, with: previousPlacement(seed)) }
         let isSound = chosen.count == Int(pool.size) && chosen.indices.allSatisfy { isKept($0, of: chosen, former: []) }
-        let set = isSound ? chosen : setsByInput[input] ?? repaired(chosen, input: input, former: previousPlacement(seed))
+        let set =
+            isSound ? chosen : setsByInput[input] ?? repaired(chosen, input: input, former: previousPlacement(seed))
         if !isSound { setsByInput[input] = set }
         return set == raw || set.allSatisfy { $0 == .none } ? [] : set
     }

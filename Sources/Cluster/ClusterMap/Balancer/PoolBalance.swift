@@ -127,7 +127,8 @@ struct PoolBalance {
                 for index in dealt.bound {
                     let bucket = part.domains[children[index]].bucket
                     let (wants, capacity) = (dealt.wants[index], part.levels[level].capacity)
-                    recordConstraint(bucket, wants: wants, holds: limit, kept: kept[children[index]], capacity: capacity, map)
+                    recordConstraint(
+                        bucket, wants: wants, holds: limit, kept: kept[children[index]], capacity: capacity, map)
                 }
             }
         }

@@ -24,7 +24,8 @@ package struct RecoverySpread {
             let weight = Double(position.weight) * Double(map.osds.reweights[Int(osd.rawValue)].rawValue)
             // Without a level above them, the OSDs are the domains.
             return Member(
-                osd: osd, part: position.part, domain: position.domain < 0 ? Int(osd.rawValue) : position.domain, weight: weight)
+                osd: osd, part: position.part, domain: position.domain < 0 ? Int(osd.rawValue) : position.domain,
+                weight: weight)
         }
     }
 

@@ -171,7 +171,9 @@ struct RuleShape {
 
     /// True when an OSD at `position` can fill a hole of `set`. If the rule spreads a PG over several domains, it may then use
     /// more of them, which is no less safe.
-    func hasRoom(for position: Position, in set: [OSDID]) -> Bool { fits(position, in: set, without: .none, maySpread: true) }
+    func hasRoom(for position: Position, in set: [OSDID]) -> Bool {
+        fits(position, in: set, without: .none, maySpread: true)
+    }
 
     /// True when one more OSD at `position` would exceed the capacity of no domain above it.
     private func fits(_ position: Position, in set: [OSDID], without replaced: OSDID, maySpread: Bool = false) -> Bool {

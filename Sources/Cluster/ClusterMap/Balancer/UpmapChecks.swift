@@ -16,7 +16,9 @@ extension OSDMap {
                 BalanceError("\(item.to) cannot replace \(item.from) in PG \(pg): \(why)")
             }
             let formatted = "[" + set.map { $0 == .none ? "NONE" : "\($0.rawValue)" }.joined(separator: ",") + "]"
-            guard let position = set.firstIndex(of: item.from) else { throw refuse("\(item.from) is not in \(formatted)") }
+            guard let position = set.firstIndex(of: item.from) else {
+                throw refuse("\(item.from) is not in \(formatted)")
+            }
             guard !set.contains(item.to) else { throw refuse("it is in \(formatted) already") }
             guard !osds.isOut(item.to) else { throw refuse("it is out") }
             guard shape.position(of: item.to) != nil else {
@@ -38,7 +40,9 @@ extension OSDMap {
 
     /// Returns the upmap items that take effect on `base` and follow the rule, and the resulting set. One item may make
     /// room for another. If all of them together break the rule, each is checked after those before it.
-    func effectiveItems(_ items: [UpmapItem], on base: [OSDID], _ shape: RuleShape) -> (items: [UpmapItem], set: [OSDID]) {
+    func effectiveItems(_ items: [UpmapItem], on base: [OSDID], _ shape: RuleShape) -> (
+        items: [UpmapItem], set: [OSDID]
+    ) {
         func apply(_ allows: ([OSDID], UpmapItem) -> Bool) -> (items: [UpmapItem], set: [OSDID]) {
             var set = base
             let kept = items.filter { item in

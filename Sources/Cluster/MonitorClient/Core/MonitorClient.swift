@@ -218,7 +218,8 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
                 }
             }
         }
-        handleMonitorFailure("monitor at \(monitors[currentMonitorIndex]): \(why)", isFinal: why.isRefusal, isForKey: why.isRefusal)
+        handleMonitorFailure(
+            "monitor at \(monitors[currentMonitorIndex]): \(why)", isFinal: why.isRefusal, isForKey: why.isRefusal)
     }
 
     /// The session was restarted, or given up without an interruption: no monitor is connected until `opened` follows,
@@ -253,7 +254,8 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
             handleMonitorFailure("monitor at \(monitors[currentMonitorIndex]): \(reason)")
         case .subscribe, .boot, .failure, .failureWithdrawn, .alive, .acting, .statistics, .leaving, .command,
             .wantTickets, .quorum:
-            handleMonitorFailure("monitor at \(monitors[currentMonitorIndex]) sent a message that is meant for monitors")
+            handleMonitorFailure(
+                "monitor at \(monitors[currentMonitorIndex]) sent a message that is meant for monitors")
         }
     }
 

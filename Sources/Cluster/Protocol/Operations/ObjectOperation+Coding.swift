@@ -222,7 +222,8 @@ extension ObjectOperation {
     }
 
     /// Decodes the range of a read.
-    private static func decodeRange(from reader: inout ByteReader) throws(WireError) -> (offset: UInt64, length: UInt32) {
+    private static func decodeRange(from reader: inout ByteReader) throws(WireError) -> (offset: UInt64, length: UInt32)
+    {
         let (offset, length) = (try reader.readU64(), try reader.readU32())
         guard length <= OperationLimits.readSize else {
             throw WireError("a read of \(length) bytes is over the limit of \(OperationLimits.readSize)")

@@ -7,7 +7,8 @@ extension PGMessage {
         case replicate = 1, replicated, queryInfo, info, queryLog, log, activate, activated, pull, push, pushed
         case cannotPush, scan, scanned, backfillProgress, backfilled, backfillStored, reserve, reserved, started, clean
         case remove, scrub
-        case replicateTogether = 64, partStored, outOfSpace, pullOnlyCopy, queryCommitted, committed, readFailed, flatWrite
+        case replicateTogether = 64, partStored, outOfSpace, pullOnlyCopy, queryCommitted, committed, readFailed,
+            flatWrite
         case shards, writeRefused, pullWithOptions, pushPieces, baseRefused
     }
 

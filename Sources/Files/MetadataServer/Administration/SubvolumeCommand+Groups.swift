@@ -8,7 +8,8 @@ import Wire
 extension SubvolumeCommand {
     func createGroup(_ name: Name, like inode: Inode? = nil) throws -> InodeNumber {
         try core.findOrCreateDirectory(
-            name, in: try core.findOrCreateDirectory(Self.volumes, in: .root, by: operation), like: inode, by: operation)
+            name, in: try core.findOrCreateDirectory(Self.volumes, in: .root, by: operation), like: inode, by: operation
+        )
     }
 
     func group(_ name: Name) throws -> (number: InodeNumber, parent: InodeNumber) {

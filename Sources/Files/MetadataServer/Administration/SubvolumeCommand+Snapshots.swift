@@ -52,7 +52,9 @@ extension SubvolumeCommand {
     /// many inode ranges as the source, so each inode keeps its index.
     func clone(to rank: Int) throws -> Outcome {
         let source = try source ?? ownerOfSnapshot(), snapshot = source.snapshots[try snapshotIndex(in: source)]
-        let (name, group) = (try nameArgument("target_sub_name"), try nameArgument("target_group_name", default: Self.defaultGroup))
+        let (name, group) = (
+            try nameArgument("target_sub_name"), try nameArgument("target_group_name", default: Self.defaultGroup)
+        )
         let isInPlace = (name, group) == (source.name, source.group)
         if let state = findAssignment(name, in: group)?.state
             ?? find(name, in: group).map({ RankAssignment.Summary($0).state })

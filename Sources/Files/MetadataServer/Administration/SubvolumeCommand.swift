@@ -64,7 +64,8 @@ struct SubvolumeCommand {
         case "authorize": return CephReport(try namespaces())
         case "subvolume authorize":
             return CephReport([
-                Name(try core.displayPath(try requireCompleteSubvolume().root)), try requireCompleteSubvolume().namespace,
+                Name(try core.displayPath(try requireCompleteSubvolume().root)),
+                try requireCompleteSubvolume().namespace,
             ])
         case "subvolume authorized_list": _ = try subvolume()
         case "subvolumegroup info": return try groupInfo()
@@ -76,7 +77,8 @@ struct SubvolumeCommand {
         case "subvolumegroup ls": return Self.nameListReport(try groups())
         case "subvolumegroup exist":
             return Self.textReport(try groups().isEmpty ? "no subvolumegroup exists" : "subvolumegroup exists")
-        case "subvolumegroup getpath": return Self.textReport(try core.displayPath(try group(try nameArgument("group_name")).number))
+        case "subvolumegroup getpath":
+            return Self.textReport(try core.displayPath(try group(try nameArgument("group_name")).number))
         case "subvolumegroup rm": try removeGroup()
         case "subvolume ls": return Self.nameListReport(try list())
         case "subvolume exist": return Self.textReport(try list().isEmpty ? "no subvolume exists" : "subvolume exists")
@@ -229,7 +231,8 @@ struct SubvolumeCommand {
         let isIsolated = arguments["namespace_isolated"] != nil
         let owner = try groupName == Self.defaultGroup ? nil : tree.existingInode(group(groupName).number)
         var new = try add(
-            try nameArgument("sub_name"), to: try groupName, at: arguments["path"], root: try makeDirectoryInode(owner: owner),
+            try nameArgument("sub_name"), to: try groupName, at: arguments["path"],
+            root: try makeDirectoryInode(owner: owner),
             isIsolated: isIsolated)
         if isIsolated, !namespace.isEmpty { new.namespace = namespace }
         new.quotaBytes = try sizeArgument("size") ?? 0
@@ -242,7 +245,8 @@ struct SubvolumeCommand {
     private func recreate(at rank: Int, namespace: Name) throws -> Outcome {
         guard core.environment.level.supports(.restoredSubvolumes) else {
             throw FileError(
-                EEXIST, "subvolume '\(try nameArgument("sub_name"))' has retained snapshots: remove them, or finish the upgrade"
+                EEXIST,
+                "subvolume '\(try nameArgument("sub_name"))' has retained snapshots: remove them, or finish the upgrade"
             )
         }
         return try createNew(at: rank, namespace: namespace)
@@ -363,8 +367,10 @@ struct SubvolumeCommand {
         let fields: JSONFields = [
             "state": "complete", "path": try core.displayPath(subvolume.root), "uid": root.uid, "gid": root.gid,
             "mode": root.mode, "rank": core.rank,
-            "data_pool": dataPool, "pool_namespace": subvolume.namespace, "created_at": Self.formatTime(subvolume.created),
-            "atime": Self.formatTime(root.accessed), "mtime": Self.formatTime(root.modified), "ctime": Self.formatTime(root.changed),
+            "data_pool": dataPool, "pool_namespace": subvolume.namespace,
+            "created_at": Self.formatTime(subvolume.created),
+            "atime": Self.formatTime(root.accessed), "mtime": Self.formatTime(root.modified),
+            "ctime": Self.formatTime(root.changed),
         ]
         let usage = Self.usageFields(try tree.usage(of: subvolume.id).bytes, quota: subvolume.quotaBytes)
         return CephReport(common.with(fields).with(JSONFields(usage)))

@@ -161,13 +161,17 @@ final class CapabilityManager: ServerComponent {
             }
             if pending.overlaps(.content) { pending.formUnion(.content) }
         }
-        if limits.omittedRule != .awaitConflictingRights { pending.formUnion(sharing.conflictingRights(for: capability)) }
+        if limits.omittedRule != .awaitConflictingRights {
+            pending.formUnion(sharing.conflictingRights(for: capability))
+        }
         return allowedRights(capability, view, sharing).intersection(useful).subtracting(pending)
     }
 
     /// The offset up to which a client may write. The limit is stored before it is granted, so the server can find all
     /// data of a client that has died.
-    private func updateWriteLimit(for capability: Capability, with rights: Rights, _ view: inout InodeView) throws -> UInt64 {
+    private func updateWriteLimit(for capability: Capability, with rights: Rights, _ view: inout InodeView) throws
+        -> UInt64
+    {
         let (token, inode) = (capability.session.record.token, view.inode)
         let isListed = inode.writers.contains(token)
         guard rights.contains(.write) else { return isListed ? inode.maxSize : 0 }
@@ -177,7 +181,8 @@ final class CapabilityManager: ServerComponent {
             capability.requestedLimit > inode.maxSize ? capability.requestedLimit : 0)
         let maxSize =
             2 * used < inode.maxSize
-            ? inode.maxSize : max(inode.maxSize, FileLimits.roundUpToObjectSize(min(2 * used + 1, used + Self.limitStep)))
+            ? inode.maxSize
+            : max(inode.maxSize, FileLimits.roundUpToObjectSize(min(2 * used + 1, used + Self.limitStep)))
         if maxSize != inode.maxSize || !isListed {
             view.inode.version &+= 2
             try tree.setWriters(
@@ -197,7 +202,8 @@ final class CapabilityManager: ServerComponent {
         guard view.snapshot == nil else {
             return view.grant.rights = Rights.shared.union(view.inode.isRegular ? .reading : .cacheSize)
         }
-        guard let capability = findOrAddCapability(on: view.number, of: session, mayWrite: mayWrite, mayAdd: mayAdd) else {
+        guard let capability = findOrAddCapability(on: view.number, of: session, mayWrite: mayWrite, mayAdd: mayAdd)
+        else {
             return
         }
         capability.wanted.formUnion(opens)
@@ -222,7 +228,9 @@ final class CapabilityManager: ServerComponent {
         }
     }
 
-    private func findOrAddCapability(on inode: InodeNumber, of session: Session, mayWrite: Bool, mayAdd: Bool) -> Capability? {
+    private func findOrAddCapability(on inode: InodeNumber, of session: Session, mayWrite: Bool, mayAdd: Bool)
+        -> Capability?
+    {
         if let known = table[inode, session] {
             if mayWrite, !known.mayWrite {
                 known.mayWrite = true
@@ -260,7 +268,9 @@ final class CapabilityManager: ServerComponent {
     /// confirms the revocation only after another one.
     func repeatRevocations(to session: Session) {
         guard isActive, !session.isLinux else { return }
-        let overdue = table.revoking.filter { $0.session === session && now >= $0.revokedSince + Self.repeatMilliseconds }
+        let overdue = table.revoking.filter {
+            $0.session === session && now >= $0.revokedSince + Self.repeatMilliseconds
+        }
         for inode in overdue.map(\.inode).sorted() {
             perform { [self] _ in
                 guard let capability = table[inode, session], !capability.revoked.isEmpty else { return }

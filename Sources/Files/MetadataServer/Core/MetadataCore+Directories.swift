@@ -89,7 +89,9 @@ extension MetadataCore {
     }
 
     /// The directory with this name, which is created if it is missing.
-    func findOrCreateDirectory(_ name: Name, in parent: InodeNumber, like template: Inode? = nil, by operation: Operation) throws
+    func findOrCreateDirectory(
+        _ name: Name, in parent: InodeNumber, like template: Inode? = nil, by operation: Operation
+    ) throws
         -> InodeNumber
     {
         if let entry = try tree.entry(Bytes(name.text), in: parent) {

@@ -66,7 +66,9 @@ final class SnapshotManager: ServerComponent {
     }
 
     func removeSnapshot(_ name: Name, of subvolume: Subvolume, by operation: Operation) throws {
-        guard let snapshot = subvolume.snapshots.first(where: { $0.name == name }) else { throw Self.missingSnapshotError(name) }
+        guard let snapshot = subvolume.snapshots.first(where: { $0.name == name }) else {
+            throw Self.missingSnapshotError(name)
+        }
         guard tree.pendingClones(of: snapshot, in: subvolume).isEmpty else {
             throw FileError(EAGAIN, "snapshot '\(name)' has pending clones")
         }

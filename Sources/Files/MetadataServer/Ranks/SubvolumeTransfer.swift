@@ -53,7 +53,9 @@ final class SubvolumeTransfer: ServerComponent {
     private func export(_ assignment: RankAssignment, then done: @escaping CommandCompletion) {
         var (exporting, refusal): (Subvolume?, String) = (nil, "the move was refused")
         perform { [self] _ in
-            exporting = try tree.exportingSubvolume(assignment.id).flatMap { $0.lastMove == assignment.lastMove ? $0 : nil }
+            exporting = try tree.exportingSubvolume(assignment.id).flatMap {
+                $0.lastMove == assignment.lastMove ? $0 : nil
+            }
             guard exporting == nil else { return }
             guard var subvolume = tree.subvolumes[assignment.id] else { throw FileError(ENOENT, "it was removed") }
             guard subvolume.lastMove < assignment.lastMove else { return }
@@ -149,7 +151,8 @@ final class SubvolumeTransfer: ServerComponent {
     // MARK: Release
 
     private func release(_ assignment: RankAssignment, then done: @escaping Completion) {
-        guard let exporting = try? tree.exportingSubvolume(assignment.id), exporting.lastMove == assignment.lastMove else {
+        guard let exporting = try? tree.exportingSubvolume(assignment.id), exporting.lastMove == assignment.lastMove
+        else {
             return done(nil)
         }
         scheduler.scan(exporting.ranges.map(RowKey.rows(ofRange:))[...]) { [self] rows, next in

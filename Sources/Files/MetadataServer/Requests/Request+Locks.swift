@@ -28,7 +28,8 @@ extension Request {
     func getLock() throws -> Outcome {
         let free = FileLock(start: 0, length: 0, client: 0, owner: 0, pid: 0, kind: .unlocked)
         return Outcome(
-            extra: (core.locks.conflict(with: try requestedLock(), on: try resolveExisting(message.path).number) ?? free).encoded)
+            extra: (core.locks.conflict(with: try requestedLock(), on: try resolveExisting(message.path).number) ?? free)
+                .encoded)
     }
 
     func setLock() throws -> Outcome {

@@ -60,7 +60,9 @@ extension Request {
             try DirectoryScan(core, for: operation, at: resolved.snapshot?.generation).start(at: number)
             throw Operation.Blocked()
         }
-        if message.operation != .lookupSnapshot { try awaitFlushedFields(resolved, mask: message.argument(UInt32.self)) }
+        if message.operation != .lookupSnapshot {
+            try awaitFlushedFields(resolved, mask: message.argument(UInt32.self))
+        }
         return Outcome(target: resolved)
     }
 
@@ -82,7 +84,9 @@ extension Request {
     func lookupParent() throws -> Outcome {
         let (resolved, _, inode) = try resolveExisting(message.path)
         guard inode.parent != .none, resolved.snapshot == nil else { throw FileError(ESTALE) }
-        guard message.operation == .lookupName else { return Outcome(target: try resolveExisting(.init(inode.parent)).resolved) }
+        guard message.operation == .lookupName else {
+            return Outcome(target: try resolveExisting(.init(inode.parent)).resolved)
+        }
         // Linux treats a reply with a different parent as a fatal error.
         guard inode.parent == message.secondPath.base else { throw FileError(ESTALE) }
         let named = try resolveExisting(.init(inode.parent, inode.name)).resolved
@@ -139,9 +143,11 @@ extension Request {
     }
 
     /// Loads the inodes of directory entries. It skips damaged entries, and nested subvolumes in a snapshot.
-    private func loadViews(of rows: [KeyValue], in directory: InodeNumber, at snapshot: Subvolume.Snapshot?) throws -> [(
-        name: Bytes, view: InodeView
-    )] {
+    private func loadViews(of rows: [KeyValue], in directory: InodeNumber, at snapshot: Subvolume.Snapshot?) throws
+        -> [(
+            name: Bytes, view: InodeView
+        )]
+    {
         let found = rows.compactMap { row in
             (try? tree.entry(of: directory, in: row.value)).map { (RowKey.name(ofEntry: row.key), $0.inode) }
         }

@@ -71,7 +71,8 @@ extension Request {
     }
 
     /// Like `resolve`, but the target must exist.
-    func resolveExisting(_ path: FileRequest.Path) throws -> (resolved: ResolvedPath, number: InodeNumber, inode: Inode) {
+    func resolveExisting(_ path: FileRequest.Path) throws -> (resolved: ResolvedPath, number: InodeNumber, inode: Inode)
+    {
         let resolved = try resolve(path), (number, inode) = try requireTarget(resolved)
         return (resolved, number, inode)
     }
@@ -103,7 +104,9 @@ extension Request {
         }
     }
 
-    private func resolveAccess(to names: ArraySlice<Bytes>, below base: InodeNumber, _ inode: Inode) throws -> ResolvedPath {
+    private func resolveAccess(to names: ArraySlice<Bytes>, below base: InodeNumber, _ inode: Inode) throws
+        -> ResolvedPath
+    {
         if let uniform = session.uniformAccess {
             return ResolvedPath(target: base, access: uniform, directoryAccess: uniform)
         }

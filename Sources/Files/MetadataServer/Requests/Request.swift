@@ -121,7 +121,9 @@ struct Request {
             extra: message.operation == .create ? Self.encodeCreatedInode(result) : .empty)
     }
 
-    static func encodeCreatedInode(_ number: InodeNumber) -> Bytes { .encoding(capacity: 8) { $0.writeU64(number.rawValue) } }
+    static func encodeCreatedInode(_ number: InodeNumber) -> Bytes {
+        .encoding(capacity: 8) { $0.writeU64(number.rawValue) }
+    }
 
     func change(_ number: InodeNumber, _ body: (inout Inode) throws -> Void = { _ in }) throws {
         try core.change(number, at: message.time, by: operation, body)

@@ -24,7 +24,9 @@ extension MetadataCore {
         environment.blocklist(CephAddress(session.record.address) ?? .blank) { [self] epoch in
             capabilities.raiseBarrier(to: epoch)
             scheduler.addTask { [self] in
-                do { try endSession(session, isClean: false) } catch { environment.fail("it cannot end a session: \(error)") }
+                do { try endSession(session, isClean: false) } catch {
+                    environment.fail("it cannot end a session: \(error)")
+                }
             }
         }
     }
@@ -39,10 +41,13 @@ extension MetadataCore {
     }
 
     /// The time since the client's last message. It is 0 while the server does not read from the client.
-    func silenceDuration(of session: Session) -> UInt64 { session.link.map { $0.isPaused ? 0 : now - $0.lastHeard } ?? 0 }
+    func silenceDuration(of session: Session) -> UInt64 {
+        session.link.map { $0.isPaused ? 0 : now - $0.lastHeard } ?? 0
+    }
 
     private func hasTimedOut(_ session: Session) -> Bool {
-        silenceDuration(of: session) >= (limits.omittedRule == .awaitSessionTimeout ? sessionTimeout / 3 : sessionTimeout)
+        silenceDuration(of: session)
+            >= (limits.omittedRule == .awaitSessionTimeout ? sessionTimeout / 3 : sessionTimeout)
     }
 
     private func evictSilent(_ session: Session) {

@@ -167,7 +167,9 @@ package final class MapLog {
         try write(batch.finish())
     }
 
-    private static func encodeEpoch(_ epoch: Epoch) -> Bytes { Bytes.encoding(capacity: 4) { $0.writeU32(epoch.rawValue) } }
+    private static func encodeEpoch(_ epoch: Epoch) -> Bytes {
+        Bytes.encoding(capacity: 4) { $0.writeU32(epoch.rawValue) }
+    }
 
     /// The newest epoch of the log in a store that is not open; none without a log. `value` looks up keys.
     static func newestEpoch(_ value: (Bytes) throws -> Bytes?) throws -> Epoch {

@@ -8,7 +8,9 @@ extension MonitorCore {
     func prepareMachine(_ incarnation: OSDIncarnation, _ machine: String, _ draft: inout MapDraft) {
         guard draft.map.incarnation(of: incarnation.id) == incarnation, var record = draft.map.osds[incarnation.id]
         else { return }
-        if let location = watch.reports[incarnation.id]?.statistics.storeLocation { draft.setStoreLocation(location, of: incarnation.id) }
+        if let location = watch.reports[incarnation.id]?.statistics.storeLocation {
+            draft.setStoreLocation(location, of: incarnation.id)
+        }
         guard record.machine != machine else { return }
         var crush = draft.map.crush
         var renamed: [OSDID] = []
@@ -31,7 +33,8 @@ extension MonitorCore {
             }
             draft.setCRUSH(crush)
         } catch {
-            process.logNotice("\(incarnation.id) stays where it is in the CRUSH map, though it runs on \(machine): \(error)")
+            process.logNotice(
+                "\(incarnation.id) stays where it is in the CRUSH map, though it runs on \(machine): \(error)")
         }
         record.machine = machine
         draft.set(incarnation.id, record)

@@ -24,10 +24,13 @@ extension MonitorCore {
         var rights: MonitorRights = .read
         if case .change = function, !Self.isReport(request) { rights.insert(.write) }
         // These commands show keys, which give access to everything, including encrypted disks.
-        if ["auth ", "config-key ", "disk key "].contains(where: command.hasPrefix) || HostKeys.commands.contains(command) {
+        if ["auth ", "config-key ", "disk key "].contains(where: command.hasPrefix)
+            || HostKeys.commands.contains(command)
+        {
             rights.insert(.execute)
         }
-        if (FileSystemCommands.preparedArguments + [MetadataBeacon.words, MetadataBeacon.callArguments]).contains(request.words)
+        if (FileSystemCommands.preparedArguments + [MetadataBeacon.words, MetadataBeacon.callArguments]).contains(
+            request.words)
         {
             rights.insert(.execute)
         }

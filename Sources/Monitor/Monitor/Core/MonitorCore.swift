@@ -173,7 +173,9 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         guard let osd = session.peer.osd, let number = session.osdIncarnation else { return }
         let incarnation = OSDIncarnation(id: osd, incarnation: number)
         // The OSD may already have a newer session. In that case, the old session ends a minute later.
-        if !sessions.isConnected(incarnation) { failureDetector.recordSessionLost(incarnation, now: process.nowMilliseconds) }
+        if !sessions.isConnected(incarnation) {
+            failureDetector.recordSessionLost(incarnation, now: process.nowMilliseconds)
+        }
     }
 
     /// Handles a resumed session. `peer` is the identity that the new connection has authenticated; nil if it has not

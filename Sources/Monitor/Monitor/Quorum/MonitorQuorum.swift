@@ -61,7 +61,8 @@ final class MonitorQuorum {
     }
 
     init(
-        _ start: StartupState, endpoint: Endpoint, process: any MonitorProcess, decided: @escaping ([MapLogEntry]) -> Void
+        _ start: StartupState, endpoint: Endpoint, process: any MonitorProcess,
+        decided: @escaping ([MapLogEntry]) -> Void
     ) throws(MapLogError) {
         let isJoining = !start.contacts.isEmpty && start.log.last == Epoch(1)
         let found = try QuorumRecords(start.log, start.map, number: start.number, isJoining: isJoining)

@@ -252,7 +252,11 @@ package final class QuorumMonitor {
             if clients.route == .leader(session), clients.isKnown(client) { process.send(message, to: client) }
             return
         case .forgotten:
-            if clients.route == .leader(session) { switchRoute(to: .nowhere) } else { process.send(.takenBack, to: session) }
+            if clients.route == .leader(session) {
+                switchRoute(to: .nowhere)
+            } else {
+                process.send(.takenBack, to: session)
+            }
         case .takenBack:
             clients.dropConfirmed(from: session)
             forgetClients(of: session)
@@ -285,7 +289,9 @@ package final class QuorumMonitor {
 
     private func forgetClients(of peerSession: SessionID) {
         for foreign in clients.foreign(on: peerSession) {
-            if let number = clients.localSessionID(of: foreign, after: .closed) { handleClientEvent(.closed, to: number) }
+            if let number = clients.localSessionID(of: foreign, after: .closed) {
+                handleClientEvent(.closed, to: number)
+            }
         }
     }
 

@@ -44,7 +44,8 @@ final class CephMonitorFront {
 
     /// Starts to accept Ceph's clients.
     init(
-        _ monitor: QuorumMonitor, _ messenger: Messenger<MonitorShell>, on host: String, authenticator: MonitorAuthenticator,
+        _ monitor: QuorumMonitor, _ messenger: Messenger<MonitorShell>, on host: String,
+        authenticator: MonitorAuthenticator,
         logger: Logger
     ) {
         (self.monitor, self.messenger, self.authenticator, self.logger) = (monitor, messenger, authenticator, logger)

@@ -72,7 +72,8 @@ final class MonitorShell {
             let address = configuration.announced ?? bound
             guard !address.isEverywhere else {
                 throw MonitorError(
-                    errno: EINVAL, "\(address) is not an address that others can connect to: give one with --public-addr")
+                    errno: EINVAL,
+                    "\(address) is not an address that others can connect to: give one with --public-addr")
             }
             var start = QuorumMonitor.Start(log: log, incarnation: incarnation, number: random.next())
             start.contacts = configuration.join

@@ -225,7 +225,8 @@ enum AuthCommands {
         let secret = view.newSecret(for: entry.name, cipher: try arguments.cipher())
         try draft.checkKeyType(of: secret)
         // OSDs, monitors and connected gateways are sent their new key.
-        let isGateway = draft.records.acceptsRotatedKeys(entry.name) && view.connectedEntities().contains(entry.name.text)
+        let isGateway =
+            draft.records.acceptsRotatedKeys(entry.name) && view.connectedEntities().contains(entry.name.text)
         if entry.name.isOfDaemon || isGateway { draft.renew(entry, secret) }
         entry.secret = secret
         draft.set(entry)

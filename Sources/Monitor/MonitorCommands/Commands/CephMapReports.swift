@@ -107,7 +107,9 @@ enum CephMapReports {
         let address = record.endpoint?.description ?? ""
         let back = (record.clusterEndpoint ?? record.endpoint)?.description ?? ""
         let nonce = record.nonce
-        let (formatted, formattedBack) = (format.plainAddress(address, nonce: nonce), format.plainAddress(back, nonce: nonce))
+        let (formatted, formattedBack) = (
+            format.plainAddress(address, nonce: nonce), format.plainAddress(back, nonce: nonce)
+        )
         let (front, behind) = (
             CephStatusReports.addresses(address, nonce: nonce), CephStatusReports.addresses(back, nonce: nonce)
         )

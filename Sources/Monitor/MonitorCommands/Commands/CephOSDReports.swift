@@ -28,8 +28,10 @@ enum CephOSDReports {
                 "read ops rate": rounded(reads.items), "read byte rate": rounded(reads.bytes), "state": state,
             ])
             rows.append([
-                "\(id.rawValue)", host, TextFormat.bytes(used), TextFormat.bytes(size - used), "\(rounded(writes.items))",
-                TextFormat.bytes(rounded(writes.bytes)), "\(rounded(reads.items))", TextFormat.bytes(rounded(reads.bytes)),
+                "\(id.rawValue)", host, TextFormat.bytes(used), TextFormat.bytes(size - used),
+                "\(rounded(writes.items))",
+                TextFormat.bytes(rounded(writes.bytes)), "\(rounded(reads.items))",
+                TextFormat.bytes(rounded(reads.bytes)),
                 state.joined(separator: ","),
             ])
         }
@@ -112,7 +114,8 @@ enum CephOSDReports {
         var arguments: [String: String] { ["name": name] }
     }
 
-    static func listSubtree(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func listSubtree(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
+    {
         let crush = view.map.crush
         let osds = crush.osds(below: try crush.existingItem(arguments.required("name"))).map(\.rawValue).sorted()
         return CommandResult(CephReport(osds, text: osds.map { "\($0)\n" }.joined()))

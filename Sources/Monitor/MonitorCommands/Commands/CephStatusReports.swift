@@ -10,7 +10,9 @@ enum CephStatusReports {
         let quorum = view.quorumReport
         let format = AddressFormat(view, arguments)
         var summary = view.monitors
-        for index in summary.mons.indices { summary.mons[index].addr = format.plainAddress(format.monitor(summary.mons[index].addr)) }
+        for index in summary.mons.indices {
+            summary.mons[index].addr = format.plainAddress(format.monitor(summary.mons[index].addr))
+        }
         var monitors = JSONFields(summary)
         monitors["epoch"] = view.map.epoch.rawValue
         monitors["min_mon_release_name"] = CephRelease.name
@@ -91,7 +93,8 @@ enum CephStatusReports {
             "epoch": view.map.epoch.rawValue, "min_mon_release_name": CephRelease.name, "num_mons": report.mons.count,
             "leader": report.quorumLeaderName, "quorum": here,
         ]
-        let addresses = report.mons.map { "\($0.name)=\(format.withProtocol(format.monitor($0.addr)))" }.joined(separator: ",")
+        let addresses = report.mons.map { "\($0.name)=\(format.withProtocol(format.monitor($0.addr)))" }.joined(
+            separator: ",")
         let leader = report.mons.first { $0.name == report.quorumLeaderName }?.rank ?? 0
         let ranks = present.map { "\($0.rank)" }.joined(separator: ","),
             names = report.quorumNames.joined(separator: ",")

@@ -40,7 +40,8 @@ package enum ClusterCommands {
             BlocklistCommands.Add.self, BlocklistCommands.Remove.self, BlocklistCommands.Clear.self,
             BlocklistCommands.List.self, BlocklistCommands.AddRange.self, BlocklistCommands.RemoveRange.self,
 
-            CRUSHCommands.AddBucket.self, CRUSHCommands.Add.self, CRUSHCommands.SetLocation.self, CRUSHCommands.Move.self,
+            CRUSHCommands.AddBucket.self, CRUSHCommands.Add.self, CRUSHCommands.SetLocation.self,
+            CRUSHCommands.Move.self,
             CRUSHCommands.Reweight.self, CRUSHCommands.Remove.self, CRUSHCommands.SetClass.self,
             CRUSHCommands.RemoveClass.self, CRUSHCommands.Classes.self, CRUSHCommands.ClassMembers.self,
             CephCRUSHReports.List.self, CephCRUSHReports.ShowClass.self, CephCRUSHReports.Rename.self,
@@ -50,11 +51,13 @@ package enum ClusterCommands {
             RuleCommands.CreateReplicated.self, RuleCommands.List.self, RuleCommands.Dump.self,
             RuleCommands.Remove.self, ErasurePools.CreateRule.self,
 
-            ErasureProfileCommands.CommandGroup.self, ErasureProfileCommands.Change.self, ErasureProfileCommands.Get.self,
+            ErasureProfileCommands.CommandGroup.self, ErasureProfileCommands.Change.self,
+            ErasureProfileCommands.Get.self,
             ErasureProfileCommands.List.self, ErasureProfileCommands.Remove.self,
 
             PoolCommands.Create.self, PoolCommands.Initialize.self, PoolApplicationCommands.Enable.self,
-            PoolApplicationCommands.Disable.self, PoolApplicationCommands.Get.self, PoolApplicationCommands.SetValue.self,
+            PoolApplicationCommands.Disable.self, PoolApplicationCommands.Get.self,
+            PoolApplicationCommands.SetValue.self,
             PoolApplicationCommands.RemoveValue.self,
             PoolCommands.List.self, PoolCommands.Get.self, PoolCommands.SetVariable.self,
             FlagCommands.UnsetPoolFlag.self, PoolCommands.Rename.self,

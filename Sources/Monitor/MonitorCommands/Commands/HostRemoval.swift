@@ -108,7 +108,8 @@ extension HostCommands {
                 "\(osd) is on this machine, too, in another host of the CRUSH map: `nacre osd crush move \(osd) host=\(host.name)` first"
             )
         }
-        let locations = Set(host.osds.compactMap { osd in view.map.isUp(osd) ? view.map.osds[osd]?.endpoint?.host : nil })
+        let locations = Set(
+            host.osds.compactMap { osd in view.map.isUp(osd) ? view.map.osds[osd]?.endpoint?.host : nil })
         guard locations.count > 1 else { return }
         throw CommandFailure(
             EBUSY,
@@ -144,7 +145,8 @@ extension HostCommands {
             }
         }
         let here = view.connectedEntities()
-        for entity in view.records.entities.map(\.name) where entity != host.gateway && view.records.acceptsRotatedKeys(entity) {
+        for entity in view.records.entities.map(\.name)
+        where entity != host.gateway && view.records.acceptsRotatedKeys(entity) {
             guard here.contains(entity.text) else { throw refuse("\(entity) is not connected", "auth rm \(entity)") }
         }
     }
@@ -254,7 +256,8 @@ extension HostCommands {
         if waiting.isEmpty {
             report.clients = draft.records.entities.filter { entity in
                 entity.name.text.hasPrefix("client.") && entity.name != .administrator && !entity.name.isInvited
-                    && !draft.records.acceptsRotatedKeys(entity.name) && draft.records.gateway(renewing: entity.name) == nil
+                    && !draft.records.acceptsRotatedKeys(entity.name)
+                    && draft.records.gateway(renewing: entity.name) == nil
                     && UInt64(entity.secret?.made.seconds ?? 0) <= removal.since
             }.map(\.name.text)
             draft.setRecord(HostRemoval.key, to: nil)

@@ -56,7 +56,8 @@ enum InventoryCommands {
             id: id.rawValue, hostname: record.machine ?? "", frontAddr: record.endpoint?.description ?? "",
             backAddr: (record.clusterEndpoint ?? record.endpoint)?.description ?? "",
             osdFsid: record.uuid.description, version: view.release(of: id),
-            deviceClass: view.map.crush.device(id)?.deviceClass ?? "", osdData: location?.directory, devices: location?.device
+            deviceClass: view.map.crush.device(id)?.deviceClass ?? "", osdData: location?.directory,
+            devices: location?.device
         )
     }
 

@@ -40,7 +40,8 @@ enum ObjectSpace {
             let numbers = [sum.objects, 0, sum.copies, 0, sum.unfound, sum.degraded, traffic.reads].map { "\($0)" }
             rows.append(
                 [pool.name.text, TextFormat.bytes(used)] + numbers + [
-                    TextFormat.bytes(traffic.readBytes), "\(traffic.writes)", TextFormat.bytes(traffic.writtenBytes), "0 B",
+                    TextFormat.bytes(traffic.readBytes), "\(traffic.writes)", TextFormat.bytes(traffic.writtenBytes),
+                    "0 B",
                     "0 B",
                 ])
         }

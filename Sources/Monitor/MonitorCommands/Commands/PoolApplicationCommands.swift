@@ -19,7 +19,9 @@ enum PoolApplicationCommands {
     }
 
     /// Refuses to change a pool's application without confirmation.
-    static func checkSameApplication(_ pool: Pool, _ application: String, _ arguments: CommandArguments) throws(CommandFailure) {
+    static func checkSameApplication(_ pool: Pool, _ application: String, _ arguments: CommandArguments)
+        throws(CommandFailure)
+    {
         guard arguments.flag("enable"), !pool.application.isEmpty, pool.application != application,
             !arguments.flag("yes-i-really-mean-it")
         else { return }

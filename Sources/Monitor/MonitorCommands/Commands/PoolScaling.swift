@@ -9,7 +9,9 @@ enum PoolScaling {
     private static let pausedText = "automatic pg_num waits while only one monitor votes"
 
     /// Chooses the mode of a new pool. A `pg_num` that the user has given stays.
-    static func setInitialMode(_ pool: Pool, _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments)
+    static func setInitialMode(
+        _ pool: Pool, _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    )
         throws(CommandFailure)
         -> String
     {
@@ -25,7 +27,8 @@ enum PoolScaling {
             draft.records.value(.autoscaleMode).flatMap(Autoscaler.Mode.init)?.rawValue
             ?? (draft.records.value(.poolGroups) == nil
                 ? DaemonOption.autoscaleMode.standard(with: draft.map.flags) : "off")
-        let mode = try normalizedValue(given ?? (arguments.optional("pg_num") == nil ? usual : "off"), of: Autoscaler.modeOption)
+        let mode = try normalizedValue(
+            given ?? (arguments.optional("pg_num") == nil ? usual : "off"), of: Autoscaler.modeOption)
         try draft.setOption(Autoscaler.modeOption, of: pool.id, to: mode)
         for (name, value) in hints { try draft.setOption(name, of: pool.id, to: try normalizedValue(value, of: name)) }
         try checkLimits(of: pool, draft)
@@ -122,7 +125,8 @@ enum PoolScaling {
             [
                 estimate.pool.name.text, TextFormat.bytes(estimate.stored),
                 "\((estimate.pool.rawRate * 100).rounded() / 100)",
-                TextFormat.bytes(estimate.capacity), TextFormat.decimal(estimate.share, 4), "\(estimate.pool.groupCount)",
+                TextFormat.bytes(estimate.capacity), TextFormat.decimal(estimate.share, 4),
+                "\(estimate.pool.groupCount)",
                 estimate.target.map { "\($0)" } ?? "", estimate.mode.rawValue,
             ]
         }

@@ -48,7 +48,8 @@ enum PoolTraffic {
                 ] as JSONFields, "recovery_rate": [:] as JSONFields,
                 "client_io_rate": [
                     "read_bytes_sec": nonZero(rounded(reads.bytes)), "write_bytes_sec": nonZero(rounded(writes.bytes)),
-                    "read_op_per_sec": nonZero(rounded(reads.items)), "write_op_per_sec": nonZero(rounded(writes.items)),
+                    "read_op_per_sec": nonZero(rounded(reads.items)),
+                    "write_op_per_sec": nonZero(rounded(writes.items)),
                 ] as JSONFields,
             ])
             var lines: [String] = []

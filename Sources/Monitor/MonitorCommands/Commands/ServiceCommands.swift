@@ -10,7 +10,9 @@ enum ServiceCommands {
     }
 
     /// The services that have work. Hosts query this list, and start only the services on it.
-    static func neededServices(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func neededServices(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
+        -> CommandResult
+    {
         CommandResult(view.records.neededServices)
     }
 }

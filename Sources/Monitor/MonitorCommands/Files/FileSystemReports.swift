@@ -115,7 +115,8 @@ enum FileSystemReports {
             "clients": clients, "mdsmap": servers, "pools": pools, "filesystems": selected.map { describe($0, view) },
             "mds_version": CephRelease.line("nacre"),
         ]
-        let text = (TextFormat.table(titles, rows).split(separator: "\n").map(String.init) + waits).joined(separator: "\n")
+        let text = (TextFormat.table(titles, rows).split(separator: "\n").map(String.init) + waits).joined(
+            separator: "\n")
         return CommandResult(CephReport(fields, text: text))
     }
 

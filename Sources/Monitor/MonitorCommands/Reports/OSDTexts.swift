@@ -7,7 +7,8 @@ extension OSDTree: ReadableReport {
         let rows = (nodes + stray).map { node in
             let isOSD = node.exists != nil
             return [
-                "\(node.id)", node.deviceClass ?? "", node.crushWeight == 0 ? "0" : TextFormat.decimal(node.crushWeight, 5),
+                "\(node.id)", node.deviceClass ?? "",
+                node.crushWeight == 0 ? "0" : TextFormat.decimal(node.crushWeight, 5),
                 TextFormat.indented(node.name, node.type, node.depth), node.exists == 0 ? "DNE" : node.status ?? "",
                 isOSD ? TextFormat.decimal(node.reweight ?? 0, 5) : "",
                 isOSD && node.exists == 1 ? TextFormat.decimal(node.primaryAffinity ?? 1, 5) : "",
@@ -63,14 +64,16 @@ extension OSDUsage: ReadableReport {
             [
                 "\(node.id)", node.deviceClass ?? "", TextFormat.decimal(node.crushWeight, 5),
                 node.children == nil ? TextFormat.decimal(node.reweight, 5) : "-", TextFormat.bytes(node.kb << 10),
-                TextFormat.bytes(node.kbUsed << 10), TextFormat.bytes(node.kbAvail << 10), TextFormat.decimal(node.utilization, 2),
+                TextFormat.bytes(node.kbUsed << 10), TextFormat.bytes(node.kbAvail << 10),
+                TextFormat.decimal(node.utilization, 2),
                 TextFormat.decimal(node.var, 2), "\(node.pgs)", TextFormat.decimal(node.idealPgs, 2), node.status,
                 isTree ? TextFormat.indented(node.name, node.type, node.depth) : "",
             ]
         }
         let total = [
             "", "", "", "TOTAL", TextFormat.bytes(summary.totalKb << 10), TextFormat.bytes(summary.totalKbUsed << 10),
-            TextFormat.bytes(summary.totalKbAvail << 10), TextFormat.decimal(summary.averageUtilization, 2), "", "", "", "", "",
+            TextFormat.bytes(summary.totalKbAvail << 10), TextFormat.decimal(summary.averageUtilization, 2), "", "", "",
+            "", "",
         ]
         let titles: [(String, Alignment)] = [
             ("ID", .right), ("CLASS", .right), ("WEIGHT", .right), ("REWEIGHT", .right), ("SIZE", .right),

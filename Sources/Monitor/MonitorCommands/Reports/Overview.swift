@@ -137,7 +137,8 @@ extension Overview {
         let data = pgmap.data
         var parts = [
             health.status.rawValue, "mon \(mons.joined(separator: " "))", "osd \(osdmap.numUpOsds)/\(osdmap.numOsds)",
-            "\(TextFormat.decimal(used, 0)) % of \(TextFormat.bytes(pgmap.bytesTotal))", "wr \(data.writeOpPerSec ?? 0)/s",
+            "\(TextFormat.decimal(used, 0)) % of \(TextFormat.bytes(pgmap.bytesTotal))",
+            "wr \(data.writeOpPerSec ?? 0)/s",
             "rd \(data.readOpPerSec ?? 0)/s",
         ]
         if data.recoveringBytesPerSec >= 1 {

@@ -5,7 +5,8 @@ extension SpaceReport {
     func text(withQuotas: Bool) -> String {
         func row(_ name: String, _ raw: Raw) -> [String] {
             [
-                name, TextFormat.bytes(raw.totalBytes), TextFormat.bytes(raw.totalAvailBytes), TextFormat.bytes(raw.totalUsedBytes),
+                name, TextFormat.bytes(raw.totalBytes), TextFormat.bytes(raw.totalAvailBytes),
+                TextFormat.bytes(raw.totalUsedBytes),
                 TextFormat.bytes(raw.totalUsedRawBytes), TextFormat.decimal(raw.totalUsedRawRatio * 100, 2),
             ]
         }
@@ -29,11 +30,13 @@ extension SpaceReport {
             ]
             return [
                 pool.name.text, "\(pool.id)", "\(pool.pgNum)", TextFormat.bytes(stats.stored), "\(stats.objects)",
-                TextFormat.bytes(stats.bytesUsed), TextFormat.decimal(stats.percentUsed * 100, 2), TextFormat.bytes(stats.maxAvail),
+                TextFormat.bytes(stats.bytesUsed), TextFormat.decimal(stats.percentUsed * 100, 2),
+                TextFormat.bytes(stats.maxAvail),
             ] + (withQuotas ? replicated + quotas : [])
         }
         let classes = statsByClass.sorted { $0.key < $1.key }.map { row($0.key, $0.value) }
-        return "--- RAW STORAGE ---\n" + TextFormat.table(rawTitles, classes + [row("TOTAL", stats)]) + "\n--- POOLS ---\n"
+        return "--- RAW STORAGE ---\n" + TextFormat.table(rawTitles, classes + [row("TOTAL", stats)])
+            + "\n--- POOLS ---\n"
             + TextFormat.table(titles, rows)
     }
 }

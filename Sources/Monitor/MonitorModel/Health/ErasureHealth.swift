@@ -20,7 +20,8 @@ extension ClusterView {
                 } else if shardHolders.count < needed {
                     let overlay = TextFormat.bytes(state.statistics?.counts.replicatedBytes ?? 0)
                     let reason =
-                        missingOSDsReason(of: state, in: pool) ?? "\(shardHolders.count) of its OSDs are up, and it needs \(needed)"
+                        missingOSDsReason(of: state, in: pool)
+                        ?? "\(shardHolders.count) of its OSDs are up, and it needs \(needed)"
                     lines.append("\(name) has \(overlay) not encoded: \(reason)")
                 }
             }

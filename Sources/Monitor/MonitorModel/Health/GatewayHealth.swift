@@ -14,7 +14,9 @@ extension ClusterView {
         let refused = missed.filter { records.refuses($0.record) }
         add(
             "GATEWAY_REFUSED", .warning, "\(refused.count) gateways refused (key): \(names(refused))", refused.count,
-            refused.map { "\(location($0)) is refused: the key of \($0.record.entity) has changed since it was connected" }
+            refused.map {
+                "\(location($0)) is refused: the key of \($0.record.entity) has changed since it was connected"
+            }
         )
         let silent = missed.filter { !records.refuses($0.record) }
         add(

@@ -13,7 +13,9 @@ extension ClusterView {
         // On loopback, everything is on one machine, and administrators know that.
         var addresses: [String: [OSDID]] = [:]
         for (osd, record) in map.osdsInOrder where hosts[osd] != nil {
-            if let location = record.endpoint, !location.isLoopback { addresses[location.host, default: []].append(osd) }
+            if let location = record.endpoint, !location.isLoopback {
+                addresses[location.host, default: []].append(osd)
+            }
         }
         checkSharedMachines(addresses.filter { Set($0.value.map { hosts[$0]!.id }).count > 1 }, hosts, add)
         checkDuplicateHostNames(hosts, addresses, add)

@@ -29,14 +29,16 @@ extension ClusterView {
     func locationText(of osd: OSDID) -> String {
         guard let location = records.storeLocation(of: osd) else { return "" }
         let machine = map.osds[osd]?.machine.map { "on \($0) " } ?? ""
-        return Text.clean(", \(machine)in \(location.directory)" + (location.device.isEmpty ? "" : " (\(location.device))"))
+        return Text.clean(
+            ", \(machine)in \(location.directory)" + (location.device.isEmpty ? "" : " (\(location.device))"))
     }
 
     /// OSDs whose directory has the name of another OSD on the same machine, so that an administrator may remove the
     /// wrong one.
     var misnamedDirectories: [String] {
         map.osdsInOrder.compactMap { id, record in
-            guard let location = records.storeLocation(of: id), let name = location.directory.split(separator: "/").last,
+            guard let location = records.storeLocation(of: id),
+                let name = location.directory.split(separator: "/").last,
                 name.hasPrefix("osd."), let number = Int32(name.dropFirst(4)), number != id.rawValue,
                 let machine = record.machine, map.osds[OSDID(number)]?.machine == machine
             else { return nil }

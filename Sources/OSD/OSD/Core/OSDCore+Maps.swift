@@ -29,7 +29,9 @@ extension OSDCore {
         next.epoch == known.epoch.next || next.epoch > known.epoch && next.placesGroups(as: known)
     }
 
-    private func stopForMissedEpochs() { stop(because: "\(id) did not receive every epoch after \(map?.epoch ?? .none)") }
+    private func stopForMissedEpochs() {
+        stop(because: "\(id) did not receive every epoch after \(map?.epoch ?? .none)")
+    }
 
     private func applyFirstMaps(_ newest: OSDMap, _ increments: [OSDMap.Increment]) {
         guard increments.isEmpty else {
@@ -214,7 +216,9 @@ extension OSDCore {
     /// processes this epoch again while catching up.
     private func removePGsOfDeletedPools(_ before: OSDMap, _ next: OSDMap) {
         for pool in before.poolsInOrder where next.pools[pool.id] == nil {
-            for id in hosted.ids.filter({ $0.pool == pool.id }).sorted() { hosted.markRemovedFromMap(id)?.poolDeleted() }
+            for id in hosted.ids.filter({ $0.pool == pool.id }).sorted() {
+                hosted.markRemovedFromMap(id)?.poolDeleted()
+            }
             unhosted.remove(pool.id, from: 0)
             if pool.erasure != nil { shards.deletedPools.append(pool.id) }
         }

@@ -269,8 +269,9 @@ public final class OSDDaemon: Sendable {
             do {
                 return try await connection.command(words: ["osd", "new"], arguments: arguments)
             } catch is MonitorClientError
-                where !poller.isExpired {
-guard await poller.next() || !Task.isCancelled else { throw CancellationError() }
+                where !poller.isExpired
+            {
+                guard await poller.next() || !Task.isCancelled else { throw CancellationError() }
             }
         }
     }

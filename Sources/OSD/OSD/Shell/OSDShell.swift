@@ -74,7 +74,8 @@ final class OSDShell {
             identity: Identity(cluster: identity.cluster, entity: .osd(identity.osd), incarnation: incarnation),
             authenticator: authenticator, encryption: configuration.encryption, handler: self, on: loop, logger: logger)
         monitor = MonitorClient(
-            monitors: configuration.monitors, cluster: identity.cluster, authenticator: authenticator, environment: self)
+            monitors: configuration.monitors, cluster: identity.cluster, authenticator: authenticator, environment: self
+        )
         return listen(on: configuration.listen, upTo: configuration.lastPort).assumeIsolated().flatMap {
             [self] bound -> EventLoopFuture<(Endpoint, Endpoint?)> in
             guard let address = configuration.clusterListen else { return loop.makeSucceededFuture((bound, nil)) }

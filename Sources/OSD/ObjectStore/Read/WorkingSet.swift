@@ -134,7 +134,9 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// Applies the result of a lookup. Anything loaded since the lookup began is kept, because it may be newer.
-    func applyLookup(_ found: KeyLookup.Found, for wanted: Loads.LookupTarget, of object: CachedObject) throws(StoreError) {
+    func applyLookup(_ found: KeyLookup.Found, for wanted: Loads.LookupTarget, of object: CachedObject)
+        throws(StoreError)
+    {
         do throws(WireError) {
             switch wanted {
             case .record:

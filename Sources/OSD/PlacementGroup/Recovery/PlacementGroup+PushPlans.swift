@@ -48,7 +48,9 @@ extension PlacementGroup {
         else { return nil }
         missedChanges.read(log) { recovery.missing.contains($0) || recovery.missing.contains($0.head) }
         let base = PushBase(snap: outdated.object.snap, version: outdated.have)
-        return missedChanges.changes(of: object, at: neededVersion(object), since: base).map { (base, Array($0.ranges)) }
+        return missedChanges.changes(of: object, at: neededVersion(object), since: base).map {
+            (base, Array($0.ranges))
+        }
     }
 
     /// The receiver, which may be this member, cannot use the base. The push begins again without it.

@@ -50,7 +50,8 @@ extension PlacementGroup {
                 recovery.parkNext()
                 continue
             }
-            guard !isSuspendedByFlags(backfill: !recovery.missing.contains(object)), host.beginRecovery(for: slot) else {
+            guard !isSuspendedByFlags(backfill: !recovery.missing.contains(object)), host.beginRecovery(for: slot)
+            else {
                 return
             }
             if object == queued { recovery.dequeue() }
@@ -104,7 +105,8 @@ extension PlacementGroup {
         if let work = recovery.inProgress[object], work.source != nil || work.isLocked || !isPlainDataWrite(request) {
             return true
         }
-        let awaitsCopies = !hasEnoughCopies(object) && (!lacksSpaceForEnoughCopies(object) || copy.log.outcome(of: request.id) != nil)
+        let awaitsCopies =
+            !hasEnoughCopies(object) && (!lacksSpaceForEnoughCopies(object) || copy.log.outcome(of: request.id) != nil)
         return awaitsCopies || isBackfillEnding(without: object)
             || members.contains { $0.isMissing(object) && !$0.mayMissAnotherWrite }
     }

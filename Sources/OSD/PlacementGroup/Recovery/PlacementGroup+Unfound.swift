@@ -107,7 +107,9 @@ extension PlacementGroup {
     private func newestAvailable(of object: ObjectID) -> (Version, OSDID) {
         var newest = (localVersion(of: object), me)
         for member in members {
-            guard let have = member.missing[object]?.have, have > newest.0, have < neededVersion(object) else { continue }
+            guard let have = member.missing[object]?.have, have > newest.0, have < neededVersion(object) else {
+                continue
+            }
             newest = (have, member.osd)
         }
         return newest

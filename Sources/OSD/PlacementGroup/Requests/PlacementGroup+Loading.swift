@@ -72,7 +72,8 @@ extension PlacementGroup {
         }
         // A full PG accepts only writes over existing data.
         for case .write(let offset, let data) in request.steps where !hasSpace {
-            guard loadIfNeeded(.extents(version, offset: offset, length: UInt64(data.count)), for: request, client) else {
+            guard loadIfNeeded(.extents(version, offset: offset, length: UInt64(data.count)), for: request, client)
+            else {
                 return false
             }
         }

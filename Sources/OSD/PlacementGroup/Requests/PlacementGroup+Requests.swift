@@ -159,7 +159,8 @@ extension PlacementGroup {
     /// that has overtaken writes gets the version before them, because they may still be lost.
     private func versionSeen(by request: OperationRequest, errno: Int32) -> Version {
         let object = errno == 0 && request.snap != .head ? store.draft(of: request).object : request.object
-        guard !request.isWrite, requests.isBeingWritten(object), let passed = writes.first(where: { $0.object == object })
+        guard !request.isWrite, requests.isBeingWritten(object),
+            let passed = writes.first(where: { $0.object == object })
         else { return store.clientVersion(of: object) }
         return passed.prior
     }

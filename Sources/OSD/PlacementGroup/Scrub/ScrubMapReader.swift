@@ -79,7 +79,8 @@ final class ScrubMapReader<Host: PGHost> {
     private func sendScrubMap(_ number: UInt32) {
         guard let scrubMap = scrubMaps.finish(number) else { return }
         if scrubMap.requester == pg.me {
-            pg.scrubber.receivedScrubMap(serial: scrubMap.serial, scrubMap.entries, through: scrubMap.through, by: pg.me)
+            pg.scrubber.receivedScrubMap(
+                serial: scrubMap.serial, scrubMap.entries, through: scrubMap.through, by: pg.me)
         } else {
             pg.send(
                 .scrub(.examined(serial: scrubMap.serial, scrubMap.entries, through: scrubMap.through)),

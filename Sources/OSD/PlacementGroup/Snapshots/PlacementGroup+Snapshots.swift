@@ -58,7 +58,9 @@ extension PlacementGroup {
         let size = draft.isStored ? store.size(of: head) ?? 0 : 0
         // The clone that this write may create.
         let clone = head.at(request.context.sequence)
-        guard request.context.sequence <= set.sequence || loadIfNeeded(.record(clone), for: request, client) else { return }
+        guard request.context.sequence <= set.sequence || loadIfNeeded(.record(clone), for: request, client) else {
+            return
+        }
         var versions = VersionChanges()
         if let errno = cloneIfNeeded(head, size, exists: draft.isStored, for: request, in: &set, &versions) {
             return refuse(request, client, errno: errno, prior: prior)

@@ -54,7 +54,9 @@ final class SnapTrimmer<Host: PGHost> {
             let entries = host.pgKeys(
                 pg.id, from: PGKeys.snap(snap.rawValue), to: PGKeys.snap(snap.rawValue + 1),
                 limit: SnapLimits.trimsInFlight * 8)
-            guard let clone = entries.lazy.map({ self.pg.decodeIndexKey(by: $0.key).clone }).first(where: { mayBegin($0) }),
+            guard
+                let clone = entries.lazy.map({ self.pg.decodeIndexKey(by: $0.key).clone }).first(where: { mayBegin($0) }
+                ),
                 host.beginRecovery(for: pg.slot)
             else { return }
             trimClone(clone, snap)

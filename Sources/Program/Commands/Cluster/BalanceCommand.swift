@@ -32,7 +32,9 @@ struct BalanceCommand: AsyncParsableCommand {
             }
             return try Administration.balance(map: map, pools: pools, limit: maxMoves, output: clientOptions.output)
         }
-        try await clientOptions.withAdministration { try await $0.balance(pools: pools, isDryRun: dryRun, limit: maxMoves) }
+        try await clientOptions.withAdministration {
+            try await $0.balance(pools: pools, isDryRun: dryRun, limit: maxMoves)
+        }
     }
 }
 

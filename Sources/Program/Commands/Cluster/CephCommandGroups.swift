@@ -28,7 +28,8 @@ struct MonitorCommandGroup<Name: CommandPrefix>: AsyncParsableCommand {
 /// The command groups that exist for scripts written for Ceph.
 enum CephCommandGroups {
     static let all: [any ParsableCommand.Type] = [
-        MonitorCommandGroup<Gateways>.self, MonitorCommandGroup<Keys>.self, MonitorCommandGroup<Nodes>.self, MonitorCommandGroup<Manager>.self, MonitorCommandGroup<Balancer>.self,
+        MonitorCommandGroup<Gateways>.self, MonitorCommandGroup<Keys>.self, MonitorCommandGroup<Nodes>.self,
+        MonitorCommandGroup<Manager>.self, MonitorCommandGroup<Balancer>.self,
         MonitorCommandGroup<Crashes>.self,
         MonitorCommandGroup<Devices>.self, MonitorCommandGroup<Services>.self,
         MonitorCommandGroup<Telemetry>.self, TellCommand.self,

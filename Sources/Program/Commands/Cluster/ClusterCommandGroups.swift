@@ -40,7 +40,8 @@ struct PoolCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "pool", abstract: "Create, show, change and delete pools.",
         subcommands: ClusterCommands.subcommands("osd pool") + [
-            Application.self, BulkScrubCommand<Shallow, PoolScrubScope>.self, BulkScrubCommand<Deep, PoolScrubScope>.self,
+            Application.self, BulkScrubCommand<Shallow, PoolScrubScope>.self,
+            BulkScrubCommand<Deep, PoolScrubScope>.self,
             BulkScrubCommand<Repairing, PoolScrubScope>.self,
         ])
 

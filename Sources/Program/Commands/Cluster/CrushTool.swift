@@ -132,7 +132,8 @@ struct CrushTool: Sendable {
 
     private static func parseLayers(_ arguments: [String]) throws(CRUSHError) -> [CRUSHMap.Layer] {
         guard arguments.count % 3 == 0 else {
-            throw CRUSHError("layers are given by three words each, NAME KIND SIZE: '\(arguments.joined(separator: " "))'")
+            throw CRUSHError(
+                "layers are given by three words each, NAME KIND SIZE: '\(arguments.joined(separator: " "))'")
         }
         var layers: [CRUSHMap.Layer] = []
         for start in stride(from: 0, to: arguments.count, by: 3) {

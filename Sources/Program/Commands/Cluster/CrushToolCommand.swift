@@ -113,7 +113,8 @@ struct CrushChangeOptions: ParsableArguments {
         if let removeItem { list.append(.removeItem(removeItem)) }
         if let arguments = try words(addItem, "--add-item ID WEIGHT NAME", 3) {
             guard let id = Int32(arguments[0]) else {
-                throw CommandError(errno: EINVAL, "crushtool: --add-item: '\(arguments[0])' is not a number of a device")
+                throw CommandError(
+                    errno: EINVAL, "crushtool: --add-item: '\(arguments[0])' is not a number of a device")
             }
             list.append(.addItem(id, weight: arguments[1], name: arguments[2]))
         }
@@ -125,7 +126,8 @@ struct CrushChangeOptions: ParsableArguments {
             guard ["firstn", "indep"].contains(arguments[3]) else {
                 throw CommandError(errno: EINVAL, "crushtool: the mode '\(arguments[3])' is neither firstn nor indep")
             }
-            list.append(.createRule(arguments[0], root: arguments[1], type: arguments[2], indep: arguments[3] == "indep"))
+            list.append(
+                .createRule(arguments[0], root: arguments[1], type: arguments[2], indep: arguments[3] == "indep"))
         }
         if let arguments = try words(createReplicatedRule, "--create-replicated-rule NAME ROOT TYPE", 3) {
             list.append(.createRule(arguments[0], root: arguments[1], type: arguments[2], indep: false))

@@ -4,7 +4,10 @@ import ArgumentParser
 enum FileSystemCommandGroups: CommandPrefix {
     static let (words, help, isShown) = ("fs", "Create and manage shared file systems.", true)
     static var commandGroups: [any ParsableCommand.Type] {
-        [MonitorCommandGroup<Volumes>.self, MonitorCommandGroup<Subvolumes>.self, MonitorCommandGroup<Groups>.self, MonitorCommandGroup<Clones>.self, MonitorCommandGroup<Clients>.self]
+        [
+            MonitorCommandGroup<Volumes>.self, MonitorCommandGroup<Subvolumes>.self, MonitorCommandGroup<Groups>.self,
+            MonitorCommandGroup<Clones>.self, MonitorCommandGroup<Clients>.self,
+        ]
     }
 
     enum Volumes: CommandPrefix {
@@ -12,7 +15,9 @@ enum FileSystemCommandGroups: CommandPrefix {
     }
     enum Subvolumes: CommandPrefix {
         static let (words, help, isShown) = ("fs subvolume", "Manage trees that have a quota and snapshots.", true)
-        static var commandGroups: [any ParsableCommand.Type] { [MonitorCommandGroup<Snapshots>.self, MonitorCommandGroup<Values>.self] }
+        static var commandGroups: [any ParsableCommand.Type] {
+            [MonitorCommandGroup<Snapshots>.self, MonitorCommandGroup<Values>.self]
+        }
     }
     enum Values: CommandPrefix {
         static let (words, help, isShown) = ("fs subvolume metadata", "Store values with a subvolume.", true)

@@ -78,7 +78,9 @@ struct HostCommand: AsyncParsableCommand {
             var isUnfinished = true
             while isUnfinished {
                 do {
-                    try await clientOptions.withAdministration { isUnfinished = try await steps.performNextStep($0, key: key()) }
+                    try await clientOptions.withAdministration {
+                        isUnfinished = try await steps.performNextStep($0, key: key())
+                    }
                 } catch let error as CommandError {
                     guard steps.isTransient(error) else { throw error }
                 }

@@ -9,7 +9,8 @@ struct MonitorCommandAdapter<Command: ClusterCommand>: AsyncParsableCommand {
         let entry = Command.entry
         return CommandConfiguration(
             commandName: entry.name, abstract: entry.help, discussion: entry.discussion, shouldDisplay: entry.isShown,
-            subcommands: ClusterCommands.commandGroups.contains(entry.words) ? ClusterCommands.subcommands(entry.words) : [],
+            subcommands: ClusterCommands.commandGroups.contains(entry.words)
+                ? ClusterCommands.subcommands(entry.words) : [],
             aliases: entry.aliases)
     }
 

@@ -38,14 +38,16 @@ package enum PoolDeletion {
     }
 
     private static func refusal(to pool: Name, in cluster: Cluster) async -> CommandFailure? {
-do {
-let uses = try await withTimeout(timeout, then: .abandon) { try await cluster.uses(ofPool: pool, lookingInside: true) }
-guard let uses else { throw CommandError(errno: ETIMEDOUT, "some placement groups do not answer") }
-return inUseFailure(pool, by: uses)
-} catch {
-return usageUnknownFailure(pool, CommandError(error))
-}
-}
+        do {
+            let uses = try await withTimeout(timeout, then: .abandon) {
+                try await cluster.uses(ofPool: pool, lookingInside: true)
+            }
+            guard let uses else { throw CommandError(errno: ETIMEDOUT, "some placement groups do not answer") }
+            return inUseFailure(pool, by: uses)
+        } catch {
+            return usageUnknownFailure(pool, CommandError(error))
+        }
+    }
 
     private static func inUseFailure(_ pool: Name, by uses: [String]) -> CommandFailure? {
         guard !uses.isEmpty else { return nil }

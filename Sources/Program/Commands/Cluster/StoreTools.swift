@@ -119,7 +119,8 @@ struct StoreTools {
 
     private static func text(of summary: TransferSummary, _ verb: String) -> String {
         "\(verb) \(summary.groups) PGs, \(summary.objects) objects, "
-            + (summary.shards > 0 ? "\(summary.shards) shards, " : "") + "\(TextFormat.bytes(summary.dataBytes)) of data\n"
+            + (summary.shards > 0 ? "\(summary.shards) shards, " : "")
+            + "\(TextFormat.bytes(summary.dataBytes)) of data\n"
     }
 
     /// Shows the owner and the contents of a store.
@@ -164,7 +165,8 @@ struct StoreTools {
 
     private static func text(of contents: StoreContents) -> String {
         let unit: UInt64 = UInt64(StoreLimits.unitSize)
-        let used = TextFormat.bytes(UInt64(contents.units) * unit), all = TextFormat.bytes(UInt64(contents.allUnits) * unit)
+        let used = TextFormat.bytes(UInt64(contents.units) * unit),
+            all = TextFormat.bytes(UInt64(contents.allUnits) * unit)
         let shards = contents.shards > 0 ? "\(contents.shards) shards, " : ""
         var text = "\(contents.objects) objects, \(shards)\(contents.groups) PGs, \(contents.omapKeys) omap keys\n"
         text +=

@@ -127,7 +127,8 @@ struct BenchReport: Report, Sendable {
         ]
         if isWrite { rows.append(("Stddev Latency(s)", TextFormat.decimal(stddevLatency, 6))) }
         rows += [
-            ("Max latency(s)", TextFormat.decimal(maxLatency, 6)), ("Min latency(s)", TextFormat.decimal(minLatency, 6)),
+            ("Max latency(s)", TextFormat.decimal(maxLatency, 6)),
+            ("Min latency(s)", TextFormat.decimal(minLatency, 6)),
         ]
         return rows.map { name, value in
             let title = name + ":"

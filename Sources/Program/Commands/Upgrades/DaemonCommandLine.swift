@@ -12,7 +12,9 @@ package struct DaemonCommandLine: Hashable, Sendable {
 
     /// Parses the words of a command line, with the program's path first. Nil for any other process.
     package init?(_ arguments: [String]) {
-        guard arguments.count > 1, arguments[0].split(separator: "/").last?.hasPrefix("nacre") == true else { return nil }
+        guard arguments.count > 1, arguments[0].split(separator: "/").last?.hasPrefix("nacre") == true else {
+            return nil
+        }
         var options = arguments.dropFirst(2)
         let hasServe = ["s3", "backup", "mirror"].contains(arguments[1])
         if options.first == "run" || hasServe && options.first == "serve" {

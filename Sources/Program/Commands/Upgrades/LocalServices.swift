@@ -51,7 +51,9 @@ package struct LocalServices: HostServices {
         /// being on another host.
         init?(_ number: pid_t) throws(CommandError) {
             proc = "/proc/\(number)"
-            guard let call = DaemonCommandLine(LocalServices.text("\(proc)/cmdline").split(separator: "\0").map(String.init))
+            guard
+                let call = DaemonCommandLine(
+                    LocalServices.text("\(proc)/cmdline").split(separator: "\0").map(String.init))
             else { return nil }
             for space in ["net", "pid"] {
                 guard let own = LocalFile.target(ofLink: "/proc/self/ns/\(space)") else { return nil }
@@ -130,7 +132,7 @@ package struct LocalServices: HostServices {
             }
             var absences = 0
             let poller = Poller(every: .milliseconds(100), timeout: .seconds(LocalServices.stoppingSeconds))
-repeat {
+            repeat {
                 // During exec, a process briefly has neither an executable nor arguments.
                 let fields = LocalServices.text("\(proc)/cmdline")
                 if isNew, !fields.isEmpty { return }
@@ -138,7 +140,7 @@ repeat {
                 guard absences < LocalServices.checksUntilExited else {
                     throw CommandError(errno: EIO, "\(name) has ended, and does not start again: see its log")
                 }
-                } while poller.nextBlocking()
+            } while poller.nextBlocking()
             throw CommandError(errno: ETIMEDOUT, "\(name) does not restart: see its log")
         }
 

@@ -29,7 +29,9 @@ package struct LockedCommand: Sendable {
             return status
         }
         try await lock.releaseWhenHealthy(try services.daemons().union(all))
-        guard let status else { throw CommandError(errno: ENOENT, "'\(arguments[0])' cannot be started: is it installed?") }
+        guard let status else {
+            throw CommandError(errno: ENOENT, "'\(arguments[0])' cannot be started: is it installed?")
+        }
         return status
     }
 

@@ -350,7 +350,8 @@ extension Administration {
     /// refuse an OSD that violates it.
     var encryptsNewDisks: Bool {
         get async {
-            let reply: SingleValueReport<String>? = try? await report("config get", ["who": "mon", "key": "osd_encrypt_disks"])
+            let reply: SingleValueReport<String>? = try? await report(
+                "config get", ["who": "mon", "key": "osd_encrypt_disks"])
             return reply?.value == "true"
         }
     }

@@ -57,7 +57,7 @@ package actor MetricsServer {
         guard updateTask == nil else { return }
         updateTask = Task { [weak self] in
             guard !Task.isCancelled else { return }
-repeat { await self?.updateListener() } while await Poller(every: Self.pause).next()
+            repeat { await self?.updateListener() } while await Poller(every: Self.pause).next()
         }
     }
 

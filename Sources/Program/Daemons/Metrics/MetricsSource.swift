@@ -72,14 +72,16 @@ package enum ImageMetrics {
             sum.writes = sum.writes + statistics.writes
             sums[key] = sum
         }
-        let rows = sums.sorted { ($0.key.location.description, $0.key.image) < ($1.key.location.description, $1.key.image) }
-            .map { key, sum in
-                let labels = [
-                    (name: "pool", value: key.location.pool.text), ("namespace", key.location.namespace.text),
-                    ("image", key.image.text),
-                ]
-                return (labels, sum)
-            }
+        let rows = sums.sorted {
+            ($0.key.location.description, $0.key.image) < ($1.key.location.description, $1.key.image)
+        }
+        .map { key, sum in
+            let labels = [
+                (name: "pool", value: key.location.pool.text), ("namespace", key.location.namespace.text),
+                ("image", key.image.text),
+            ]
+            return (labels, sum)
+        }
         var text = MetricsText()
         for (name, help, value) in all {
             text.begin(name, .counter, help)

@@ -62,12 +62,17 @@ extension Up {
     /// Starts the jobs that keep the host's files up to date. They are cancelled before the connection closes. Stopping
     /// does not wait for them, because their requests block without a quorum.
     func startMaintenanceJobs(through cluster: Cluster, _ clusterContext: ClusterContext) -> RunningDaemon {
-        let tasks = [Task { await trackMonitorAddresses(of: cluster) }, Task { await trackKeyChanges(of: cluster, clusterContext) }]
+        let tasks = [
+            Task { await trackMonitorAddresses(of: cluster) },
+            Task { await trackKeyChanges(of: cluster, clusterContext) },
+        ]
         return RunningDaemon(ready: nil, failed: { nil }, stop: { for task in tasks { task.cancel() } })
     }
 
     /// The metadata server's configuration. The server uses the address and the port range of this host's OSDs.
-    private func metadataServerConfiguration(_ clusterContext: ClusterContext) throws(CommandError) -> MetadataServerConfiguration {
+    private func metadataServerConfiguration(_ clusterContext: ClusterContext) throws(CommandError)
+        -> MetadataServerConfiguration
+    {
         var configuration = MetadataServerConfiguration(name: Self.machine)
         configuration.listen = Endpoint(host: clusterContext.host, port: 0)
         if let ports = try Membership(in: directory)?.ports { configuration.ports = try HostAddresses.ports(ports) }

@@ -27,7 +27,9 @@ extension Up {
     func encryptNewDisks(_ plan: inout Plan, _ clusterContext: ClusterContext) async throws(CommandError) {
         guard !plan.newDisks.isEmpty, encrypts != false else { return }
         if encrypts == nil {
-            guard (try? await Self.withAdministration(clusterContext) { await $0.encryptsNewDisks }) == true else { return }
+            guard (try? await Self.withAdministration(clusterContext) { await $0.encryptsNewDisks }) == true else {
+                return
+            }
         }
         do throws(CommandError) {
             try EncryptedDisk.requireCryptsetup()
@@ -47,11 +49,11 @@ extension Up {
     /// Mounts the disk of an OSD. An encrypted one waits until the monitors have a quorum.
     func attach(_ name: String, _ plan: Plan, _ clusterContext: ClusterContext) async throws(CommandError) {
         func log(_ error: CommandError) {
-DaemonLog.logger("up").warning("\(directory)/\(name) waits for the key of its disk: \(error.description)")
-}
-try await Poller(every: .seconds(1)).retry(on: ETIMEDOUT, EAGAIN, log: log) {
-try await plan.disks.attach(name, keys: clusterContext.diskKeys)
-}
+            DaemonLog.logger("up").warning("\(directory)/\(name) waits for the key of its disk: \(error.description)")
+        }
+        try await Poller(every: .seconds(1)).retry(on: ETIMEDOUT, EAGAIN, log: log) {
+            try await plan.disks.attach(name, keys: clusterContext.diskKeys)
+        }
     }
 }
 

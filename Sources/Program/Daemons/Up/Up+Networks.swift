@@ -34,9 +34,9 @@ extension Up {
         configuration.lastPort = range?.upperBound
         guard let network = member?.clusterNetwork else { return }
         func log(_ error: CommandError) { DaemonLog.logger("up").warning("the OSDs wait: \(error.description)") }
-let host = try await Poller(every: .seconds(1)).retry(on: EADDRNOTAVAIL, log: log) {
-try HostAddresses.address(in: network, option: "--cluster-network")
-}
-configuration.clusterListen = Endpoint(host: host, port: range?.lowerBound ?? 0)
+        let host = try await Poller(every: .seconds(1)).retry(on: EADDRNOTAVAIL, log: log) {
+            try HostAddresses.address(in: network, option: "--cluster-network")
+        }
+        configuration.clusterListen = Endpoint(host: host, port: range?.lowerBound ?? 0)
     }
 }

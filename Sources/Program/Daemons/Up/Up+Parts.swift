@@ -36,7 +36,10 @@ extension Up {
             serving(startMaintenanceJobs(through: cluster, clusterContext))
         case .service(let service):
             let clusterContext = try await existingCluster(member)
-            serving(.startBackgroundTask(ready: "\(service.rawValue) \(Self.machine)") { await run(service, clusterContext) })
+            serving(
+                .startBackgroundTask(ready: "\(service.rawValue) \(Self.machine)") {
+                    await run(service, clusterContext)
+                })
         case .s3:
             guard let s3 else { throw CommandError(errno: EINVAL, "--only s3 needs --s3-listen") }
             if let failure = await tryS3(s3, try await existingCluster(member), serving) { throw failure }

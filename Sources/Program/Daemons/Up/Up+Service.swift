@@ -30,12 +30,14 @@ extension Up {
         var uptime = timespec()
         clock_gettime(CLOCK_BOOTTIME, &uptime)
         // systemd does not wait for disks that a controller, multipath or LVM provides late.
-let poller = Poller(every: .milliseconds(500), timeout: uptime.tv_sec < bootSeconds ? lateDiskTimeout : .zero)
+        let poller = Poller(every: .milliseconds(500), timeout: uptime.tv_sec < bootSeconds ? lateDiskTimeout : .zero)
         await withTaskGroup { group in
             for (name, disk) in disks.disks {
                 guard case .device = disk.kind else { continue }
                 group.addTask {
-                    do throws(CommandError) { try await poller.retry(on: ENODEV) { try await disks.attach(name) } } catch {
+                    do throws(CommandError) {
+                        try await poller.retry(on: ENODEV) { try await disks.attach(name) }
+                    } catch {
                         DaemonLog.logger("up").error("\(directory)/\(name): \(error.description)")
                     }
                 }

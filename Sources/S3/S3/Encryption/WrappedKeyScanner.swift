@@ -57,7 +57,9 @@ struct WrappedKeyScanner: Sendable {
         var next = Optional(VersionPosition(before: .empty))
         while let after = next {
             let page = try await bucketReader.versions(after: after, prefix: .empty, in: bucket)
-            let results = await page.versions.filter(\.entry.isEncrypted).concurrentResults(width: S3Limits.expiriesInFlight) {
+            let results = await page.versions.filter(\.entry.isEncrypted).concurrentResults(
+                width: S3Limits.expiriesInFlight
+            ) {
                 [self] listed throws(S3Error) in
                 try await bucketReader.version(listed.entry.version, of: Name(String(listed.name)), in: bucket)?.details
             }

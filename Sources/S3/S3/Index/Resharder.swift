@@ -112,7 +112,9 @@ final class Resharder: Sendable {
         // This must work in a full cluster, because shards are merged before a bucket can be removed.
         let steps: [ObjectOperation] =
             [.tryWhenFull, .assertExists] + (rows.isEmpty ? [] : [.setOmap(entries: rows)]) + [.call(call)]
-        switch try await attemptSteps(of: steps, on: shardID, in: bucket, [Errno.noEntry, Errno.noData, Errno.canceled]) {
+        switch try await attemptSteps(
+            of: steps, on: shardID, in: bucket, [Errno.noEntry, Errno.noData, Errno.canceled])
+        {
         case 0: return .done(change.new)
         case Errno.noSpace, Errno.quota:
             guard !rows.isEmpty else { throw S3Error(.insufficientStorage, "The cluster is full") }
@@ -248,7 +250,8 @@ final class Resharder: Sendable {
             case Errno.noEntry: return nil
             default:
                 // Remove the new shard, unless another gateway found space and completed it.
-                let errno = try await attemptSteps(of: [.assertExists, isNew, .remove], on: move.other, in: bucket, errnos)
+                let errno = try await attemptSteps(
+                    of: [.assertExists, isNew, .remove], on: move.other, in: bucket, errnos)
                 return errno == Errno.canceled ? target : nil
             }
         }

@@ -53,12 +53,12 @@ package final class HealthChecker: Sendable {
     /// Whether the cluster answers in time. Concurrent callers share one request.
     func isReachable() async -> Bool {
         let reply: Void? = try? await withTimeout(S3Limits.healthTimeout, then: .abandon) { [self] in
-try await probesInFlight.run(instance) { [self] () async throws(S3Error) in
+            try await probesInFlight.run(instance) { [self] () async throws(S3Error) in
                 _ = try await index.perform(
                     [.stat], on: InstanceRecord.object(instance), unless: [Errno.noEntry], "checking health")
             }
-            }
-return reply != nil
+        }
+        return reply != nil
     }
 
     /// Repeats all checks until the task is cancelled.

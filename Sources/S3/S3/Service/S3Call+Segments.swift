@@ -4,7 +4,9 @@ import Wire
 /// Reads large objects, whose content is in other objects. The reader needs the permission for each segment.
 extension S3Call {
     /// The object with the size and ETag of its segments, if it has any.
-    func resolveSegments(_ object: StoredObject, in bucket: S3Bucket, hasContent: Bool) async throws(S3Error) -> StoredObject {
+    func resolveSegments(_ object: StoredObject, in bucket: S3Bucket, hasContent: Bool) async throws(S3Error)
+        -> StoredObject
+    {
         var object = object
         let owner = bucket.record.owner
         if object.entry.joined != nil {

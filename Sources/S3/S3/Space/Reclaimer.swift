@@ -78,7 +78,9 @@ final class Reclaimer: Sendable {
 
     /// Records that content was written to the cluster.
     func recordStored(_ bytes: UInt64) {
-        if reclaimSchedule.withLock({ $0.addStoredBytes(bytes) }) { collector.run { [self] in await reclaimForCluster() } }
+        if reclaimSchedule.withLock({ $0.addStoredBytes(bytes) }) {
+            collector.run { [self] in await reclaimForCluster() }
+        }
     }
 
     /// Keeps the replaced data of all users below a quarter of the free space.

@@ -83,7 +83,8 @@ extension S3Store {
     private func expire(_ expirations: [LifecycleEvaluator.Expiration], at time: UInt64, in bucket: S3Bucket)
         async throws(S3Error)
     {
-        let results = await expirations.concurrentResults(width: S3Limits.expiriesInFlight) { [self] expiration throws(S3Error) in
+        let results = await expirations.concurrentResults(width: S3Limits.expiriesInFlight) {
+            [self] expiration throws(S3Error) in
             let (key, entry) = (Name(String(expiration.name)), expiration.entry)
             if expiration.needsDetails {
                 guard let object = try await bucketReader.version(entry.version, of: key, in: bucket),

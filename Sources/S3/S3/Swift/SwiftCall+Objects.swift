@@ -135,7 +135,9 @@ extension SwiftCall {
                 draft.joined = object.entry.joined
                 draft.details.segmentPrefix = stated.details.segmentPrefix ?? object.details.segmentPrefix
                 if object.isManifest { try await authorizeManifest(in: bucket, listing: draft.details.segmentPrefix) }
-                if draft.joined != nil { _ = try await call.resolveSegments(object, in: source.bucket, hasContent: true) }
+                if draft.joined != nil {
+                    _ = try await call.resolveSegments(object, in: source.bucket, hasContent: true)
+                }
             }
             try await call.copyTags(of: object, source, to: &draft, to.key, in: bucket)
             // A client of Swift cannot ask for encryption.

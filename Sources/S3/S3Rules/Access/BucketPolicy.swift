@@ -107,13 +107,16 @@ package struct BucketPolicy: Sendable {
     static func malformedError(_ reason: String) -> S3Error { S3Error(.malformedPolicy, reason) }
 
     static func members(of value: JSONValue) throws(S3Error) -> [String: JSONValue] {
-        guard case .object(let members) = value else { throw malformedError("The policy has a value where {…} is expected") }
+        guard case .object(let members) = value else {
+            throw malformedError("The policy has a value where {…} is expected")
+        }
         return members
     }
 
     private static func checkMemberNames(_ names: Set<String>, in value: JSONValue) throws(S3Error) {
         for name in try members(of: value).keys where !names.contains(name) {
-            throw malformedError("The element \(name) is not supported here: use \(names.sorted().joined(separator: ", "))")
+            throw malformedError(
+                "The element \(name) is not supported here: use \(names.sorted().joined(separator: ", "))")
         }
     }
 
@@ -165,7 +168,8 @@ package struct BucketPolicy: Sendable {
             effect: effect, users: try parsePrincipals(principal.value), excludesUsers: principal.isNegated,
             actions: Set(named.values.joined()),
             resources: try parseResources(resource.value, of: bucket), excludesResources: resource.isNegated,
-            conditions: try PolicyCondition.parseConditions(in: value["Condition"] ?? .object([:])), namedActions: named)
+            conditions: try PolicyCondition.parseConditions(in: value["Condition"] ?? .object([:])), namedActions: named
+        )
     }
 
     private static func parsePrincipals(_ value: JSONValue) throws(S3Error) -> Set<Name>? {
@@ -200,7 +204,8 @@ package struct BucketPolicy: Sendable {
             guard let path = text == "*" ? text : Name(text).dropping(resourcePrefix)?.text,
                 Wildcard(path.prefix { $0 != "/" }).matches(bucket.text)
             else {
-                throw malformedError("Policy has invalid resource '\(text)': it must begin with \(resourcePrefix)\(bucket)")
+                throw malformedError(
+                    "Policy has invalid resource '\(text)': it must begin with \(resourcePrefix)\(bucket)")
             }
             return try parsePattern(path)
         }

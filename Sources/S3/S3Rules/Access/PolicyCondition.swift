@@ -55,7 +55,8 @@ package struct PolicyCondition: Sendable {
         isNegated = positive != name
         tests = try values.map { value throws(S3Error) in
             guard
-                let test = try Self.makeTest(positive, key, key == .copySource ? String(value.trimmingPrefix("/")) : value)
+                let test = try Self.makeTest(
+                    positive, key, key == .copySource ? String(value.trimmingPrefix("/")) : value)
             else {
                 throw BucketPolicy.malformedError(
                     "The condition \(operation) is not supported for \(keyName) and '\(value)'")

@@ -64,12 +64,15 @@ package final class BucketSettings: Sendable {
             }
         cors = try xml(.cors, CORSRules.init)
         retention = try xml(.objectLock, Self.parseRetention)
-        _ = try xml(.tagging) { document throws(S3Error) in try TagSet.parseTags(in: document, atMost: TagSet.maxPerBucket) }
+        _ = try xml(.tagging) { document throws(S3Error) in
+            try TagSet.parseTags(in: document, atMost: TagSet.maxPerBucket)
+        }
         _ = try xml(.encryption, Self.checkEncryption)
         _ = try xml(.ownershipControls, Self.checkOwnership)
     }
 
-    private static func parseRetention(_ document: XMLElement) throws(S3Error) -> (mode: Retention.Mode, days: UInt64)? {
+    private static func parseRetention(_ document: XMLElement) throws(S3Error) -> (mode: Retention.Mode, days: UInt64)?
+    {
         try document.expect("ObjectLockConfiguration", ["ObjectLockEnabled", "Rule"])
         guard document.trimmedText("ObjectLockEnabled") == "Enabled" else { throw .malformed }
         guard let rule = document["Rule"] else { return nil }

@@ -22,6 +22,7 @@ import RBD
             writer.writeBool(false)
             writer.writeString("a")
         }
-        #expect(try OpenHandleRecord(decoding: second) == OpenHandleRecord(client: 7, mayHaveWritten: false, peers: ["a"]))
+        #expect(
+            try OpenHandleRecord(decoding: second) == OpenHandleRecord(client: 7, mayHaveWritten: false, peers: ["a"]))
     }
 }

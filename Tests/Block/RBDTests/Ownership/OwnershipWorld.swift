@@ -260,7 +260,8 @@ final class OwnershipGateway: ImageObjects {
         image = Image(world.info, cookie: instance, objects: self)
         image.requireOwnership(as: ImageOwner(client: instance, name: "gateway \(number)", seat: "seat \(number)"))
         let handleRecord = KeyValue(
-            ImageNaming.openHandleKey(instance), OpenHandleRecord(client: instance, mayHaveWritten: false, peers: []).encoded)
+            ImageNaming.openHandleKey(instance),
+            OpenHandleRecord(client: instance, mayHaveWritten: false, peers: []).encoded)
         world.perform(
             .init(
                 steps: [.watch(cookie: instance, timeoutMilliseconds: 30_000), .setOmap(entries: [handleRecord])],

@@ -52,7 +52,8 @@ import RBD
         // The next owner does not blocklist it again.
         let info = try await bench.images.info("x")
         let header = bench.pool.objects.object("rbd_header.\(info.id)")
-        #expect(header?.omap[ImageNaming.openHandleKey(11)] == nil && header?.omap[ImageNaming.openHandleKey(12)] != nil)
+        #expect(
+            header?.omap[ImageNaming.openHandleKey(11)] == nil && header?.omap[ImageNaming.openHandleKey(12)] != nil)
     }
 
     /// An owner that answers is alive, whatever this host knows about its process.

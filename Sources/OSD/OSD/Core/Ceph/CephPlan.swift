@@ -100,7 +100,8 @@ struct CephPlan {
     }
 
     /// Adds an operation's last step, which produces its output.
-    private mutating func addLastStep(_ step: ObjectOperation, _ format: CephOutput.Format = .none) -> CephOutput.Format {
+    private mutating func addLastStep(_ step: ObjectOperation, _ format: CephOutput.Format = .none) -> CephOutput.Format
+    {
         steps.append(step)
         return format
     }
@@ -125,7 +126,8 @@ struct CephPlan {
             return addLastStep(.compareExtent(offset: operation.offset, data: operation.input))
         case .write, .writeSame, .zero, .truncate: return try addChangeOfRange(code, operation)
         case .writeFull: return addLastStep(.writeFull(data: operation.input))
-        case .append: return addLastStep(operation.input.isEmpty ? .create(exclusive: false) : .append(data: operation.input))
+        case .append:
+            return addLastStep(operation.input.isEmpty ? .create(exclusive: false) : .append(data: operation.input))
         case .remove: return addLastStep(.remove)
         case .create: return addLastStep(.create(exclusive: operation.flags & CephOperation.exclusive != 0))
         case .rollBack: return addLastStep(.rollback(to: SnapID(operation.values.0)))

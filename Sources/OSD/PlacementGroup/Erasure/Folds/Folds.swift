@@ -77,7 +77,8 @@ struct Folds {
     }
 
     /// The versions that are due for a fold, each with its trigger, in storage order.
-    func dueCandidates(now: UInt64, _ tuning: ErasureTuning, isSpaceShort: Bool) -> [(ObjectID, EncodingPolicy.Trigger)] {
+    func dueCandidates(now: UInt64, _ tuning: ErasureTuning, isSpaceShort: Bool) -> [(ObjectID, EncodingPolicy.Trigger)]
+    {
         candidates.compactMap { version, candidate -> (ObjectID, EncodingPolicy.Trigger)? in
             let idle = now - min(now, candidate.since)
             if idle >= tuning.longIdleMilliseconds || isSpaceShort { return (version, .atRest) }

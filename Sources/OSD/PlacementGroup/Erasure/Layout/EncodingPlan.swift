@@ -117,9 +117,11 @@ package struct EncodingPolicy {
 
     /// Estimates the bytes saved by encoding a stripe. `isLarge` is true if at least a quarter of the stripe's data is
     /// in the overlay, or if the stripe would need fewer chunks.
-    private func estimateEncoding(of stripe: Int, in layout: ObjectLayout, _ plan: EncodingPlan, overlay: [Int: Int]) -> (
-        gain: Int, isLarge: Bool, unchangedChunks: [Int]
-    ) {
+    private func estimateEncoding(of stripe: Int, in layout: ObjectLayout, _ plan: EncodingPlan, overlay: [Int: Int])
+        -> (
+            gain: Int, isLarge: Bool, unchangedChunks: [Int]
+        )
+    {
         let blocksPerChunk = plan.chunkSize / ObjectLayout.blockSize
         var (overlayBlocks, codedBlocks, oldChunks, newChunks) = (0, 0, 0, 0)
         var unchanged: [Int] = []

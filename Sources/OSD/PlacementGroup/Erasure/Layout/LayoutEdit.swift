@@ -38,7 +38,9 @@ package struct LayoutEdit {
         let (start, end) = (Int(offset), Int(offset) + data.count)
         layout.summary.size = max(layout.summary.size, UInt64(end))
         let (whole, parts) = split(start..<end)
-        for part in parts { try writePartialBlock(data[part.lowerBound - start..<part.upperBound - start], at: part.lowerBound) }
+        for part in parts {
+            try writePartialBlock(data[part.lowerBound - start..<part.upperBound - start], at: part.lowerBound)
+        }
         guard !whole.isEmpty else { return }
         writeWholeBlocks(data[whole.lowerBound * size - start..<whole.upperBound * size - start], in: whole)
     }

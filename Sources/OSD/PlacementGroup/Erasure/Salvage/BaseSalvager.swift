@@ -136,7 +136,9 @@ final class BaseSalvager<Host: PGHost> {
             case .move(let base):
                 if let layout = store.layout(of: version), layout.summary.base == base {
                     let readable = layout.codedRanges.subtracting(pg.salvager.loss(of: version)?.ranges ?? RangeSet())
-                    if let range = RangeSearch(of: readable.ranges).next { return moveToOverlay(range, of: version, layout) }
+                    if let range = RangeSearch(of: readable.ranges).next {
+                        return moveToOverlay(range, of: version, layout)
+                    }
                 }
                 parts.scanner.baseReplaced(of: version)
                 let size = Int(store.summary(of: version)?.size ?? 0)

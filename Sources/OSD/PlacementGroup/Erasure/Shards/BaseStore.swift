@@ -156,14 +156,17 @@ final class BaseStore<Host: PGHost> {
 
     func dropReleasedBases() {
         guard !bases.released.isEmpty else { return }
-        for (base, release) in bases.committedReleases(committed: pg.leastCommitted) { dropIfUnreferenced(for: base, release, among: nil) }
+        for (base, release) in bases.committedReleases(committed: pg.leastCommitted) {
+            dropIfUnreferenced(for: base, release, among: nil)
+        }
     }
 
     /// Drops the base unless a version of the object refers to it. Versions are checked one at a time, because each may
     /// need a load. A concurrent rollback is harmless: the clone that it copies still refers to the base.
     ///
     /// - Parameter rest: the versions that were not seen yet; nil at the beginning.
-    private func dropIfUnreferenced(for base: BaseKey, _ release: BaseLedger.Release, among rest: ArraySlice<ObjectID>?) {
+    private func dropIfUnreferenced(for base: BaseKey, _ release: BaseLedger.Release, among rest: ArraySlice<ObjectID>?)
+    {
         var rest = rest
         while let version = rest == nil ? base.head : rest?.first {
             let resume = PendingRead.Purpose.resume { [unowned self, rest] in

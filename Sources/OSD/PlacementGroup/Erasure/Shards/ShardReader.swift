@@ -98,7 +98,8 @@ final class ShardReader<Host: PGHost> {
             if isLocal, awaitedHere == 0 { overlayRead?() }
             awaited -= 1
             guard awaited == 0 else { return }
-            completion(failure.map { .failure($0) } ?? .success(Self.assemblePieces(transfers, results, length: length)))
+            completion(
+                failure.map { .failure($0) } ?? .success(Self.assemblePieces(transfers, results, length: length)))
         }
         for (index, transfer) in transfers.enumerated() {
             let done: ReadCompletion = { result in
