@@ -14,9 +14,9 @@ struct Child {
         posix_spawn_file_actions_init(&actions)
         defer { posix_spawn_file_actions_destroy(&actions) }
         posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO)
-        let arguments =
+        let command =
             ["store-crash-test", "write", directory, "--seed", "\(seed)"] + (withoutRing ? ["--threads"] : [])
-        var arguments: [UnsafeMutablePointer<CChar>?] = arguments.map { strdup($0) } + [nil]
+        var arguments: [UnsafeMutablePointer<CChar>?] = command.map { strdup($0) } + [nil]
         defer { for argument in arguments { free(argument) } }
         var pid = pid_t()
         let result = posix_spawn(&pid, "/proc/self/exe", &actions, nil, &arguments, environ)

@@ -58,7 +58,7 @@ final class Owner {
 
     /// The number of the last transaction in the store; 0 in an empty one.
     func lastTransaction() throws -> UInt64 {
-        guard let value = try store.pgValue(Workload.group, Workload.numberKey) else { return 0 }
+        guard let value = try store.pgValue(Workload.pg, Workload.numberKey) else { return 0 }
         var reader = ByteReader(value)
         return try reader.readU64()
     }
@@ -99,9 +99,9 @@ final class Owner {
                 throw Failure("the omap of object \(id) differs")
             }
         }
-        let keys = try store.pgKeys(Workload.group, limit: 1000).filter { $0.key != Workload.numberKey }
+        let keys = try store.pgKeys(Workload.pg, limit: 1000).filter { $0.key != Workload.numberKey }
         guard keys == model.pgKeys.sorted(by: { $0.key < $1.key }).map({ KeyValue($0.key, $0.value) }) else {
-            throw Failure("the keys of group \(Workload.group) differ")
+            throw Failure("the keys of group \(Workload.pg) differ")
         }
     }
 }
