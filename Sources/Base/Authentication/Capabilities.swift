@@ -31,7 +31,7 @@ public struct Capabilities: Hashable, Sendable {
     /// All rights at all services.
     public static let everything = Capabilities([.monitor: "allow *", .osd: "allow *"])
 
-    /// Throws an error that names the invalid word or the unknown service.
+    /// Validates the text of a capability. Throws an error that quotes the invalid word or the unknown service.
     public static func check(_ text: String, for word: String) throws(AuthenticationError) {
         guard text.utf8.count <= textLimit else {
             throw AuthenticationError("the \(word) capability has \(text.utf8.count) bytes, the limit is \(textLimit)")

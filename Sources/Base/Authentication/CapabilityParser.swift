@@ -43,7 +43,7 @@ struct CapabilityParser {
         let first = readToken()
         if first == "profile" || (first == "allow" && accept("profile")) {
             let name = try readValue(mayHaveSign: true)
-            guard let grants = MonitorGrant.profile(name) else { throw unknownProfile(name) }
+            guard let grants = MonitorGrant.grantsOfProfile(name) else { throw unknownProfileError(name) }
             return grants
         }
         guard first == "allow" else { throw syntaxError(at: start) }
@@ -61,7 +61,7 @@ struct CapabilityParser {
         let rights = readToken()
         let fileSystem = accept("fsname") ? Name(try readValue(mayHaveSign: true)) : nil
         if rights == "*" || rights == "all" { return [MonitorGrant(rights: .all, fileSystem: fileSystem)] }
-        guard let rights = Self.letters(rights) else { throw syntaxError(at: mark) }
+        guard let rights = Self.rightsLetters(rights) else { throw syntaxError(at: mark) }
         let known: [(Character, MonitorRights)] = [("r", .read), ("w", .write), ("x", .execute)]
         let granted: MonitorRights = known.reduce(into: []) { if rights.contains($1.0) { $0.formUnion($1.1) } }
         return [MonitorGrant(rights: granted, fileSystem: fileSystem)]
@@ -73,7 +73,7 @@ struct CapabilityParser {
         if first == "profile" {
             let name = try readValue(mayHaveSign: true)
             let (pool, namespace) = try parseScope()
-            guard let grants = OSDGrant.profile(name, pool, namespace) else { throw unknownProfile(name) }
+            guard let grants = OSDGrant.grantsOfProfile(name, pool, namespace) else { throw unknownProfileError(name) }
             return grants
         }
         guard first == "allow" else { throw syntaxError(at: start) }
@@ -106,7 +106,7 @@ struct CapabilityParser {
         let first = readToken()
         if first == "*" || first == "all" { return .all }
         var rights: OSDRights = []
-        if let letters = Self.letters(first) {
+        if let letters = Self.rightsLetters(first) {
             if letters.contains("r") { rights.insert(.read) }
             if letters.contains("w") { rights.formUnion([.write, .register]) }
             if letters.contains("x") { rights.formUnion([.classRead, .classWrite, .register]) }
@@ -120,7 +120,7 @@ struct CapabilityParser {
     }
 
     /// `rwx`, or some of these letters in this order.
-    private static func letters(_ token: String) -> String? {
+    private static func rightsLetters(_ token: String) -> String? {
         !token.isEmpty && "rwx".filter(token.contains) == token ? token : nil
     }
 
@@ -196,7 +196,7 @@ struct CapabilityParser {
             "\(service.keyringName) capability parse failed, stopped at \(found) of '\(String(text).prefix(200))'")
     }
 
-    private func unknownProfile(_ name: String) -> AuthenticationError {
+    private func unknownProfileError(_ name: String) -> AuthenticationError {
         AuthenticationError("\(service.keyringName) capability parse failed: there is no profile '\(name.prefix(80))'")
     }
 }

@@ -42,7 +42,7 @@ struct OSDGrant: Hashable, Sendable {
     }
 
     /// The grants of a profile in a pool and a namespace; nil when the profile is unknown.
-    static func profile(_ name: String, _ pool: Name?, _ namespace: Name?) -> [OSDGrant]? {
+    static func grantsOfProfile(_ name: String, _ pool: Name?, _ namespace: Name?) -> [OSDGrant]? {
         let isRBDProfile = name.hasPrefix("rbd")
         func all(_ rights: OSDRights) -> OSDGrant {
             OSDGrant(rights: rights, pool: pool, namespace: namespace, isRBDProfile: isRBDProfile)
@@ -130,7 +130,7 @@ struct MonitorGrant: Hashable, Sendable {
 
     /// The grants of a profile; nil when the profile is unknown. Clients that may write to a pool can always allocate
     /// snapshot IDs in it, so no grant is needed for that.
-    static func profile(_ name: String) -> [MonitorGrant]? {
+    static func grantsOfProfile(_ name: String) -> [MonitorGrant]? {
         let read = MonitorGrant(rights: .read)
         switch name {
         case "mon": return [MonitorGrant(rights: .all)]
@@ -142,7 +142,7 @@ struct MonitorGrant: Hashable, Sendable {
                 MonitorGrant(command: "osd blocklist range add"),
             ]
         case "backup":
-            return profile("rbd").map {
+            return grantsOfProfile("rbd").map {
                 $0 + [MonitorGrant(group: "backup service"), MonitorGrant(command: "service report")]
             }
         case "mds":
@@ -152,7 +152,7 @@ struct MonitorGrant: Hashable, Sendable {
             ]
         case "rbd-mirror":
             let commands = ["mirror link", "mirror fence", "mirror resume", "service report"]
-            return profile("rbd").map { $0 + commands.map { MonitorGrant(command: $0) } }
+            return grantsOfProfile("rbd").map { $0 + commands.map { MonitorGrant(command: $0) } }
         case "rbd-read-only", "rbd-mirror-peer", "simple-rados-client", "read-only": return [read]
         case "read-write": return [MonitorGrant(rights: [.read, .write])]
         case "role-definer": return [read, MonitorGrant(group: "auth")]

@@ -40,13 +40,13 @@ public struct Keyring: Hashable, Sendable {
         // Some editors on Windows begin a file with a byte order mark.
         let text = text.unicodeScalars.first == "\u{feff}" ? Substring(text.unicodeScalars.dropFirst()) : text[...]
         for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
-            do throws(AuthenticationError) { try read(line, &isOfEntity) } catch {
+            do throws(AuthenticationError) { try parseLine(line, &isOfEntity) } catch {
                 throw AuthenticationError("line \(index + 1) of the keyring: \(error)")
             }
         }
     }
 
-    private mutating func read(_ line: Substring, _ isOfEntity: inout Bool) throws(AuthenticationError) {
+    private mutating func parseLine(_ line: Substring, _ isOfEntity: inout Bool) throws(AuthenticationError) {
         let line = Self.withoutComment(line).trimmed
         if line.first == "[" {
             // Ceph's keyring files may have a `[global]` section with settings.

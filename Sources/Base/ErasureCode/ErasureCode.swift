@@ -19,7 +19,7 @@ public struct ErasureCode: Sendable {
         var matrix = [UInt8](repeating: 0, count: positions * dataShards)
         gf_gen_cauchy1_matrix(&matrix, Int32(positions), Int32(dataShards))
         (self.dataShards, self.positions, self.matrix) = (dataShards, positions, matrix)
-        parityTables = Self.tables(for: Array(matrix[(dataShards * dataShards)...]), columns: dataShards)
+        parityTables = Self.multiplicationTables(for: Array(matrix[(dataShards * dataShards)...]), columns: dataShards)
     }
 
     /// The m parity shards of k data shards of equal length.
@@ -39,15 +39,17 @@ public struct ErasureCode: Sendable {
         precondition(status == 0, "rows \(sources.map(\.key)) cannot be inverted")
         // The inverse gives the data from the sources, and the position's row gives its shard from the data.
         let inverseRows = (0..<dataShards).map { Bytes(Array(inverse[$0 * dataShards..<($0 + 1) * dataShards])) }
-        let combined = Self.multiply(inverseRows, by: Self.tables(for: row(position), columns: dataShards), rows: 1)
+        let combined = Self.multiply(
+            inverseRows, by: Self.multiplicationTables(for: row(position), columns: dataShards), rows: 1)
         return Self.multiply(
-            sources.map(\.value), by: Self.tables(for: combined[0].array, columns: dataShards), rows: 1)[0]
+            sources.map(\.value), by: Self.multiplicationTables(for: combined[0].array, columns: dataShards), rows: 1)[
+                0]
     }
 
     private func row(_ position: Int) -> [UInt8] { Array(matrix[position * dataShards..<(position + 1) * dataShards]) }
 
     /// Expands coefficients to the form that ISA-L multiplies with.
-    private static func tables(for coefficients: [UInt8], columns: Int) -> [UInt8] {
+    private static func multiplicationTables(for coefficients: [UInt8], columns: Int) -> [UInt8] {
         var (coefficients, tables) = (coefficients, [UInt8](repeating: 0, count: 32 * coefficients.count))
         ec_init_tables(Int32(columns), Int32(coefficients.count / columns), &coefficients, &tables)
         return tables

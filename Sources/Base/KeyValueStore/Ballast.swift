@@ -6,8 +6,8 @@ import Synchronization
 /// RocksDB must never get ENOSPC: Debian's build has assertions, and one of them ends the process if a small file
 /// cannot be written. So each writer reserves space first (`require`), and the file shrinks by the shortfall.
 ///
-/// Other stores on the file system do the same. The space that they reserve is theirs until it is written: this store
-/// uses it neither for its writes nor for its file.
+/// Other stores on the file system do the same. Until they have written their data, this store does not use their
+/// reserved space, either for writes or for its ballast file.
 ///
 /// May be used by several threads.
 package final class Ballast: Sendable {
@@ -48,7 +48,7 @@ package final class Ballast: Sendable {
 
     /// Waits briefly until this much space is available, as expected after files were removed. A child process that was
     /// just forked keeps those files open until it calls exec. After that, any store may claim their space.
-    func wait(for bytes: Int) {
+    func waitForFreeSpace(for bytes: Int) {
         for _ in 0..<50 where available.map({ $0 < bytes }) ?? false { usleep(2000) }
     }
 

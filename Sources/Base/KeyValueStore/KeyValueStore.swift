@@ -67,9 +67,9 @@ public protocol KeyValueStore: KeyReader {
     /// Makes everything written so far durable before it returns.
     func flush() throws(KeyValueError)
 
-    /// Sets the size of the space reserve, which the store uses when its file system is full. As much of it as fits is
-    /// reserved at once. Returns how many more free bytes the store needs, for the rest of the reserve and for
-    /// compactions. The store continues without them, but should get space soon.
+    /// Sets the size of the space reserve, which the store uses when its file system is full. Reserves as much as fits
+    /// now. Returns the shortfall in bytes, for the rest of the reserve and for compactions. The store keeps running
+    /// despite a shortfall, but space should be freed soon.
     func holdReserve(_ bytes: Int) -> Int
 }
 

@@ -27,17 +27,18 @@ extension RocksDBReader {
 
     /// Throws if any file data with keys in the range, including deleted keys, is unreadable.
     ///
-    /// An iterator of RocksDB 7.8 forgets such an error when it moves to the next file of a level, and ends without the
-    /// rest of the level: units in use would look free. An iterator that ignores range deletions keeps the error, but
-    /// also returns the removed keys. So such an iterator repeats the scan, and only its error counts.
+    /// An iterator of RocksDB 7.8 loses a read error when it moves to the next file of a level, and skips the rest of
+    /// the level. Allocated units would then look free. An iterator that ignores range deletions keeps the error, but
+    /// also returns removed keys. So this method repeats the scan with that second kind of iterator, and checks only
+    /// its error.
     private func checkReadable(from lower: Bytes, to upper: Bytes) throws(KeyValueError) {
         guard lower < upper else { return }
         let options = ScanOptions(fillsCache: false, seesRemovedRanges: false)
         _ = try walk(from: lower, to: upper, options) { _ in true }
     }
 
-    /// Returns the key at which the scan stopped, and whether to continue there because there are more than `limit`
-    /// keys.
+    /// Scans at most `limit` keys. Returns the key at which the scan stopped, and whether the caller must resume there
+    /// because the limit was reached.
     private func scan(
         from lower: Bytes, to upper: Bytes, atMost limit: Int, _ options: ScanOptions, _ body: (Bytes, Bytes) -> Bool
     ) throws(KeyValueError) -> (end: Bytes, hasMore: Bool) {

@@ -224,14 +224,15 @@ public final class RocksDBStore: KeyValueStore {
     /// its range deletions first, it is ingested as an SST file. Once a write or flush has failed, all later ones fail
     /// with the same reason.
     public func write(_ batches: [KeyBatch], _ durability: Durability) throws(KeyValueError) {
-        try failed.check()
+        try failed.throwIfFailed()
         let bytes = batches.reduce(0) { $0 + $1.bytes.count }
         if durability == .atFlush {
             if unflushed == 0, batches.count == 1, bytes >= TableWriter.minBatchBytes {
                 flusher.join()
                 flusher.updateAutoCompaction()
                 try ballast.require(Flusher.maxTableSize(for: bytes))
-                if try failed.attempt({ () throws(KeyValueError) in try tables.add(batches[0]) }) {
+                if try failed.runRecordingFailure({ () throws(KeyValueError) in try tables.ingestIfSorted(batches[0]) })
+                {
                     return flusher.reclaimSpace()
                 }
             }
@@ -240,7 +241,7 @@ public final class RocksDBStore: KeyValueStore {
         }
         unflushed += bytes
         try ballast.require(Flusher.maxTableSize(for: durability == .durable ? bytes : unflushed))
-        try failed.attempt { () throws(KeyValueError) in
+        try failed.runRecordingFailure { () throws(KeyValueError) in
             try batch.write(batches, to: handle, durability == .durable ? syncWriteOptions : noWALWriteOptions)
         }
     }
@@ -265,10 +266,10 @@ public final class RocksDBStore: KeyValueStore {
     /// Flushes and waits, also for a flush in progress.
     public func flush() throws(KeyValueError) {
         flusher.join()
-        try failed.check()
+        try failed.throwIfFailed()
         flusher.updateAutoCompaction()
         try ballast.require(Flusher.maxTableSize(for: unflushed))
-        try failed.attempt { () throws(KeyValueError) in try Self.flush(handle, flushOptions) }
+        try failed.runRecordingFailure { () throws(KeyValueError) in try Self.flush(handle, flushOptions) }
         unflushed = 0
         flusher.reclaimSpace()
     }
@@ -378,14 +379,16 @@ private final class Flusher: @unchecked Sendable {
 
     private func run() {
         do throws(KeyValueError) {
-            try failed.check()
+            try failed.throwIfFailed()
             let batches = changes?() ?? []
             changes = nil
             let bytes = batches.reduce(unflushed) { $0 + $1.bytes.count }
             updateAutoCompaction()
             try ballast.require(Self.maxTableSize(for: bytes))
-            try failed.attempt { () throws(KeyValueError) in
-                if unflushed == 0, batches.count == 1, bytes >= TableWriter.minBatchBytes, try tables.add(batches[0]) {
+            try failed.runRecordingFailure { () throws(KeyValueError) in
+                if unflushed == 0, batches.count == 1, bytes >= TableWriter.minBatchBytes,
+                    try tables.ingestIfSorted(batches[0])
+                {
                     return
                 }
                 try WriteBatch().write(batches, to: handle, writeOptions)
@@ -455,7 +458,7 @@ private final class Flusher: @unchecked Sendable {
         let before = (space: ballast.available ?? 0, size: size)
         rocksdb_compact_range(handle, nil, 0, nil, 0)
         updateAutoCompaction()
-        ballast.wait(for: before.space + before.size - size)
+        ballast.waitForFreeSpace(for: before.space + before.size - size)
     }
 
     /// Calls `reclaimSpace` while automatic compaction is off and no flush is running, for a store that does not flush.

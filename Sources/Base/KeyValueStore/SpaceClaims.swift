@@ -51,18 +51,22 @@ package final class SpaceClaims: Sendable {
         lock(F_UNLCK, from: start + bytes, count: Self.claimLimit + 1 - bytes, Self.setLock)
     }
 
-    var bytesClaimedByOthers: Int { locks(from: 0, to: .max).reduce(0) { Self.isMembership($1) ? $0 : $0 + $1.count } }
+    var bytesClaimedByOthers: Int {
+        otherStoresLocks(from: 0, to: .max).reduce(0) { Self.isRegistrationLock($1) ? $0 : $0 + $1.count }
+    }
 
     /// Registers this store as sharing the file system's free space. Returns the number of registered stores.
     package func join() -> Int {
         lock(F_RDLCK, from: start + Self.rangeSize - 1, count: 1, Self.setLock)
-        return 1 + locks(from: 0, to: .max).count(where: Self.isMembership)
+        return 1 + otherStoresLocks(from: 0, to: .max).count(where: Self.isRegistrationLock)
     }
 
-    private static func isMembership(_ lock: Range<off_t>) -> Bool { lock.lowerBound % rangeSize == rangeSize - 1 }
+    private static func isRegistrationLock(_ lock: Range<off_t>) -> Bool {
+        lock.lowerBound % rangeSize == rangeSize - 1
+    }
 
     /// The locks of other stores in a range.
-    private func locks(from lower: off_t, to upper: off_t) -> [Range<off_t>] {
+    private func otherStoresLocks(from lower: off_t, to upper: off_t) -> [Range<off_t>] {
         guard lower < upper else { return [] }
         // Finds any lock that conflicts with this range. No claim has the length 0, which would lock an unbounded
         // range.
@@ -70,7 +74,7 @@ package final class SpaceClaims: Sendable {
             found.l_type != Int16(F_UNLCK), found.l_len > 0
         else { return [] }
         let first = max(lower, found.l_start), end = min(upper, found.l_start + found.l_len)
-        return [first..<end] + locks(from: lower, to: first) + locks(from: end, to: upper)
+        return [first..<end] + otherStoresLocks(from: lower, to: first) + otherStoresLocks(from: end, to: upper)
     }
 
     @discardableResult

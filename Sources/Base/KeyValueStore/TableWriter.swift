@@ -27,7 +27,7 @@ final class TableWriter {
     static let file = "incoming.sst"
 
     /// Adds the changes of the batch, all or none. Returns false, and does nothing, when they are not in order.
-    func add(_ batch: KeyBatch) throws(KeyValueError) -> Bool {
+    func ingestIfSorted(_ batch: KeyBatch) throws(KeyValueError) -> Bool {
         guard Self.isInOrder(batch) else { return false }
         defer { unlink(path) }
         try write(batch)

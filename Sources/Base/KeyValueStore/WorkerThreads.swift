@@ -94,11 +94,11 @@ package final class WorkerThreads<Job, Outcome>: @unchecked Sendable {
     // MARK: - The threads
 
     private func run() {
-        while let job = next() { perform(job) }
+        while let job = waitForNextJob() { perform(job) }
     }
 
     /// Each thread wakes the next one, so that the event loop wakes only the first.
-    private func next() -> Job? {
+    private func waitForNextJob() -> Job? {
         withLock {
             while waiting.isEmpty && !isEnding { pthread_cond_wait(hasWork, mutex) }
             if waiting.count > 1 { pthread_cond_signal(hasWork) }

@@ -14,12 +14,12 @@ final class WriteFailureGuard: @unchecked Sendable {
     init(handle: OpaquePointer) { self.handle = handle }
 
     /// Throws the reason if a write has failed.
-    func check() throws(KeyValueError) {
+    func throwIfFailed() throws(KeyValueError) {
         if let reason = reason.withLock({ $0 }) { throw reason }
     }
 
     /// Runs `body`, which writes, and records its failure.
-    func attempt<Result>(_ body: () throws(KeyValueError) -> Result) throws(KeyValueError) -> Result {
+    func runRecordingFailure<Result>(_ body: () throws(KeyValueError) -> Result) throws(KeyValueError) -> Result {
         do throws(KeyValueError) {
             return try body()
         } catch {

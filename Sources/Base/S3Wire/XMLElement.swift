@@ -147,14 +147,14 @@ private struct XMLParser {
                 continue
             }
             guard let end = rest.prefix(12).firstIndex(of: ";") else { return nil }
-            guard let scalar = scalar(String(rest[..<end])) else { return nil }
+            guard let scalar = decodeEntity(String(rest[..<end])) else { return nil }
             text.append(scalar)
             rest = rest[rest.index(after: end)...]
         }
         return String(text)
     }
 
-    private static func scalar(_ name: String) -> Unicode.Scalar? {
+    private static func decodeEntity(_ name: String) -> Unicode.Scalar? {
         switch name {
         case "amp": return "&"
         case "lt": return "<"

@@ -12,7 +12,7 @@ public enum AESGCM {
 
     /// The ciphertext, followed by its tag. `header` is authenticated but not encrypted.
     public static func seal(_ plain: Bytes, header: Bytes, key: Bytes, nonce: Bytes) -> Bytes {
-        check(key, nonce)
+        checkKeyAndNonceSizes(key, nonce)
         return Bytes(count: plain.count + tagSize) { sealed in
             let done = withPointers(key, nonce, header) { secret, nonce, header in
                 plain.withUnsafeBytes { plain in
@@ -28,7 +28,7 @@ public enum AESGCM {
 
     /// The plaintext; nil when the ciphertext, the header or the nonce was changed, or the key is wrong.
     public static func open(_ sealed: Bytes, header: Bytes, key: Bytes, nonce: Bytes) -> Bytes? {
-        check(key, nonce)
+        checkKeyAndNonceSizes(key, nonce)
         guard sealed.count >= tagSize else { return nil }
         var done: Int32 = 0
         let count = sealed.count - tagSize
@@ -47,7 +47,7 @@ public enum AESGCM {
         return done == 1 ? plain[0..<count] : nil
     }
 
-    private static func check(_ key: Bytes, _ nonce: Bytes) {
+    private static func checkKeyAndNonceSizes(_ key: Bytes, _ nonce: Bytes) {
         precondition(
             [keySize, keySize / 2].contains(key.count) && nonce.count == nonceSize,
             "a key of \(key.count), a nonce of \(nonce.count)")

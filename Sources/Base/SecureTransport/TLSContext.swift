@@ -38,7 +38,7 @@ public final class TLSContext: @unchecked Sendable {
     public static func server(certificates directory: String?, wantsCertificate: Bool) throws(TLSError) -> TLSContext {
         let context = try TLSContext(isAcceptor: true, isLenient: true)
         if let directory { try context.loadCertificate("server", in: directory) }
-        if wantsCertificate { try context.trust(directory ?? ".") }
+        if wantsCertificate { try context.loadTrustedAuthorities(directory ?? ".") }
         return context
     }
 
@@ -47,7 +47,7 @@ public final class TLSContext: @unchecked Sendable {
     /// accepts only servers that authenticate with its key.
     public static func client(certificates directory: String?, showsCertificate: Bool) throws(TLSError) -> TLSContext {
         let context = try TLSContext(isAcceptor: false, isLenient: true)
-        if let directory { try context.trust(directory) }
+        if let directory { try context.loadTrustedAuthorities(directory) }
         if let directory, showsCertificate { try context.loadCertificate("client", in: directory) }
         return context
     }
@@ -58,31 +58,31 @@ public final class TLSContext: @unchecked Sendable {
     private func loadCertificate(_ role: String, in directory: String) throws(TLSError) {
         let certificate = "\(directory)/\(role)-cert.pem", key = "\(directory)/\(role)-key.pem"
         guard nacre_tls_show_certificate(pointer, certificate, key) == 1 else {
-            throw TLSError(.broken, "cannot use \(certificate) with \(key): \(Self.reason())")
+            throw TLSError(.broken, "cannot use \(certificate) with \(key): \(Self.lastErrorText())")
         }
     }
 
-    private func trust(_ directory: String) throws(TLSError) {
+    private func loadTrustedAuthorities(_ directory: String) throws(TLSError) {
         let file = "\(directory)/ca-cert.pem"
         guard nacre_tls_require_certificate(pointer, file) == 1 else {
-            throw TLSError(.broken, "cannot use \(file): \(Self.reason())")
+            throw TLSError(.broken, "cannot use \(file): \(Self.lastErrorText())")
         }
         let lists = "\(directory)/ca-crl.pem"
         guard access(lists, F_OK) == 0 || errno != ENOENT else { return }
         var text = [CChar](repeating: 0, count: 256)
         guard nacre_tls_refuse_revoked(pointer, lists, &text, text.count) == 1 else {
-            throw TLSError(.broken, "cannot use \(lists): \(Self.line(text))")
+            throw TLSError(.broken, "cannot use \(lists): \(Self.decodeCString(text))")
         }
         revocations = lists
     }
 
-    private static func reason() -> String {
+    private static func lastErrorText() -> String {
         var text = [CChar](repeating: 0, count: 256)
         nacre_tls_context_why(&text, text.count)
-        return line(text)
+        return decodeCString(text)
     }
 
-    static func line(_ text: [CChar]) -> String {
+    static func decodeCString(_ text: [CChar]) -> String {
         String(decoding: text.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 }

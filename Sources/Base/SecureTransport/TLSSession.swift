@@ -110,8 +110,9 @@ public final class TLSSession {
         return total
     }
 
-    /// Like `receive`, but stops when both ends have authenticated, and returns how many bytes at the end of `bytes`
-    /// follow the handshake. Ends that have agreed to continue without encryption no longer need the session.
+    /// Like `receive`, but stops when both ends have authenticated. Returns the number of trailing bytes that are not
+    /// part of the handshake. If both peers have agreed to continue without encryption, they can then discard the
+    /// session.
     public func receiveHandshake(_ bytes: UnsafeRawBufferPointer) throws(TLSError) -> Int? {
         if case .failed(let error) = state { throw error }
         precondition(state == .handshake, "the handshake is done")
@@ -143,15 +144,15 @@ public final class TLSSession {
     }
 
     private func recordFailure() -> TLSError {
-        let error = reason()
+        let error = lastError()
         state = .failed(error)
         return error
     }
 
-    private func reason() -> TLSError {
+    private func lastError() -> TLSError {
         var text = [CChar](repeating: 0, count: 256)
         let alert = nacre_tls_why(session, &text, text.count)
-        var line = TLSContext.line(text)
+        var line = TLSContext.decodeCString(text)
         // The revocation list has expired since it was read.
         if let file = context.revocations, line.contains("CRL") { line = "\(file): \(line)" }
         if hasUnknownLabel { return TLSError(.unproven, "the peer's key name is unknown") }
@@ -263,10 +264,11 @@ public final class TLSSession {
         callbacks.initialize(
             to: nacre_tls_questions(
                 find_key: { owner, label, count, key in
-                    TLSSession.of(owner).findPresharedKey(UnsafeRawBufferPointer(start: label, count: count), key)
+                    TLSSession.fromOpaque(owner).findPresharedKey(
+                        UnsafeRawBufferPointer(start: label, count: count), key)
                 },
                 choose_protocol: { owner, names, count in
-                    TLSSession.of(owner).chooseProtocol(UnsafeRawBufferPointer(start: names, count: count))
+                    TLSSession.fromOpaque(owner).chooseProtocol(UnsafeRawBufferPointer(start: names, count: count))
                 }))
         if !withKeys { callbacks.pointee.find_key = nil }
         return UnsafePointer(callbacks)
@@ -275,7 +277,7 @@ public final class TLSSession {
     nonisolated(unsafe) private static let callbacks = makeCallbacks(withKeys: true)
     nonisolated(unsafe) private static let callbacksWithoutKeys = makeCallbacks(withKeys: false)
 
-    private static func of(_ owner: UnsafeMutableRawPointer?) -> TLSSession {
+    private static func fromOpaque(_ owner: UnsafeMutableRawPointer?) -> TLSSession {
         guard let owner else { preconditionFailure("a session without an owner") }
         return Unmanaged.fromOpaque(owner).takeUnretainedValue()
     }

@@ -21,7 +21,7 @@ package struct Poller: Sendable {
     }
 
     /// Blocks the thread until the next attempt. False if the deadline has passed.
-    package func nextBlocking() -> Bool {
+    package func blockUntilNextAttempt() -> Bool {
         guard !isExpired else { return false }
         usleep(UInt32(interval / .microseconds(1)))
         return true

@@ -22,7 +22,7 @@ public struct ByteReader: Sendable {
     @inlinable @inline(__always)
     mutating func load<T: FixedWidthInteger & BitwiseCopyable>(_: T.Type) throws(WireError) -> T {
         let size = MemoryLayout<T>.size
-        guard end - position >= size else { throw .short(size, end - position) }
+        guard end - position >= size else { throw .truncated(size, end - position) }
         let value = UnsafeRawPointer(bytes.storage.base + bytes.start + position).loadUnaligned(as: T.self)
         position += size
         return T(littleEndian: value)
@@ -46,7 +46,7 @@ public struct ByteReader: Sendable {
     /// The next `count` bytes, sharing the storage.
     @inlinable @inline(__always)
     public mutating func readRaw(_ count: Int) throws(WireError) -> Bytes {
-        guard count >= 0, end - position >= count else { throw .short(count, end - position) }
+        guard count >= 0, end - position >= count else { throw .truncated(count, end - position) }
         let slice = Bytes(storage: bytes.storage, start: bytes.start + position, count: count)
         position += count
         return slice
@@ -56,7 +56,7 @@ public struct ByteReader: Sendable {
     @inlinable @inline(__always)
     public mutating func readBytes(atMost limit: Int) throws(WireError) -> Bytes {
         let count = Int(try readU32())
-        guard count <= limit else { throw .long(count, limit) }
+        guard count <= limit else { throw .tooLong(count, limit) }
         return try readRaw(count)
     }
 
@@ -80,7 +80,7 @@ public struct ByteReader: Sendable {
         let count = Int(try readU32())
         guard count <= limit else { throw WireError("count \(count) is over the limit of \(limit)") }
         // An element takes at least one byte, so a bogus count cannot reserve more than the message holds.
-        guard count <= remaining else { throw .short(count, remaining) }
+        guard count <= remaining else { throw .truncated(count, remaining) }
         var result: [Element] = []
         result.reserveCapacity(count)
         for _ in 0..<count { result.append(try element(&self)) }
@@ -107,7 +107,7 @@ public struct ByteReader: Sendable {
         guard compatible <= supported else {
             throw WireError("\(name) needs version \(compatible), this build reads up to \(supported): upgrade it")
         }
-        guard length <= remaining else { throw .short(length, remaining) }
+        guard length <= remaining else { throw .truncated(length, remaining) }
         let outer = end
         end = position + length
         let value = try body(&self, version)

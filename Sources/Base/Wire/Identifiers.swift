@@ -142,12 +142,12 @@ public struct ObjectName: Hashable, Comparable, Sendable, CustomStringConvertibl
 
     @inlinable
     public static func == (left: ObjectName, right: ObjectName) -> Bool {
-        right.bytes.withUnsafeBytes(left.consists(of:))
+        right.bytes.withUnsafeBytes(left.hasSameBytes(of:))
     }
 
     /// Compares in one call: a write compares names several times, and arrays do this byte by byte.
     @inlinable
-    func consists(of other: UnsafeRawBufferPointer) -> Bool {
+    func hasSameBytes(of other: UnsafeRawBufferPointer) -> Bool {
         bytes.withUnsafeBytes { own in
             guard own.count == other.count, let first = own.baseAddress, let second = other.baseAddress else {
                 return false
@@ -173,7 +173,7 @@ public struct ObjectName: Hashable, Comparable, Sendable, CustomStringConvertibl
     @inlinable
     public init(from reader: inout ByteReader, like other: ObjectName) throws(WireError) {
         let raw = try reader.readBytes(atMost: Self.limit)
-        if raw.withUnsafeBytes(other.consists(of:)) {
+        if raw.withUnsafeBytes(other.hasSameBytes(of:)) {
             self = other
         } else {
             guard let name = ObjectName(raw.array) else { throw WireError("empty object name") }

@@ -1,6 +1,6 @@
 import CSupport
 
-/// How this program names itself, to people and to other programs in the cluster.
+/// The name and version that this program reports to users and to other programs in the cluster.
 public enum Release {
     /// The number of the release. The second part rises with each `FormatLevel`.
     public static let number = "0.\(FormatLevel.newest)"

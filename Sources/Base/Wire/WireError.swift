@@ -9,13 +9,13 @@ public struct WireError: Error, Hashable, CustomStringConvertible {
 
     /// Fewer bytes left than a field needs.
     @usableFromInline @inline(never)
-    static func short(_ needed: Int, _ left: Int) -> WireError {
+    static func truncated(_ needed: Int, _ left: Int) -> WireError {
         WireError("truncated: \(needed) bytes needed, \(left) left")
     }
 
     /// A field is longer than its limit.
     @usableFromInline @inline(never)
-    static func long(_ count: Int, _ limit: Int) -> WireError {
+    static func tooLong(_ count: Int, _ limit: Int) -> WireError {
         WireError("length \(count) is over the limit of \(limit)")
     }
 }

@@ -162,7 +162,7 @@ struct BackupTargetCommand: AsyncParsableCommand {
                     errno: EINVAL,
                     "a target is s3://BUCKET/PREFIX or a directory: give the server's URL with --endpoint")
             }
-            let absolute = path.hasPrefix("/") ? path : "\(LocalFile.resolved(".") ?? "")/\(path)"
+            let absolute = path.hasPrefix("/") ? path : "\(LocalFile.resolvedPath(".") ?? "")/\(path)"
             return "/" + absolute.split(separator: "/").filter { $0 != "." }.joined(separator: "/")
         }
 

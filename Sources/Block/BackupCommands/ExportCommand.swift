@@ -42,11 +42,11 @@ struct ExportCommand: BackupSubcommand {
                 offset, content in
                 for (range, isZero) in content.zeroAndDataRanges(at: offset, of: ImageLimits.sparseBlock) where !isZero
                 {
-                    try output.skip(to: offset + UInt64(range.lowerBound))
+                    try output.padWithZeros(to: offset + UInt64(range.lowerBound))
                     try output.write(content[range])
                 }
             }
-            try output.skip(to: backup.head.image.size)
+            try output.padWithZeros(to: backup.head.image.size)
             try output.complete()
             return skipped
         }

@@ -33,7 +33,7 @@ extension Backups {
         progress: Progress? = nil, skipped: (ImageSpec) -> Void = { _ in }
     ) async throws -> [BackupResult] {
         if let name { try Self.validateBackupName(name) }
-        try await requireLevel()
+        try await requireBackupSupport()
         var found = try await Self.images(in: scope, of: cluster, for: target.name)
         let copies = found.filter { (try? $0.image.get())?.info.header.mirror?.role ?? .primary != .primary }.map(
             \.spec)
@@ -54,7 +54,7 @@ extension Backups {
         var (results, groups) = ([BackupResult](), [ImageSpec: ImageSpec]())
         if case .pool(let poolSpec) = scope {
             job.pool = BackedUpPool(name: Name(poolSpec.description), images: found.count)
-            groups = try await self.groups(in: scope)
+            groups = try await self.groupsByImage(in: scope)
         }
         for (spec, image) in found {
             job.position = results.count
@@ -79,7 +79,7 @@ extension Backups {
     }
 
     /// Maps each grouped image to its group.
-    private func groups(in scope: BackupScope) async throws -> [ImageSpec: ImageSpec] {
+    private func groupsByImage(in scope: BackupScope) async throws -> [ImageSpec: ImageSpec] {
         var found: [ImageSpec: ImageSpec] = [:]
         for poolSpec in try await Self.poolSpecs(of: scope, in: cluster) {
             let pool = try await cluster.pool(poolSpec), groups = ImageGroups(Images(pool: pool), pool: pool.id)

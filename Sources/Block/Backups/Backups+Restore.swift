@@ -42,7 +42,7 @@ extension Backups {
         _ all: [Restoration], groups: [ImageSpec: [Name]] = [:], dataPool: Name? = nil, skipsConflicts: Bool = false,
         progress: Progress? = nil
     ) async throws -> RestoreResult {
-        try await requireLevel()
+        try await requireBackupSupport()
         var (missing, result) = ([Restoration](), RestoreResult())
         for restoration in all {
             let info = try await info(restoration.destination)
@@ -105,7 +105,7 @@ extension Backups {
         if let existing {
             // An interrupted call may have completed some of the images.
             let images = try await cluster.images(in: restoration.destination.place)
-            return try await images.isFilled(from: restoration.source, id: existing.id, existing.name)
+            return try await images.isImported(from: restoration.source, id: existing.id, existing.name)
                 ? nil : Self.alreadyExistsError(restoration)
         }
         guard let name = dataPool ?? restoration.backup.head.image.dataPool,

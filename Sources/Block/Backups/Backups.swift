@@ -137,7 +137,7 @@ package struct Backups: Sendable {
     }
 
     /// Throws unless all daemons support backup records and hidden snapshots.
-    func requireLevel() async throws {
+    func requireBackupSupport() async throws {
         guard let refusal = try await cluster.map().level.refusal(of: .backups) else { return }
         throw BackupError(errno: EOPNOTSUPP, refusal)
     }

@@ -10,7 +10,9 @@ package enum OwnershipClass {
     package static func register(in classes: inout ObjectClasses) {
         classes.register(BlockOwnership.className, "take", changes: true) { context, input throws(ClassFailure) in
             let (range, fillings): (Range<UInt64>, [BlockOwnership.Filling])
-            do { (range, fillings) = try BlockOwnership.decodeTake(by: input) } catch { throw .errno(Errno.invalid) }
+            do { (range, fillings) = try BlockOwnership.decodeTakeInput(by: input) } catch {
+                throw .errno(Errno.invalid)
+            }
             let before = try readOwnedBlocks(context)
             guard !before.isWhole else { return .empty }
             var after = before

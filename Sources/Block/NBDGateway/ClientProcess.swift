@@ -17,7 +17,8 @@ package struct ClientProcess: Hashable, Sendable {
     /// it.
     package init?(of client: String, names: [String] = Self.vmNamePrefixes) {
         let found =
-            client.hasPrefix("process ") ? pid_t(client.dropFirst(8).prefix { $0.isNumber }) : Self.process(at: client)
+            client.hasPrefix("process ")
+            ? pid_t(client.dropFirst(8).prefix { $0.isNumber }) : Self.findProcess(at: client)
         guard let found, let (name, fields) = Self.state(of: found), names.contains(where: name.hasPrefix) else {
             return nil
         }
@@ -46,22 +47,22 @@ package struct ClientProcess: Hashable, Sendable {
 
     // MARK: By an address
 
-    private static func process(at address: String) -> pid_t? {
+    private static func findProcess(at address: String) -> pid_t? {
         guard let colon = address.lastIndex(of: ":"), let port = UInt16(address[colon...].dropFirst()) else {
             return nil
         }
         let host = address[..<colon].drop { $0 == "[" }.prefix { $0 != "]" }
-        guard let socket = socket(at: String(host), port) else { return nil }
+        guard let socket = findSocketInode(at: String(host), port) else { return nil }
         let link = "socket:[\(socket)]"
-        for process in entries("/proc").compactMap({ pid_t($0) }) {
+        for process in listDirectory("/proc").compactMap({ pid_t($0) }) {
             let files = "/proc/\(process)/fd"
-            if entries(files).contains(where: { readLink("\(files)/\($0)") == link }) { return process }
+            if listDirectory(files).contains(where: { readLink("\(files)/\($0)") == link }) { return process }
         }
         return nil
     }
 
     /// The inode of the socket with this address, from the kernel's list of this host's sockets.
-    private static func socket(at host: String, _ port: UInt16) -> Substring? {
+    private static func findSocketInode(at host: String, _ port: UInt16) -> Substring? {
         var bytes = [UInt8](repeating: 0, count: 16)
         let isShort = inet_pton(AF_INET, host, &bytes) == 1
         guard isShort || inet_pton(AF_INET6, host, &bytes) == 1 else { return nil }
@@ -103,7 +104,7 @@ package struct ClientProcess: Hashable, Sendable {
         }
     }
 
-    private static func entries(_ path: String) -> [String] {
+    private static func listDirectory(_ path: String) -> [String] {
         guard let directory = opendir(path) else { return [] }
         defer { closedir(directory) }
         var names: [String] = []

@@ -90,7 +90,7 @@ final class ExportLimits: @unchecked Sendable {
     }
 
     /// The next request that may proceed, and the current time.
-    private func next() -> (body: (UInt64) -> Void, now: UInt64)? {
+    private func takeAdmittedRequest() -> (body: (UInt64) -> Void, now: UInt64)? {
         let now = Self.now
         return gate?.next(now: now).map { ($0, now) }
     }
@@ -98,7 +98,7 @@ final class ExportLimits: @unchecked Sendable {
     private func admitWaiting() {
         timer?.cancel()
         timer = nil
-        while let (body, now) = next() { body(now) }
+        while let (body, now) = takeAdmittedRequest() { body(now) }
         if gate?.isOpen == true { gate = nil }
         scheduleTimer()
     }

@@ -33,7 +33,7 @@ struct FoundImage: Sendable {
         let parsed = isAlias ? ExportName(plain: requested) : try ExportName(requested)
         let name = parsed.base
         let alias = try policy.alias(name)
-        let known = alias == nil && name.hasPrefix(Self.identityPrefix) ? Self.parts(of: name) : nil
+        let known = alias == nil && name.hasPrefix(Self.identityPrefix) ? Self.parseIdentity(of: name) : nil
         var options = parsed.options
         options.client = options.client ?? known?.client
         self.options = options
@@ -46,7 +46,8 @@ struct FoundImage: Sendable {
         }
         let ownPool = try await cluster.pool(spec.place)
         requestedPool = ownPool
-        let (images, led, isFormer) = try await Self.image(spec.image, of: try await cluster.images(in: spec.place))
+        let (images, led, isFormer) = try await Self.lookUpImage(
+            spec.image, of: try await cluster.images(in: spec.place))
         self.isFormerName = isFormer
         self.name = isFormer ? led.name : spec.image
         pool = isFormer ? try await ownPool.sibling(images.poolID, namespace: images.namespace) : ownPool
@@ -68,7 +69,7 @@ struct FoundImage: Sendable {
 
     /// Looks up an image by name. A renamed image is also found by its former name, as long as clients may reconnect
     /// with that name.
-    private static func image(
+    private static func lookUpImage(
         _ name: Name, of images: Images
     ) async throws -> (images: Images, info: ImageInfo, isFormer: Bool) {
         // Swift 6.3 crashes when it optimizes the lookup of a former name inside the catch.
@@ -85,7 +86,7 @@ struct FoundImage: Sendable {
         return (found.images, found.info, true)
     }
 
-    private static func parts(of name: String) -> (identity: ImageIdentity, client: String?, namespace: Name)? {
+    private static func parseIdentity(of name: String) -> (identity: ImageIdentity, client: String?, namespace: Name)? {
         let parts = name.dropFirst(identityPrefix.count).split(
             atByte: "/", maxSplits: 1, omittingEmptySubsequences: false)
         let who = parts[0].split(atByte: "#", maxSplits: 1, omittingEmptySubsequences: false)

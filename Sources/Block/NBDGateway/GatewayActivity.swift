@@ -50,15 +50,15 @@ public final class GatewayActivity: Sendable {
         report.use(all.flatMap(\.exports))
         report.setLoads(all.flatMap(\.loads) + state.withLock(\.ceph.loads))
         (report.displaced, report.waiting) = (all.flatMap(\.displaced), all.flatMap(\.waiting))
-        addLog(to: &report)
+        addPendingLogLines(to: &report)
     }
 
     /// Adds the lines for the cluster's log that the monitors have not received.
-    package func addLog(to report: inout GatewayReport) {
+    package func addPendingLogLines(to report: inout GatewayReport) {
         (report.takeovers, report.events) = state.withLock { ($0.takeovers, $0.events) }
     }
 
-    /// The monitors have received a report.
+    /// Drops the log lines of a report that the monitors have received, so that they are not sent again.
     package func reported(_ report: GatewayReport) {
         state.withLock {
             $0.takeovers.removeFirst(min(report.takeovers.count, $0.takeovers.count))

@@ -25,7 +25,7 @@ final class GatewayContext: Sendable {
     func record(_ event: OwnershipEvent, of user: ImageUser, about spec: ImageSpec) {
         // The device has reconnected.
         if case .lost(let owner?) = event, owner.seat == user.seat, user.connection != nil { return }
-        log(event.line(about: spec, for: user))
+        log(event.logLine(about: spec, for: user))
         let client = ImageSpec.displayName(user.peer)
         switch event {
         case .taken(let former): use.recordTakeover(spec, from: former)

@@ -43,7 +43,7 @@ public actor GatewayLoops {
         let number = selector.open()
         guard number > 0 else { return first }
         do {
-            let loop = try await loop(number)
+            let loop = try await getOrStartLoop(number)
             _ = try await loop.localHandle(pool)
             return loop
         } catch {
@@ -53,7 +53,7 @@ public actor GatewayLoops {
         }
     }
 
-    private func loop(_ number: Int) async throws -> GatewayLoop {
+    private func getOrStartLoop(_ number: Int) async throws -> GatewayLoop {
         if let known = others[number] { return try await known.value }
         let beginning = Task { [connect, use] in
             let cluster = try await connect()

@@ -2,7 +2,7 @@ import RBD
 
 extension OwnershipEvent {
     /// One line for the gateway's log: what has happened to an export, and what to do.
-    func line(about spec: ImageSpec, for user: ImageUser) -> String {
+    func logLine(about spec: ImageSpec, for user: ImageUser) -> String {
         switch self {
         case .taken(let owner): "\(spec) was taken over from \(ImageSpec.displayName(owner.name))"
         case .lost(let owner):

@@ -30,7 +30,7 @@ package actor SharedDisks<Key: Hashable & Sendable, Disk: SharedDisk> {
         open: @escaping @Sendable () async throws -> Disk
     ) async throws -> Disk {
         if entries[key] != nil {
-            let shared = try await join(key)
+            let shared = try await addUserAndWait(key)
             if await !shared.isGone() {
                 guard let refusal else { return shared }
                 let error = await refusal(shared)
@@ -44,7 +44,7 @@ package actor SharedDisks<Key: Hashable & Sendable, Disk: SharedDisk> {
             await release(shared, key)
         }
         if entries[key] == nil { entries[key] = Entry(opening: Task { try await open() }, users: 0) }
-        return try await join(key)
+        return try await addUserAndWait(key)
     }
 
     /// A user no longer needs the disk.
@@ -65,7 +65,7 @@ package actor SharedDisks<Key: Hashable & Sendable, Disk: SharedDisk> {
     }
 
     /// Adds a user and waits for the disk; removes the user if the disk cannot be opened.
-    private func join(_ key: Key) async throws -> Disk {
+    private func addUserAndWait(_ key: Key) async throws -> Disk {
         guard let opening = entries[key]?.opening else { preconditionFailure("\(key) is not in use") }
         entries[key]?.users += 1
         do {

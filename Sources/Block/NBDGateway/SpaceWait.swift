@@ -38,12 +38,12 @@ package struct SpaceWait<Change> {
     package mutating func ended(_ entry: Entry) -> [Entry] {
         guard !running.isEmpty, running.remove(entry.number) != nil else { return [] }
         waiting.removeAll { $0.number == entry.number }
-        return [next(), next()].compactMap(\.self)
+        return [startNextRetry(), startNextRetry()].compactMap(\.self)
     }
 
     /// Returns the next change to retry as a probe for space; nil while a retry is running. The changes take turns,
     /// because perhaps only some PGs are full.
-    package mutating func probe() -> Entry? { running.isEmpty ? next() : nil }
+    package mutating func probe() -> Entry? { running.isEmpty ? startNextRetry() : nil }
 
     /// Removes and returns the changes that are not running and match.
     package mutating func take(where matches: (Change) -> Bool) -> [Change] {
@@ -53,7 +53,7 @@ package struct SpaceWait<Change> {
         return taken.map(\.change)
     }
 
-    private mutating func next() -> Entry? {
+    private mutating func startNextRetry() -> Entry? {
         func isReady(_ entry: Entry) -> Bool { !running.contains(entry.number) && !isBlocked(entry) }
         guard
             let entry = waiting.first(where: { $0.number > lastProbe && isReady($0) }) ?? waiting.first(where: isReady)

@@ -17,7 +17,7 @@ package enum CephClasses {
         var images = ImageClass(classes: classes)
         images.registerHeaders()
         images.registerSnapshots()
-        images.registerClones()
+        images.registerCloneMethods()
         images.registerNames()
         images.registerImports()
         classes = images.classes

@@ -15,7 +15,7 @@ enum CephLockClass {
             let request = try decodeRequest(input)
             if let lock = try ImageLock(request.name, of: context) {
                 let isOwnership = request.tag == ImageLock.tag
-                let other = isOwnership ? try state(request.name, context) : try lock.state
+                let other = isOwnership ? try readStoredState(request.name, context) : try lock.state
                 guard other.holders.isEmpty else { throw .errno(Errno.busy) }
                 if isOwnership { return try lock.acquire(request) }
             }
@@ -37,8 +37,8 @@ enum CephLockClass {
             if let lock = try ImageLock(held.name, of: context), try lock.isOwnedByCaller(held.cookie) {
                 return try lock.changeCookie(to: new)
             }
-            var state = try state(held.name, context)
-            guard let index = held.index(in: state, of: context.client),
+            var state = try readStoredState(held.name, context)
+            guard let index = held.holderIndex(in: state, of: context.client),
                 !state.holders.contains(where: { $0.client == context.client && $0.cookie == new })
             else { throw .errno(Errno.busy) }
             state.holders[index].cookie = new
@@ -51,7 +51,7 @@ enum CephLockClass {
             if let lock = try ImageLock(name, of: context), try !lock.state.holders.isEmpty {
                 return try lock.breakLock(from: holder, cookie)
             }
-            let state = try state(name, context)
+            let state = try readStoredState(name, context)
             guard let found = state.holders.first(where: { $0.entity == holder && $0.cookie == cookie }) else {
                 throw .errno(Errno.noEntry)
             }
@@ -62,10 +62,10 @@ enum CephLockClass {
             }
             return try run("break_lock", broken, on: context)
         }
-        registerReading(in: &classes)
+        registerReadMethods(in: &classes)
     }
 
-    private static func registerReading(in classes: inout ObjectClasses) {
+    private static func registerReadMethods(in classes: inout ObjectClasses) {
         classes.register(name, "get_info", changes: false) { context, input throws(ClassFailure) in
             let name = try decodeArguments(input) { r throws(WireError) in try ObjectLock.name(&r) }
             try context.perform(.assertExists)
@@ -84,7 +84,7 @@ enum CephLockClass {
         }
         classes.register(name, "assert_locked", changes: false) { context, input throws(ClassFailure) in
             let held = try decodeArguments(input) { r throws(WireError) in try readClaim(&r) }
-            guard held.index(in: try reportedState(held.name, context), of: context.client) != nil else {
+            guard held.holderIndex(in: try reportedState(held.name, context), of: context.client) != nil else {
                 throw .errno(Errno.busy)
             }
             return .empty
@@ -96,7 +96,7 @@ enum CephLockClass {
         -> ObjectLock.State
     {
         if let state = try ImageLock(name, of: context)?.state, !state.holders.isEmpty { return state }
-        return try state(name, context)
+        return try readStoredState(name, context)
     }
 
     // MARK: Encoding
@@ -109,7 +109,7 @@ enum CephLockClass {
         let tag: Name
 
         /// The caller's index among the holders; nil if it does not hold the lock as claimed.
-        func index(in state: ObjectLock.State, of client: UInt64) -> Int? {
+        func holderIndex(in state: ObjectLock.State, of client: UInt64) -> Int? {
             guard state.kind?.rawValue == kind, state.tag == tag else { return nil }
             return state.holders.firstIndex { $0.client == client && $0.cookie == cookie }
         }
@@ -156,7 +156,9 @@ enum CephLockClass {
             ClassCall(ObjectLock.className, method, input: input, changes: isChange), on: context)
     }
 
-    private static func state(_ name: Name, _ context: any ObjectContext) throws(ClassFailure) -> ObjectLock.State {
+    private static func readStoredState(_ name: Name, _ context: any ObjectContext) throws(ClassFailure)
+        -> ObjectLock.State
+    {
         let output = try run("get_info", .encoding { $0.writeName(name) }, on: context)
         do throws(WireError) { return try ObjectLock.State(decoding: output) } catch { throw .errno(Errno.inputOutput) }
     }

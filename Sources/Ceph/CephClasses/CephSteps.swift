@@ -9,7 +9,7 @@ import Wire
 package enum CephSteps {
     static let className = "front"
 
-    static func call(
+    static func makeCallStep(
         _ method: String, changes: Bool = false, _ input: (inout ByteWriter) -> Void = { _ in }
     ) -> ObjectOperation {
         .call(ClassCall(className, method, input: .encoding { input(&$0) }, changes: changes))
@@ -22,7 +22,7 @@ package enum CephSteps {
         registerBlockGuards(in: &classes)
     }
 
-    private static func number(_ input: Bytes) throws(ClassFailure) -> UInt64 {
+    private static func decodeNumber(_ input: Bytes) throws(ClassFailure) -> UInt64 {
         try decodeInput(input) { r throws(WireError) in try r.readU64() }
     }
 
@@ -31,19 +31,23 @@ package enum CephSteps {
     /// A step that fails with this errno, after the earlier steps have run. With `changes`, the failure is logged like
     /// a write.
     package static func fail(_ errno: Int32, changes: Bool) -> ObjectOperation {
-        call("fail", changes: changes) { $0.writeI32(errno) }
+        makeCallStep("fail", changes: changes) { $0.writeI32(errno) }
     }
 
     /// ENOTCONN unless the caller watches the object under this cookie.
-    package static func assertWatched(_ cookie: UInt64) -> ObjectOperation { call("watched") { $0.writeU64(cookie) } }
+    package static func assertWatched(_ cookie: UInt64) -> ObjectOperation {
+        makeCallStep("watched") { $0.writeU64(cookie) }
+    }
 
     /// ERANGE if the object's version counter is higher than this one, EOVERFLOW if it is lower or the object is
     /// missing.
-    package static func assertCounter(_ counter: UInt64) -> ObjectOperation { call("counted") { $0.writeU64(counter) } }
+    package static func assertVersionCounter(_ counter: UInt64) -> ObjectOperation {
+        makeCallStep("counted") { $0.writeU64(counter) }
+    }
 
     /// ERESTART if a write to the object had a newer snapshot sequence than this one.
-    package static func assertNewest(_ sequence: SnapID) -> ObjectOperation {
-        call("newest") { $0.writeU64(sequence.rawValue) }
+    package static func assertNoNewerSnapSequence(_ sequence: SnapID) -> ObjectOperation {
+        makeCallStep("newest") { $0.writeU64(sequence.rawValue) }
     }
 
     private static func registerGuards(in classes: inout ObjectClasses) {
@@ -54,20 +58,20 @@ package enum CephSteps {
             throw .errno(isPlain && errno != Errno.tryAgain ? errno : Errno.inputOutput)
         }
         classes.register(className, "watched", changes: false) { context, input throws(ClassFailure) in
-            let cookie = try number(input)
+            let cookie = try decodeNumber(input)
             guard try context.watchers().contains(where: { $0.client == context.client && $0.cookie == cookie }) else {
                 throw .errno(Errno.notConnected)
             }
             return .empty
         }
         classes.register(className, "counted", changes: false) { context, input throws(ClassFailure) in
-            let (expected, counter) = (try number(input), try context.status()?.version.counter ?? 0)
+            let (expected, counter) = (try decodeNumber(input), try context.status()?.version.counter ?? 0)
             guard expected != 0 else { throw .errno(Errno.invalid) }
             guard counter == expected else { throw .errno(counter > expected ? Errno.range : Errno.overflow) }
             return .empty
         }
         classes.register(className, "newest", changes: false) { context, input throws(ClassFailure) in
-            guard try SnapID(number(input)) >= context.snapshotSequence() ?? .none else {
+            guard try SnapID(decodeNumber(input)) >= context.snapshotSequence() ?? .none else {
                 throw .errno(Errno.oldSnapshots)
             }
             return .empty
@@ -80,7 +84,7 @@ package enum CephSteps {
     /// is false, and with EINVAL if the attribute does not start with a number. A missing or empty attribute counts as
     /// 0.
     package static func compare(_ number: UInt64, _ comparison: Comparison, attribute name: Name) -> ObjectOperation {
-        call("compare_number") { w in
+        makeCallStep("compare_number") { w in
             w.writeU64(number)
             w.writeU8(comparison.rawValue)
             w.writeName(name)
@@ -89,7 +93,7 @@ package enum CephSteps {
 
     /// ECANCELED unless the omap's values satisfy a client's assertions. A missing key counts as empty.
     package static func compareOmap(_ assertions: Bytes) -> ObjectOperation {
-        call("compare_omap") { $0.writeRaw(assertions) }
+        makeCallStep("compare_omap") { $0.writeRaw(assertions) }
     }
 
     private static func registerComparisons(in classes: inout ObjectClasses) {
@@ -119,7 +123,9 @@ package enum CephSteps {
                 guard let comparison = UInt8(exactly: raw).flatMap(Comparison.init),
                     [.equal, .less, .greater].contains(comparison)
                 else { throw .errno(Errno.invalid) }
-                guard comparison.holds(try context.value(key) ?? .empty, operand) else { throw .errno(Errno.canceled) }
+                guard comparison.holds(try context.omapValue(key) ?? .empty, operand) else {
+                    throw .errno(Errno.canceled)
+                }
             }
             return .empty
         }
@@ -129,31 +135,33 @@ package enum CephSteps {
 
     /// Fails with EFBIG if the object is longer than `offset`. A read that ends at `offset` would miss the remaining
     /// bytes.
-    package static func assertSize(atMost offset: UInt64) -> ObjectOperation { call("ends") { $0.writeU64(offset) } }
+    package static func assertSize(atMost offset: UInt64) -> ObjectOperation {
+        makeCallStep("ends") { $0.writeU64(offset) }
+    }
 
     /// Extends the object to `offset` if it is shorter.
     package static func extend(to offset: UInt64) -> ObjectOperation {
-        call("extend", changes: true) { $0.writeU64(offset) }
+        makeCallStep("extend", changes: true) { $0.writeU64(offset) }
     }
 
     /// Truncates the object at the start of `range`, if the range reaches the object's end.
-    package static func cutTail(_ range: Range<UInt64>) -> ObjectOperation {
-        call("cut_tail", changes: true) { w in
+    package static func truncateIfTail(_ range: Range<UInt64>) -> ObjectOperation {
+        makeCallStep("cut_tail", changes: true) { w in
             w.writeU64(range.lowerBound)
             w.writeU64(range.upperBound)
         }
     }
 
     /// Removes the attributes that clients can see.
-    package static let clearAttributes = call("clear_attributes", changes: true)
+    package static let clearAttributes = makeCallStep("clear_attributes", changes: true)
 
     private static func registerSizes(in classes: inout ObjectClasses) {
         classes.register(className, "ends", changes: false) { context, input throws(ClassFailure) in
-            guard try context.status()?.size ?? 0 <= number(input) else { throw .errno(Errno.tooLarge) }
+            guard try context.status()?.size ?? 0 <= decodeNumber(input) else { throw .errno(Errno.tooLarge) }
             return .empty
         }
         classes.register(className, "extend", changes: true) { context, input throws(ClassFailure) in
-            let end = try number(input)
+            let end = try decodeNumber(input)
             guard end <= StorageLimits.objectSize else { throw .errno(Errno.tooLarge) }
             if try context.status()?.size ?? 0 < end { try context.perform(.truncate(size: end)) }
             return .empty
@@ -179,7 +187,7 @@ package enum CephSteps {
     /// Fails with ENOENT if no block in the range has been copied up, as if the object did not exist. Fails with
     /// EOPNOTSUPP if only some have been, because Ceph's clients would read the other blocks as zeros.
     package static func assertBlocksCopiedUp(offset: UInt64, length: UInt32) -> ObjectOperation {
-        call("own") { w in
+        makeCallStep("own") { w in
             w.writeU64(offset)
             w.writeU32(length)
         }
@@ -187,7 +195,7 @@ package enum CephSteps {
 
     /// EOPNOTSUPP if any version of the object is only partly copied up. Ceph's clients would assume that the list of
     /// versions is complete, and omit the parent's data from diffs and copies.
-    package static let assertWhole = call("whole")
+    package static let assertWhole = makeCallStep("whole")
 
     private static func registerBlockGuards(in classes: inout ObjectClasses) {
         classes.register(className, "own", changes: false) { context, input throws(ClassFailure) in

@@ -7,15 +7,15 @@ import Wire
 
 /// Clones: the parent record in a clone's header, the child records in a parent's header, and copy-up.
 extension ImageClass {
-    mutating func registerClones() {
-        registerParents()
-        registerChildren()
-        registerCopying()
+    mutating func registerCloneMethods() {
+        registerParentMethods()
+        registerChildMethods()
+        registerCopyUpMethods()
     }
 
     // MARK: In the clone
 
-    private mutating func registerParents() {
+    private mutating func registerParentMethods() {
         registerWrite("parent_attach") { context, input throws(ClassFailure) in
             let (parent, isAgain) = try decodeInput(input) { r throws(WireError) in
                 let place = try r.versioned("parent", supported: 1) { r, _ throws(WireError) in
@@ -37,7 +37,7 @@ extension ImageClass {
             var reported = parent
             reported.overlap = min(parent.overlap, try header.size)
             let features = try header.features | ImageFeature.wholeObjectCloneBits
-            try context.set([
+            try context.setOmap([
                 KeyValue(ImageNaming.parent, reported.encoded),
                 KeyValue(ImageNaming.features, ImageNaming.number(features)),
             ])
@@ -47,9 +47,9 @@ extension ImageClass {
         registerWrite("parent_detach") { context, _ throws(ClassFailure) in
             let header = try StoredHeader(context)
             guard try header.parent != nil else { throw .errno(Errno.noEntry) }
-            try context.remove([ImageNaming.parent])
+            try context.removeOmapKeys([ImageNaming.parent])
             let clone = ImageFeature.layering.rawValue | ImageFeature.operations.rawValue
-            try context.set(ImageNaming.features, ImageNaming.number(try header.features & ~clone))
+            try context.setOmap(ImageNaming.features, ImageNaming.number(try header.features & ~clone))
             if try header.flattensDeeply { try Self.detachSnapshots(context) }
             return .empty
         }
@@ -72,13 +72,13 @@ extension ImageClass {
             snapshot.parent = nil
             entries.append(KeyValue(ImageNaming.snapshotKey(snapshot.id), snapshot.encoded))
         }
-        try context.set(entries)
+        try context.setOmap(entries)
     }
 
     /// A deep copy changes the overlap between two snapshots by detaching the parent and attaching it again. It has not
     /// flattened anything, so the earlier snapshots still need their parent.
     private static func reattachSnapshots(to parent: ImageParent, _ context: any ObjectContext) throws(ClassFailure) {
-        guard let value = try context.value(ImageNaming.detached) else { return }
+        guard let value = try context.omapValue(ImageNaming.detached) else { return }
         let detached = try decodeStored(value) { r throws(WireError) in
             try r.readArray(atMost: SnapLimits.contextSnaps) { r throws(WireError) in
                 try ImageSnapshot(decoding: try r.readBytes(atMost: StorageLimits.omapValue))
@@ -91,13 +91,13 @@ extension ImageClass {
             snapshot.parent = former
             entries.append(KeyValue(ImageNaming.snapshotKey(snapshot.id), snapshot.encoded))
         }
-        try context.set(entries)
-        try context.remove([ImageNaming.detached])
+        try context.setOmap(entries)
+        try context.removeOmapKeys([ImageNaming.detached])
     }
 
     // MARK: In the parent
 
-    static func child(_ input: Bytes) throws(ClassFailure) -> ImageChild {
+    static func decodeChild(_ input: Bytes) throws(ClassFailure) -> ImageChild {
         try decodeInput(input) { r throws(WireError) in
             let snap = SnapID(try r.readU64())
             return try r.versioned("child", supported: 2) { r, version throws(WireError) in
@@ -108,31 +108,31 @@ extension ImageClass {
         }
     }
 
-    private mutating func registerChildren() {
+    private mutating func registerChildMethods() {
         registerWrite("child_attach") { context, input throws(ClassFailure) in
-            let child = try Self.child(input), key = ImageNaming.childKey(child)
+            let child = try Self.decodeChild(input), key = ImageNaming.childKey(child)
             let header = try StoredHeader(context)
             // Refuse a parent with `ownBlocks`: reads of its partly copied-up objects would fail later.
             guard try !header.hasOwnBlocks else { throw .errno(Errno.notSupported) }
-            try header.require(.clone, context)
+            try header.requireAllowed(.clone, context)
             guard !child.id.isEmpty else { throw .errno(Errno.invalid) }
             let snapshot = try context.snapshot(child.snap)
             guard !snapshot.isBeingRemoved, !snapshot.isHidden else { throw .errno(Errno.noEntry) }
-            guard try context.value(key) == nil else { throw .errno(Errno.exists) }
-            try context.set([
+            guard try context.omapValue(key) == nil else { throw .errno(Errno.exists) }
+            try context.setOmap([
                 KeyValue(key, child.encoded),
                 KeyValue(ImageNaming.childrenChanged, ImageNaming.number(context.wallNanoseconds)),
             ])
             return .empty
         }
         registerWrite("child_detach") { context, input throws(ClassFailure) in
-            let key = ImageNaming.childKey(try Self.child(input))
-            guard try context.value(key) != nil else { throw .errno(Errno.noEntry) }
-            try context.remove([key])
+            let key = ImageNaming.childKey(try Self.decodeChild(input))
+            guard try context.omapValue(key) != nil else { throw .errno(Errno.noEntry) }
+            try context.removeOmapKeys([key])
             return .empty
         }
         registerRead("children_list") { context, input throws(ClassFailure) in
-            let entries = try context.entries(prefix: ImageNaming.children(of: try Self.snap(input)))
+            let entries = try context.omapEntries(prefix: ImageNaming.children(of: try Self.decodeSnapID(input)))
             guard !entries.isEmpty else { throw .errno(Errno.noEntry) }
             var children: [ImageChild] = []
             for entry in entries {
@@ -158,7 +158,7 @@ extension ImageClass {
     private static let (maxCopiedExtents, maxWrittenExtents) = (65536, 256)
 
     /// Copy-up does nothing if the object exists already.
-    private mutating func registerCopying() {
+    private mutating func registerCopyUpMethods() {
         registerWrite("copyup") { context, input throws(ClassFailure) in
             if try context.status() == nil { try context.perform(.writeFull(data: input)) }
             return .empty

@@ -31,7 +31,7 @@ extension ImageClass {
                 throw .errno(Errno.invalid)
             }
             try context.perform(.create(exclusive: false))
-            guard try context.value(ImageNaming.size) == nil else { throw .errno(Errno.exists) }
+            guard try context.omapValue(ImageNaming.size) == nil else { throw .errno(Errno.exists) }
             let now = context.timestamp
             // The striping feature is set later, together with the striping parameters.
             let bits = features & ImageFeature.dataPool.rawValue | ImageFeature.stored(for: features, at: context.level)
@@ -46,7 +46,7 @@ extension ImageClass {
             ]
             guard (features & ImageFeature.dataPool.rawValue != 0) == (pool >= 0) else { throw .errno(Errno.invalid) }
             if pool >= 0 { entries.append(KeyValue(ImageNaming.dataPool, .encoding { $0.writeI64(pool) })) }
-            try context.set(entries)
+            try context.setOmap(entries)
             return .empty
         }
         // A client that asks for an object map creates it with the image. Images have no object map here, so this does
@@ -59,7 +59,7 @@ extension ImageClass {
             guard unit >= FormatLimits.stripeUnit, unit <= size, size % unit == 0,
                 FormatLimits.stripeCount.contains(count)
             else { throw .errno(Errno.invalid) }
-            try context.set([
+            try context.setOmap([
                 KeyValue(ImageNaming.stripeUnit, ImageNaming.number(unit)),
                 KeyValue(ImageNaming.stripeCount, ImageNaming.number(count)),
                 KeyValue(
@@ -73,7 +73,7 @@ extension ImageClass {
 
     private mutating func registerSizes() {
         registerRead("get_size") { context, input throws(ClassFailure) in
-            let snap = try Self.snap(input), header = try StoredHeader(context)
+            let snap = try Self.decodeSnapID(input), header = try StoredHeader(context)
             let size = try snap == .head ? header.size : context.snapshot(snap).size
             let order = try header.order
             return .encoding(capacity: 9) { w in
@@ -85,9 +85,9 @@ extension ImageClass {
             let size = ByteCount(try decodeInput(input) { r throws(WireError) in try r.readU64() })
             guard FormatLimits.size.contains(size) else { throw .errno(Errno.invalid) }
             let header = try StoredHeader(context)
-            try header.require(.changeHeader, context)
+            try header.requireAllowed(.changeHeader, context)
             // Refuse to grow after an interrupted shrink: that would expose the data left beyond the end.
-            let (before, isDisconnected) = (try header.size, try context.value(ImageNaming.shrinking) != nil)
+            let (before, isDisconnected) = (try header.size, try context.omapValue(ImageNaming.shrinking) != nil)
             guard size <= before || !isDisconnected else { throw .errno(Errno.busy) }
             var entries = [KeyValue(ImageNaming.size, ImageNaming.number(size.rawValue))]
             if var parent = try header.parent, size < parent.overlap {
@@ -95,7 +95,7 @@ extension ImageClass {
                 if try header.hasOwnBlocks { parent = parent.truncated(to: size) } else { parent.overlap = size }
                 entries.append(KeyValue(ImageNaming.parent, parent.encoded))
             }
-            try context.set(entries)
+            try context.setOmap(entries)
             return .empty
         }
     }
@@ -103,13 +103,15 @@ extension ImageClass {
     // MARK: Features
 
     private mutating func registerFeatures() {
-        registerRead("get_all_features") { context, _ in ImageNaming.number(HeaderFeatures.offered(at: context.level)) }
+        registerRead("get_all_features") { context, _ in
+            ImageNaming.number(HeaderFeatures.offeredFeatures(at: context.level))
+        }
         registerRead("get_features") { context, input throws(ClassFailure) in
             let (_, isReadOnly) = try decodeInput(input) { r throws(WireError) in
                 (try r.readU64(), try r.remaining > 0 ? r.readU8() != 0 : false)
             }
             let header = try StoredHeader(context)
-            try header.require(.lookUp, context)
+            try header.requireAllowed(.lookUp, context)
             let features = try header.reportedFeatures(context)
             let needed = isReadOnly ? try header.neededToRead : HeaderFeatures.neededToWrite
             return .encoding(capacity: 16) { w in
@@ -132,11 +134,11 @@ extension ImageClass {
             }
             var features = try header.features & ~(changed & deep)
             if changed & lock != 0 {
-                try header.require(.changeHeader, context)
+                try header.requireAllowed(.changeHeader, context)
                 try value & lock == 0 ? ImageLock.disable(in: context) : ImageLock.enable(in: context)
                 features ^= ImageFeature.withoutLock
             }
-            try context.set(ImageNaming.features, ImageNaming.number(features))
+            try context.setOmap(ImageNaming.features, ImageNaming.number(features))
             return .empty
         }
         registerRead("op_features_get") { context, _ throws(ClassFailure) in
@@ -145,12 +147,12 @@ extension ImageClass {
         // The flags concern object maps, which do not exist here.
         registerRead("get_flags") { context, input throws(ClassFailure) in
             _ = try StoredHeader(context)
-            let snap = try Self.snap(input)
+            let snap = try Self.decodeSnapID(input)
             if snap != .head { _ = try context.snapshot(snap) }
             return ImageNaming.number(0)
         }
         registerRead("get_stripe_unit_count") { context, _ throws(ClassFailure) in
-            let values = try context.values([ImageNaming.stripeUnit, ImageNaming.stripeCount])
+            let values = try context.omapValues([ImageNaming.stripeUnit, ImageNaming.stripeCount])
             guard let unit = values[ImageNaming.stripeUnit], let count = values[ImageNaming.stripeCount] else {
                 throw .errno(Errno.notExecutable)
             }
@@ -162,11 +164,11 @@ extension ImageClass {
 
     private mutating func registerFields() {
         registerRead("get_object_prefix") { context, _ throws(ClassFailure) in
-            try StoredHeader(context).required(ImageNaming.objectPrefix)
+            try StoredHeader(context).requiredValue(ImageNaming.objectPrefix)
         }
         registerRead("get_data_pool") { context, _ throws(ClassFailure) in
             _ = try StoredHeader(context)
-            return try context.value(ImageNaming.dataPool) ?? .encoding { $0.writeI64(-1) }
+            return try context.omapValue(ImageNaming.dataPool) ?? .encoding { $0.writeI64(-1) }
         }
         let times = [
             ("create", ImageNaming.created), ("access", ImageNaming.accessed), ("modify", ImageNaming.modified),
@@ -174,12 +176,12 @@ extension ImageClass {
         for (name, key) in times {
             registerRead("get_\(name)_timestamp") { context, _ throws(ClassFailure) in
                 _ = try StoredHeader(context)
-                return try context.value(key) ?? Bytes(repeating: 0, count: 8)
+                return try context.omapValue(key) ?? Bytes(repeating: 0, count: 8)
             }
             if name == "create" { continue }
             registerWrite("set_\(name)_timestamp") { context, _ throws(ClassFailure) in
                 _ = try StoredHeader(context)
-                try context.set(key, context.timestamp)
+                try context.setOmap(key, context.timestamp)
                 return .empty
             }
         }
@@ -192,14 +194,14 @@ extension ImageClass {
             }
         }
         registerRead("parent_overlap_get") { context, input throws(ClassFailure) in
-            let snap = try Self.snap(input), header = try StoredHeader(context)
+            let snap = try Self.decodeSnapID(input), header = try StoredHeader(context)
             let parent = try snap == .head ? header.parent : context.snapshot(snap).parent
             return .encoding(capacity: 9) { w in w.writeOptional(parent) { $0.writeU64($1.overlap.rawValue) } }
         }
         registerRead("image_group_get") { context, _ throws(ClassFailure) in
             _ = try StoredHeader(context)
             var (id, pool) = ("", Int64(-1))
-            if let group = try context.value(ImageNaming.group) {
+            if let group = try context.omapValue(ImageNaming.group) {
                 (id, pool) = try decodeStored(group) { r throws(WireError) in
                     try r.versioned("group of an image", supported: 1) { r, _ throws(WireError) in
                         (try r.readString(atMost: FormatLimits.idBytes), try r.readI64())
@@ -222,11 +224,13 @@ extension ImageClass {
             let (after, limit) = try decodeInput(input) { r throws(WireError) in
                 (try r.readBytes(atMost: StorageLimits.omapKey), try r.readU64())
             }
-            let entries = try context.entries(after: after, prefix: ImageNaming.metadataPrefix, limit: limit)
+            let entries = try context.omapEntries(after: after, prefix: ImageNaming.metadataPrefix, limit: limit)
             return .encoding { $0.writeArray(entries) { $1.encode(into: &$0) } }
         }
         registerRead("metadata_get") { context, input throws(ClassFailure) in
-            guard let value = try context.value(try Self.metadataKey(input)) else { throw .errno(Errno.noEntry) }
+            guard let value = try context.omapValue(try Self.decodeMetadataKey(input)) else {
+                throw .errno(Errno.noEntry)
+            }
             return .encoding { $0.writeBytes(value) }
         }
         registerWrite("metadata_set") { context, input throws(ClassFailure) in
@@ -237,22 +241,22 @@ extension ImageClass {
                         try r.readBytes(atMost: FormatLimits.metadataValueBytes))
                 }
             }
-            try context.set(entries)
+            try context.setOmap(entries)
             return .empty
         }
         registerWrite("metadata_remove") { context, input throws(ClassFailure) in
-            try context.remove([try Self.metadataKey(input)])
+            try context.removeOmapKeys([try Self.decodeMetadataKey(input)])
             return .empty
         }
     }
 
-    private static func metadataKey(_ input: Bytes) throws(ClassFailure) -> Bytes {
+    private static func decodeMetadataKey(_ input: Bytes) throws(ClassFailure) -> Bytes {
         ImageNaming.metadataKey(
             try decodeInput(input) { r throws(WireError) in try r.readString(atMost: FormatLimits.metadataKeyBytes) })
     }
 
     /// Decodes a method's snapshot argument.
-    static func snap(_ input: Bytes) throws(ClassFailure) -> SnapID {
+    static func decodeSnapID(_ input: Bytes) throws(ClassFailure) -> SnapID {
         try decodeInput(input) { r throws(WireError) in SnapID(try r.readU64()) }
     }
 }
@@ -263,7 +267,7 @@ extension ObjectContext {
 
     /// A snapshot of the image; ENOENT where there is none.
     func snapshot(_ id: SnapID) throws(ClassFailure) -> ImageSnapshot {
-        guard let value = try value(ImageNaming.snapshotKey(id)) else { throw .errno(Errno.noEntry) }
+        guard let value = try omapValue(ImageNaming.snapshotKey(id)) else { throw .errno(Errno.noEntry) }
         do throws(WireError) { return try ImageSnapshot(decoding: value) } catch { throw .errno(Errno.inputOutput) }
     }
 }

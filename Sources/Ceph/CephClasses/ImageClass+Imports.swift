@@ -14,26 +14,26 @@ extension ImageClass {
             let header = try StoredHeader(context)
             guard source.isOutside, context.level.supports(.externalImports) else { throw .errno(Errno.notSupported) }
             guard try !header.isImporting else { throw .errno(Errno.exists) }
-            try header.require(.changeHeader, context)
-            try context.set([
+            try header.requireAllowed(.changeHeader, context)
+            try context.setOmap([
                 KeyValue(ImageNaming.migration, source.encoded),
                 KeyValue(ImageNaming.features, ImageNaming.number(try header.features | ImageFeature.importing)),
             ])
             return .empty
         }
-        registerRead("migration_get") { context, _ throws(ClassFailure) in try Self.source(context).encoded }
+        registerRead("migration_get") { context, _ throws(ClassFailure) in try Self.readImportSource(context).encoded }
         registerWrite("migration_set_state") { context, input throws(ClassFailure) in
-            var source = try Self.source(context)
+            var source = try Self.readImportSource(context)
             (source.state, source.comment) = try decodeInput(input) { r throws(WireError) in
                 (try r.readU8(), try r.readBytes(atMost: ImportSource.maxTextBytes))
             }
-            try context.set(ImageNaming.migration, source.encoded)
+            try context.setOmap(ImageNaming.migration, source.encoded)
             return .empty
         }
         registerWrite("migration_remove") { context, _ throws(ClassFailure) in
             let features = try StoredHeader(context).features & ~ImageFeature.importing
-            try context.remove([ImageNaming.migration])
-            try context.set(ImageNaming.features, ImageNaming.number(features))
+            try context.removeOmapKeys([ImageNaming.migration])
+            try context.setOmap(ImageNaming.features, ImageNaming.number(features))
             return .empty
         }
         // A writer uses this to find out whether the older versions of an object have been imported.
@@ -49,8 +49,8 @@ extension ImageClass {
     }
 
     /// EINVAL for an image that is not being imported.
-    private static func source(_ context: any ObjectContext) throws(ClassFailure) -> ImportSource {
-        guard try StoredHeader(context).isImporting, let value = try context.value(ImageNaming.migration) else {
+    private static func readImportSource(_ context: any ObjectContext) throws(ClassFailure) -> ImportSource {
+        guard try StoredHeader(context).isImporting, let value = try context.omapValue(ImageNaming.migration) else {
             throw .errno(Errno.invalid)
         }
         return try decodeStored(value) { r throws(WireError) in try ImportSource(from: &r) }

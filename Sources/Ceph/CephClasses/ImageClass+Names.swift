@@ -20,7 +20,7 @@ extension ImageClass {
 
     private mutating func registerIDs() {
         registerRead("get_id") { context, _ throws(ClassFailure) in
-            let values = try context.values([ImageNaming.claimedID, ImageNaming.creating, ImageNaming.renaming])
+            let values = try context.omapValues([ImageNaming.claimedID, ImageNaming.creating, ImageNaming.renaming])
             // The name is still being claimed, or is only the old name of a renamed image.
             guard let id = values[ImageNaming.claimedID], values.count == 1 else { throw .errno(Errno.noEntry) }
             return ImageNaming.string(String(id))
@@ -29,9 +29,9 @@ extension ImageClass {
             let id = try decodeInput(input) { r throws(WireError) in try r.readString(atMost: FormatLimits.idBytes) }
             guard !id.isEmpty else { throw .errno(Errno.invalid) }
             try context.perform(.assertExists)
-            guard try context.value(ImageNaming.claimedID) == nil else { throw .errno(Errno.exists) }
+            guard try context.omapValue(ImageNaming.claimedID) == nil else { throw .errno(Errno.exists) }
             try context.perform(.writeFull(data: ImageNaming.string(id)))
-            try context.set(ImageNaming.claimedID, Bytes(id))
+            try context.setOmap(ImageNaming.claimedID, Bytes(id))
             return .empty
         }
     }
@@ -50,18 +50,20 @@ extension ImageClass {
             guard !name.isEmpty, !id.isEmpty else { throw .errno(Errno.invalid) }
             try context.perform(.create(exclusive: false))
             let keys = [ImageNaming.nameKey(name), ImageNaming.idKey(id), ImageNaming.closed]
-            let values = try context.values(keys)
+            let values = try context.omapValues(keys)
             // The namespace is being removed.
             guard values[ImageNaming.closed] == nil else { throw .errno(Errno.busy) }
             guard values[keys[0]] == nil else { throw .errno(Errno.exists) }
             guard values[keys[1]] == nil else { throw .errno(Errno.badDescriptor) }
-            try context.set([KeyValue(keys[0], ImageNaming.string(id)), KeyValue(keys[1], ImageNaming.string(name))])
+            try context.setOmap([
+                KeyValue(keys[0], ImageNaming.string(id)), KeyValue(keys[1], ImageNaming.string(name)),
+            ])
             return .empty
         }
         registerWrite("dir_remove_image") { context, input throws(ClassFailure) in
             let (name, id) = try Self.decodeNameAndID(input)
-            try Self.check(name, id, in: context)
-            try context.remove([ImageNaming.nameKey(name), ImageNaming.idKey(id)])
+            try Self.requireDirectoryEntry(name, id, in: context)
+            try context.removeOmapKeys([ImageNaming.nameKey(name), ImageNaming.idKey(id)])
             return .empty
         }
         registerWrite("dir_rename_image") { context, input throws(ClassFailure) in
@@ -72,10 +74,10 @@ extension ImageClass {
                 )
             }
             guard !new.isEmpty else { throw .errno(Errno.invalid) }
-            try Self.check(old, id, in: context)
-            guard try context.value(ImageNaming.nameKey(new)) == nil else { throw .errno(Errno.exists) }
-            try context.remove([ImageNaming.nameKey(old)])
-            try context.set([
+            try Self.requireDirectoryEntry(old, id, in: context)
+            guard try context.omapValue(ImageNaming.nameKey(new)) == nil else { throw .errno(Errno.exists) }
+            try context.removeOmapKeys([ImageNaming.nameKey(old)])
+            try context.setOmap([
                 KeyValue(ImageNaming.nameKey(new), ImageNaming.string(id)),
                 KeyValue(ImageNaming.idKey(id), ImageNaming.string(new)),
             ])
@@ -84,9 +86,11 @@ extension ImageClass {
     }
 
     /// ESTALE unless the directory has the image under this name.
-    private static func check(_ name: Name, _ id: String, in context: any ObjectContext) throws(ClassFailure) {
+    private static func requireDirectoryEntry(_ name: Name, _ id: String, in context: any ObjectContext)
+        throws(ClassFailure)
+    {
         let keys = [ImageNaming.nameKey(name), ImageNaming.idKey(id)]
-        let values = try context.values(keys)
+        let values = try context.omapValues(keys)
         guard let foundID = values[keys[0]], let foundName = values[keys[1]] else { throw .errno(Errno.noEntry) }
         guard foundID == ImageNaming.string(id), foundName == ImageNaming.string(name) else {
             throw .errno(Errno.stale)
@@ -98,7 +102,7 @@ extension ImageClass {
             let (after, limit) = try decodeInput(input) { r throws(WireError) in
                 (try r.readBytes(atMost: FormatLimits.nameBytes), try r.readU64())
             }
-            let entries = try context.entries(after: after, prefix: ImageNaming.nameKey(""), limit: limit)
+            let entries = try context.omapEntries(after: after, prefix: ImageNaming.nameKey(""), limit: limit)
             return .encoding { w in
                 w.writeArray(entries) { w, entry in
                     w.writeBytes(entry.key)
@@ -109,12 +113,12 @@ extension ImageClass {
         }
         registerRead("dir_get_id") { context, input throws(ClassFailure) in
             let name = try decodeInput(input) { r throws(WireError) in try r.readName(atMost: FormatLimits.nameBytes) }
-            guard let id = try context.value(ImageNaming.nameKey(name)) else { throw .errno(Errno.noEntry) }
+            guard let id = try context.omapValue(ImageNaming.nameKey(name)) else { throw .errno(Errno.noEntry) }
             return id
         }
         registerRead("dir_get_name") { context, input throws(ClassFailure) in
             let id = try decodeInput(input) { r throws(WireError) in try r.readString(atMost: FormatLimits.idBytes) }
-            guard let name = try context.value(ImageNaming.idKey(id)) else { throw .errno(Errno.noEntry) }
+            guard let name = try context.omapValue(ImageNaming.idKey(id)) else { throw .errno(Errno.noEntry) }
             return name
         }
     }
@@ -124,13 +128,13 @@ extension ImageClass {
     /// Whether images can be added to the directory of a namespace.
     private enum DirectoryState: UInt8 { case ready, closed }
 
-    private static func state(_ input: Bytes) throws(ClassFailure) -> DirectoryState {
+    private static func decodeDirectoryState(_ input: Bytes) throws(ClassFailure) -> DirectoryState {
         let raw = try decodeInput(input) { r throws(WireError) in try r.readU8() }
         guard let state = DirectoryState(rawValue: raw) else { throw .errno(Errno.invalid) }
         return state
     }
 
-    private static func namespaceKey(_ input: Bytes) throws(ClassFailure) -> Bytes {
+    private static func decodeNamespaceKey(_ input: Bytes) throws(ClassFailure) -> Bytes {
         let name = try decodeInput(input) { r throws(WireError) in try r.readName(atMost: FormatLimits.namespaceBytes) }
         guard !name.isEmpty else { throw .errno(Errno.invalid) }
         return ImageNaming.nameKey(name)
@@ -141,37 +145,39 @@ extension ImageClass {
             let (after, limit) = try decodeInput(input) { r throws(WireError) in
                 (try r.readBytes(atMost: FormatLimits.namespaceBytes), try r.readU64())
             }
-            let entries = try context.entries(after: after, prefix: ImageNaming.nameKey(""), limit: limit)
+            let entries = try context.omapEntries(after: after, prefix: ImageNaming.nameKey(""), limit: limit)
             return .encoding { $0.writeArray(entries) { $0.writeBytes($1.key) } }
         }
         registerWrite("namespace_add") { context, input throws(ClassFailure) in
-            let key = try Self.namespaceKey(input)
+            let key = try Self.decodeNamespaceKey(input)
             try context.perform(.create(exclusive: false))
-            guard try context.value(key) == nil else { throw .errno(Errno.exists) }
-            try context.set(key, .empty)
+            guard try context.omapValue(key) == nil else { throw .errno(Errno.exists) }
+            try context.setOmap(key, .empty)
             return .empty
         }
         registerWrite("namespace_remove") { context, input throws(ClassFailure) in
-            let key = try Self.namespaceKey(input)
-            guard try context.value(key) != nil else { throw .errno(Errno.noEntry) }
-            try context.remove([key])
+            let key = try Self.decodeNamespaceKey(input)
+            guard try context.omapValue(key) != nil else { throw .errno(Errno.noEntry) }
+            try context.removeOmapKeys([key])
             return .empty
         }
         registerRead("dir_state_assert") { context, input throws(ClassFailure) in
-            let isClosed = try context.value(ImageNaming.closed) != nil
-            guard try Self.state(input) == (isClosed ? .closed : .ready) else { throw .errno(Errno.noEntry) }
+            let isClosed = try context.omapValue(ImageNaming.closed) != nil
+            guard try Self.decodeDirectoryState(input) == (isClosed ? .closed : .ready) else {
+                throw .errno(Errno.noEntry)
+            }
             return .empty
         }
         registerWrite("dir_state_set") { context, input throws(ClassFailure) in
-            switch try Self.state(input) {
+            switch try Self.decodeDirectoryState(input) {
             case .ready:
                 try context.perform(.create(exclusive: false))
-                try context.remove([ImageNaming.closed])
+                try context.removeOmapKeys([ImageNaming.closed])
             case .closed:
                 try context.perform(.assertExists)
-                let images = try context.entries(prefix: ImageNaming.nameKey(""), limit: 1)
+                let images = try context.omapEntries(prefix: ImageNaming.nameKey(""), limit: 1)
                 guard images.isEmpty else { throw .errno(Errno.busy) }
-                try context.set(ImageNaming.closed, Bytes("1"))
+                try context.setOmap(ImageNaming.closed, Bytes("1"))
             }
             return .empty
         }
@@ -188,27 +194,27 @@ extension ImageClass {
             // Refuse the first step of a librbd migration within the cluster.
             guard !decoded.isOfMigration else { throw .errno(Errno.notSupported) }
             try context.perform(.create(exclusive: false))
-            guard try context.value(ImageNaming.idKey(id)) == nil else { throw .errno(Errno.exists) }
-            guard try context.value(ImageNaming.groupedKey(id)) == nil else { throw .errno(Errno.tooManyLinks) }
-            try context.set(ImageNaming.idKey(id), entry.compacted())
+            guard try context.omapValue(ImageNaming.idKey(id)) == nil else { throw .errno(Errno.exists) }
+            guard try context.omapValue(ImageNaming.groupedKey(id)) == nil else { throw .errno(Errno.tooManyLinks) }
+            try context.setOmap(ImageNaming.idKey(id), entry.compacted())
             return .empty
         }
         registerWrite("trash_remove") { context, input throws(ClassFailure) in
             let id = try decodeInput(input) { r throws(WireError) in try r.readString(atMost: FormatLimits.idBytes) }
-            guard try context.value(ImageNaming.idKey(id)) != nil else { throw .errno(Errno.noEntry) }
-            try context.remove([ImageNaming.idKey(id)])
+            guard try context.omapValue(ImageNaming.idKey(id)) != nil else { throw .errno(Errno.noEntry) }
+            try context.removeOmapKeys([ImageNaming.idKey(id)])
             return .empty
         }
         registerRead("trash_get") { context, input throws(ClassFailure) in
             let id = try decodeInput(input) { r throws(WireError) in try r.readString(atMost: FormatLimits.idBytes) }
-            guard let entry = try context.value(ImageNaming.idKey(id)) else { throw .errno(Errno.noEntry) }
+            guard let entry = try context.omapValue(ImageNaming.idKey(id)) else { throw .errno(Errno.noEntry) }
             return entry
         }
         registerRead("trash_list") { context, input throws(ClassFailure) in
             let (after, limit) = try decodeInput(input) { r throws(WireError) in
                 (try r.readBytes(atMost: FormatLimits.idBytes), try r.readU64())
             }
-            let entries = try context.entries(after: after, prefix: ImageNaming.idKey(""), limit: limit)
+            let entries = try context.omapEntries(after: after, prefix: ImageNaming.idKey(""), limit: limit)
             return .encoding { w in
                 w.writeArray(entries) { w, entry in
                     w.writeBytes(entry.key)
@@ -220,12 +226,12 @@ extension ImageClass {
             let (id, new, expected) = try decodeInput(input) { r throws(WireError) in
                 (try r.readString(atMost: FormatLimits.idBytes), try r.readU8(), try r.readU8())
             }
-            guard let value = try context.value(ImageNaming.idKey(id)) else { throw .errno(Errno.noEntry) }
+            guard let value = try context.omapValue(ImageNaming.idKey(id)) else { throw .errno(Errno.noEntry) }
             guard var entry = try? TrashEntry(decoding: value) else { throw .errno(Errno.inputOutput) }
             guard let state = TrashEntry.State(rawValue: new) else { throw .errno(Errno.invalid) }
             guard entry.state.rawValue == expected || entry.state == state else { throw .errno(Errno.stale) }
             entry.state = state
-            try context.set(ImageNaming.idKey(id), entry.encoded)
+            try context.setOmap(ImageNaming.idKey(id), entry.encoded)
             return .empty
         }
     }

@@ -18,7 +18,7 @@ extension ImageClass {
     private mutating func registerSnapContext() {
         registerRead("get_snapcontext") { context, _ throws(ClassFailure) in
             let sequence = try StoredHeader(context).snapshotSequence
-            let keys = try context.entries(prefix: ImageNaming.snapshotPrefix).map(\.key)
+            let keys = try context.omapEntries(prefix: ImageNaming.snapshotPrefix).map(\.key)
             let snaps = keys.reversed().compactMap { UInt64(String($0), radix: 16) }
             return .encoding { w in
                 w.writeU64(sequence.rawValue)
@@ -26,8 +26,8 @@ extension ImageClass {
             }
         }
         registerRead("snapshot_get") { context, input throws(ClassFailure) in
-            let snapshot = try context.snapshot(try Self.snap(input))
-            let children = try context.entries(prefix: ImageNaming.children(of: snapshot.id)).count
+            let snapshot = try context.snapshot(try Self.decodeSnapID(input))
+            let children = try context.omapEntries(prefix: ImageNaming.children(of: snapshot.id)).count
             return .encoding { w in
                 w.versioned(1) { w in
                     w.writeU64(snapshot.id.rawValue)
@@ -41,25 +41,25 @@ extension ImageClass {
             }
         }
         registerRead("get_snapshot_name") { context, input throws(ClassFailure) in
-            let snap = try Self.snap(input)
+            let snap = try Self.decodeSnapID(input)
             guard snap != .head else { throw .errno(Errno.invalid) }
             return ImageNaming.string(try context.snapshot(snap).name)
         }
         registerRead("snapshot_get_limit") { context, _ throws(ClassFailure) in
             _ = try StoredHeader(context)
-            return try context.value(ImageNaming.snapshotLimit) ?? ImageNaming.number(.max)
+            return try context.omapValue(ImageNaming.snapshotLimit) ?? ImageNaming.number(.max)
         }
         registerWrite("snapshot_set_limit") { context, input throws(ClassFailure) in
             let limit = try decodeInput(input) { r throws(WireError) in try r.readU64() }
             _ = try StoredHeader(context)
             guard limit != .max else {
-                try context.remove([ImageNaming.snapshotLimit])
+                try context.removeOmapKeys([ImageNaming.snapshotLimit])
                 return .empty
             }
             guard try context.snapshots().count(where: { $0.service == nil }) <= limit else {
                 throw .errno(Errno.range)
             }
-            try context.set(ImageNaming.snapshotLimit, ImageNaming.number(limit))
+            try context.setOmap(ImageNaming.snapshotLimit, ImageNaming.number(limit))
             return .empty
         }
     }
@@ -109,11 +109,11 @@ extension ImageClass {
             guard place == SnapshotNamespace.user.rawValue else { throw .errno(Errno.notSupported) }
             guard Self.isUserName(name), id > .none, id <= .last else { throw .errno(Errno.invalid) }
             let header = try StoredHeader(context)
-            try header.require(.changeHeader, context)
+            try header.requireAllowed(.changeHeader, context)
             guard try id > header.snapshotSequence else { throw .errno(Errno.stale) }
             let all = try context.snapshots()
             guard !all.contains(where: { $0.name == name }) else { throw .errno(Errno.exists) }
-            let limit = try context.value(ImageNaming.snapshotLimit)
+            let limit = try context.omapValue(ImageNaming.snapshotLimit)
             let most = try limit.map { value throws(ClassFailure) in
                 try decodeStored(value) { r throws(WireError) in try r.readU64() }
             }
@@ -125,28 +125,28 @@ extension ImageClass {
                 seconds: UInt32(truncatingIfNeeded: now / 1_000_000_000), nanoseconds: UInt32(now % 1_000_000_000))
             var snapshot = ImageSnapshot(id: id, name: name, size: try header.size, created: created)
             snapshot.parent = try header.parent
-            try context.set([
+            try context.setOmap([
                 KeyValue(ImageNaming.snapshotKey(id), snapshot.encoded),
                 KeyValue(ImageNaming.snapshotSequence, ImageNaming.number(id.rawValue)),
             ])
             return .empty
         }
         registerWrite("snapshot_remove") { context, input throws(ClassFailure) in
-            let snapshot = try context.snapshot(try Self.snap(input))
-            let children = try context.entries(prefix: ImageNaming.children(of: snapshot.id), limit: 1)
+            let snapshot = try context.snapshot(try Self.decodeSnapID(input))
+            let children = try context.omapEntries(prefix: ImageNaming.children(of: snapshot.id), limit: 1)
             guard !snapshot.isProtected, children.isEmpty else { throw .errno(Errno.busy) }
-            try context.remove([
+            try context.removeOmapKeys([
                 ImageNaming.snapshotKey(snapshot.id), ImageNaming.scheduledKey(snapshot.id),
                 ImageNaming.annotationKey(snapshot.id),
             ])
             return .empty
         }
         registerWrite("snapshot_trash_add") { context, input throws(ClassFailure) in
-            var snapshot = try context.snapshot(try Self.snap(input))
+            var snapshot = try context.snapshot(try Self.decodeSnapID(input))
             guard !snapshot.isProtected else { throw .errno(Errno.busy) }
             guard !snapshot.isHidden else { throw .errno(Errno.exists) }
             snapshot.hide()
-            try context.set(ImageNaming.snapshotKey(snapshot.id), snapshot.encoded)
+            try context.setOmap(ImageNaming.snapshotKey(snapshot.id), snapshot.encoded)
             return .empty
         }
         registerWrite("snapshot_rename") { context, input throws(ClassFailure) in
@@ -157,7 +157,7 @@ extension ImageClass {
             guard Self.isUserName(name), Self.isUserName(snapshot.name) else { throw .errno(Errno.invalid) }
             guard try !context.snapshots().contains(where: { $0.name == name }) else { throw .errno(Errno.exists) }
             snapshot.name = name
-            try context.set(ImageNaming.snapshotKey(id), snapshot.encoded)
+            try context.setOmap(ImageNaming.snapshotKey(id), snapshot.encoded)
             return .empty
         }
     }
@@ -168,7 +168,7 @@ extension ImageClass {
 
     private mutating func registerProtection() {
         registerRead("get_protection_status") { context, input throws(ClassFailure) in
-            let snapshot = try context.snapshot(try Self.snap(input))
+            let snapshot = try context.snapshot(try Self.decodeSnapID(input))
             return .encoding(capacity: 1) { $0.writeU8(snapshot.isProtected ? Self.protectedStatus : 0) }
         }
         // When it unprotects a snapshot, a client looks for clones that are not listed here. All of Nacre's clones are
@@ -179,7 +179,7 @@ extension ImageClass {
             guard status <= Self.protectedStatus else { throw .errno(Errno.invalid) }
             var snapshot = try context.snapshot(id)
             snapshot.isProtected = status == Self.protectedStatus
-            try context.set(ImageNaming.snapshotKey(id), snapshot.encoded)
+            try context.setOmap(ImageNaming.snapshotKey(id), snapshot.encoded)
             return .empty
         }
     }
@@ -189,7 +189,7 @@ extension ObjectContext {
     /// All snapshots of the image, oldest first.
     func snapshots() throws(ClassFailure) -> [ImageSnapshot] {
         var all: [ImageSnapshot] = []
-        for entry in try entries(prefix: ImageNaming.snapshotPrefix) {
+        for entry in try omapEntries(prefix: ImageNaming.snapshotPrefix) {
             do throws(WireError) { all.append(try ImageSnapshot(decoding: entry.value)) } catch {
                 throw .errno(Errno.inputOutput)
             }

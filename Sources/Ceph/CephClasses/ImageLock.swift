@@ -46,7 +46,7 @@ struct ImageLock {
         get throws(ClassFailure) {
             if let change = try changeHolder { return change }
             // Skip Ceph's clients, because they write only while they own the image.
-            let openings = try context.openings().filter { !$0.record.isOfCeph }
+            let openings = try context.readOpenClients().filter { !$0.record.isOfCeph }
             if let owner = try header.owner {
                 if let own = try ownLock?.holders.first { return own }
                 // Hosts that share an image all write at once, so any of them can be shown as the holder. A host that
@@ -56,7 +56,7 @@ struct ImageLock {
                         || owner.isShared && $0.record.mayHaveWritten && $0.watcher?.isOfCeph != true
                 }
                 if let one = owners.first(where: { $0.watcher != nil }) ?? owners.first {
-                    return holder(one.record.client, one.cookie)
+                    return syntheticHolder(one.record.client, one.cookie)
                 }
                 // The owner has closed the image, and is only recorded for clients that may reconnect.
             }
@@ -65,7 +65,7 @@ struct ImageLock {
             let silent = openings.first {
                 $0.record.mayHaveWritten && $0.watcher == nil && $0.record.client != context.client
             }
-            return silent.map { holder($0.record.client, $0.cookie) }
+            return silent.map { syntheticHolder($0.record.client, $0.cookie) }
         }
     }
 
@@ -75,14 +75,14 @@ struct ImageLock {
             guard let change = header[ImageNaming.changing] ?? header[ImageNaming.hold] else { return nil }
             let (client, cookie) = try decodeStored(change) { r throws(WireError) in (try r.readU64(), try r.readU64())
             }
-            return holder(client, cookie)
+            return syntheticHolder(client, cookie)
         }
     }
 
     /// The lock as recorded by the Ceph client that owns the image; nil for any other owner.
     private var ownLock: ObjectLock.State? {
         get throws(ClassFailure) {
-            guard let owner = try header.owner, let value = try context.value(ImageNaming.lock) else { return nil }
+            guard let owner = try header.owner, let value = try context.omapValue(ImageNaming.lock) else { return nil }
             let state: ObjectLock.State
             do throws(WireError) { state = try ObjectLock.State(decoding: value) } catch {
                 throw .errno(Errno.inputOutput)
@@ -91,8 +91,9 @@ struct ImageLock {
         }
     }
 
-    /// The holder for a Nacre client, or for a client that an earlier release recorded like one.
-    private func holder(_ client: UInt64, _ cookie: UInt64) -> ObjectLock.Holder {
+    /// Builds the lock holder that represents a Nacre client. Also used for clients that an earlier release recorded in
+    /// the same way as Nacre clients.
+    private func syntheticHolder(_ client: UInt64, _ cookie: UInt64) -> ObjectLock.Holder {
         ObjectLock.Holder(
             client: client, cookie: Name(Self.cookiePrefix + "\(cookie)"), expires: 0,
             name: watchers.first { $0.client == client }?.name ?? "", description: "")
@@ -106,7 +107,7 @@ struct ImageLock {
         if holder != nil, !request.mayRenew, !request.mustRenew { throw .errno(Errno.exists) }
         if holder == nil, request.mustRenew { throw .errno(Errno.noEntry) }
         guard request.kind == .exclusive else { throw .errno(Errno.notSupported) }
-        try header.require(.lock, context)
+        try header.requireAllowed(.lock, context)
         guard try header.features & ImageFeature.attached == 0 else { throw .errno(Errno.readOnly) }
         let owner = ImageOwner(client: context.client, name: context.clientName, seat: "")
         var state = ObjectLock.State()
@@ -116,9 +117,9 @@ struct ImageLock {
                 client: context.client, cookie: request.cookie, expires: 0, name: context.clientName,
                 description: request.description)
         ]
-        try context.set(
+        try context.setOmap(
             [KeyValue(ImageNaming.owner, owner.encoded), KeyValue(ImageNaming.lock, state.encoded)] + displacement)
-        try context.remove([ImageNaming.pausedOwner])
+        try context.removeOmapKeys([ImageNaming.pausedOwner])
         return .empty
     }
 
@@ -140,15 +141,15 @@ struct ImageLock {
     func changeCookie(to cookie: Name) throws(ClassFailure) -> Bytes {
         guard var state = try ownLock else { throw .errno(Errno.busy) }
         state.holders[0].cookie = cookie
-        try context.set(ImageNaming.lock, state.encoded)
+        try context.setOmap(ImageNaming.lock, state.encoded)
         return .empty
     }
 
     func unlock() throws(ClassFailure) -> Bytes {
         guard let owner = try header.owner else { throw .errno(Errno.noEntry) }
-        try context.remove([ImageNaming.owner, ImageNaming.lock])
+        try context.removeOmapKeys([ImageNaming.owner, ImageNaming.lock])
         // The displaced clients do not get the image back until this client closes it, or another client takes it.
-        try context.set([KeyValue(ImageNaming.pausedOwner, owner.encoded)])
+        try context.setOmap([KeyValue(ImageNaming.pausedOwner, owner.encoded)])
         return .empty
     }
 
@@ -161,17 +162,17 @@ struct ImageLock {
         guard !watchers.contains(where: { $0.client == holder.client }) else { throw .errno(Errno.busy) }
         // If the holder was a command that died, the image may still have an owner.
         guard try changeHolder == nil else {
-            try context.remove([ImageNaming.changing, ImageNaming.hold])
+            try context.removeOmapKeys([ImageNaming.changing, ImageNaming.hold])
             return .empty
         }
-        let openings = try context.openings()
+        let openings = try context.readOpenClients()
         var gone = openings.filter { $0.record.client == holder.client }.map(\.key)
         let isShared = try header.owner?.isShared ?? false
         if try header.owner?.client == holder.client || isShared && openings.count == gone.count {
-            try context.set(displacement)
+            try context.setOmap(displacement)
             gone += [ImageNaming.owner, ImageNaming.lock]
         }
-        try context.remove(gone)
+        try context.removeOmapKeys(gone)
         return .empty
     }
 
@@ -179,16 +180,16 @@ struct ImageLock {
 
     /// Disables `exclusive-lock`: the image no longer has an owner that keeps others from writing.
     static func disable(in context: any ObjectContext) throws(ClassFailure) {
-        try context.remove([ImageNaming.owner, ImageNaming.lock, ImageNaming.pausedOwner, ImageNaming.devices])
+        try context.removeOmapKeys([ImageNaming.owner, ImageNaming.lock, ImageNaming.pausedOwner, ImageNaming.devices])
         try context.perform(.removeOmapRange(from: ImageNaming.displacedPrefix, to: ImageNaming.displacedEnd))
     }
 
     /// Enables `exclusive-lock`. Ceph clients without a watch may have writes in flight, so they count as writers until
     /// they are blocklisted.
     static func enable(in context: any ObjectContext) throws(ClassFailure) {
-        for var opening in try context.openings() where opening.isSilentCephClient {
+        for var opening in try context.readOpenClients() where opening.isSilentCephClient {
             opening.record.peers = []
-            try context.set(opening.key, opening.record.encoded)
+            try context.setOmap(opening.key, opening.record.encoded)
         }
     }
 }

@@ -16,20 +16,20 @@ package enum ImageRequests {
         if isData(object) {
             return steps.contains(where: \.isWrite) && steps.allSatisfy(isDiscard) ? [.tryWhenFull] : []
         }
-        if begins(object, with: ImageNaming.idPrefix) {
+        if nameStarts(object, with: ImageNaming.idPrefix) {
             var claims: [ObjectOperation] = []
             for step in steps { if let claim = try stepToStoreID(step) { claims.append(claim) } }
             return claims
         }
         // Moving an image to the trash is part of freeing space.
         if object.array == ImageNaming.trash.bytes { return steps.contains(where: \.isWrite) ? [.tryWhenFull] : [] }
-        guard isHeader(object) else { return [] }
+        guard isHeaderObject(object) else { return [] }
         let records = steps.compactMap { step -> ObjectOperation? in
             switch step {
             // A watch renewal is preceded by a guard call.
             case .watch(let cookie, _) where !steps.contains(where: \.isCall):
-                guard mayWrite() else { return CephSteps.call("may_open") }
-                return CephSteps.call("open", changes: true) { $0.writeU64(cookie) }
+                guard mayWrite() else { return CephSteps.makeCallStep("may_open") }
+                return CephSteps.makeCallStep("open", changes: true) { $0.writeU64(cookie) }
             case .unwatch(let cookie): return mayWrite() ? .removeOmap(keys: [ImageNaming.openHandleKey(cookie)]) : nil
             default: return nil
             }
@@ -38,10 +38,10 @@ package enum ImageRequests {
     }
 
     /// True for an object with data of an image.
-    package static func isData(_ object: Bytes) -> Bool { begins(object, with: ImageNaming.dataMark) }
+    package static func isData(_ object: Bytes) -> Bool { nameStarts(object, with: ImageNaming.dataMark) }
 
     /// True for the header of an image.
-    package static func isHeader(_ object: Bytes) -> Bool { begins(object, with: ImageNaming.headerPrefix) }
+    package static func isHeaderObject(_ object: Bytes) -> Bool { nameStarts(object, with: ImageNaming.headerPrefix) }
 
     /// True for steps that only do a copy-up. Clients send them without a snapshot context, so that the data becomes
     /// part of all snapshots.
@@ -57,12 +57,12 @@ package enum ImageRequests {
         _ steps: [ObjectOperation]
     ) -> (pool: PoolID, namespace: Name, id: String, snap: SnapID)? {
         for case .call(let call) in steps where call.className == ImageClass.name && call.method == "child_detach" {
-            return (try? ImageClass.child(call.input)).map { ($0.pool, $0.namespace, $0.id, $0.snap) }
+            return (try? ImageClass.decodeChild(call.input)).map { ($0.pool, $0.namespace, $0.id, $0.snap) }
         }
         return nil
     }
 
-    private static func begins(_ object: Bytes, with prefix: String) -> Bool {
+    private static func nameStarts(_ object: Bytes, with prefix: String) -> Bool {
         let prefix = Bytes(prefix)
         return object.count > prefix.count && object[0..<prefix.count] == prefix
     }
@@ -105,20 +105,20 @@ package enum ImageRequests {
 
     static func register(in classes: inout ObjectClasses) {
         classes.register(CephSteps.className, "may_open", changes: false) { context, _ throws(ClassFailure) in
-            try StoredHeader(context).require(.open, context)
+            try StoredHeader(context).requireAllowed(.open, context)
             return .empty
         }
         classes.register(CephSteps.className, "open", changes: true) { context, input throws(ClassFailure) in
             let cookie = try decodeInput(input) { r throws(WireError) in try r.readU64() }
             let header = try StoredHeader(context)
-            try header.require(.open, context)
+            try header.requireAllowed(.open, context)
             // With the lock, only the owner can have writes in flight, and the header already records the owner.
             if try header.hasLock {
-                let silent = try context.openings().filter(\.isSilentCephClient)
-                if !silent.isEmpty { try context.remove(silent.map(\.key)) }
+                let silent = try context.readOpenClients().filter(\.isSilentCephClient)
+                if !silent.isEmpty { try context.removeOmapKeys(silent.map(\.key)) }
             }
             let record = OpenHandleRecord(client: context.client, mayHaveWritten: true, peers: [context.clientName])
-            try context.set(ImageNaming.openHandleKey(cookie), record.encoded)
+            try context.setOmap(ImageNaming.openHandleKey(cookie), record.encoded)
             return .empty
         }
     }

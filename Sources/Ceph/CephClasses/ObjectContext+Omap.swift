@@ -6,10 +6,10 @@ import Wire
 /// Omap helpers for the Ceph object classes.
 extension ObjectContext {
     /// The value of a key; nil where there is none. ENOENT when there is no object.
-    func value(_ key: Bytes) throws(ClassFailure) -> Bytes? { try values([key])[key] }
+    func omapValue(_ key: Bytes) throws(ClassFailure) -> Bytes? { try omapValues([key])[key] }
 
     /// The values of the keys that exist.
-    func values(_ keys: [Bytes]) throws(ClassFailure) -> [Bytes: Bytes] {
+    func omapValues(_ keys: [Bytes]) throws(ClassFailure) -> [Bytes: Bytes] {
         let output = try perform(.getOmap(keys: keys))
         let entries = try decodeStored(output) { r throws(WireError) in
             try r.readArray(atMost: keys.count) { r throws(WireError) in try KeyValue(from: &r) }
@@ -19,7 +19,7 @@ extension ObjectContext {
 
     /// The entries with `prefix` that follow `after`, with the prefix removed from their keys. A `limit` of 0 means no
     /// limit.
-    func entries(after: Bytes = .empty, prefix: Bytes, limit: UInt64 = 0) throws(ClassFailure) -> [KeyValue] {
+    func omapEntries(after: Bytes = .empty, prefix: Bytes, limit: UInt64 = 0) throws(ClassFailure) -> [KeyValue] {
         var found: [KeyValue] = []
         let wanted = limit == 0 ? Int.max : Int(clamping: limit)
         var last = after.isEmpty ? Bytes.empty : Bytes(prefix.array + after.array)
@@ -39,11 +39,11 @@ extension ObjectContext {
         return found
     }
 
-    func set(_ entries: [KeyValue]) throws(ClassFailure) { try perform(.setOmap(entries: entries)) }
+    func setOmap(_ entries: [KeyValue]) throws(ClassFailure) { try perform(.setOmap(entries: entries)) }
 
-    func set(_ key: Bytes, _ value: Bytes) throws(ClassFailure) { try set([KeyValue(key, value)]) }
+    func setOmap(_ key: Bytes, _ value: Bytes) throws(ClassFailure) { try setOmap([KeyValue(key, value)]) }
 
-    func remove(_ keys: [Bytes]) throws(ClassFailure) { try perform(.removeOmap(keys: keys)) }
+    func removeOmapKeys(_ keys: [Bytes]) throws(ClassFailure) { try perform(.removeOmap(keys: keys)) }
 }
 
 /// Decodes stored data; EIO if it is malformed.

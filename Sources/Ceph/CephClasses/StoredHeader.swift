@@ -16,30 +16,32 @@ struct StoredHeader {
 
     /// ENOENT where there is no header.
     init(_ context: any ObjectContext) throws(ClassFailure) {
-        values = try context.values(Self.keys)
+        values = try context.omapValues(Self.keys)
         guard values[ImageNaming.size] != nil else { throw .errno(Errno.noEntry) }
     }
 
     subscript(key: Bytes) -> Bytes? { values[key] }
 
-    func required(_ key: Bytes) throws(ClassFailure) -> Bytes {
+    func requiredValue(_ key: Bytes) throws(ClassFailure) -> Bytes {
         guard let value = values[key] else { throw .errno(Errno.inputOutput) }
         return value
     }
 
-    private func number(_ key: Bytes) throws(ClassFailure) -> UInt64 {
-        try decodeStored(try required(key)) { r throws(WireError) in try r.readU64() }
+    private func requiredNumber(_ key: Bytes) throws(ClassFailure) -> UInt64 {
+        try decodeStored(try requiredValue(key)) { r throws(WireError) in try r.readU64() }
     }
 
-    var size: ByteCount { get throws(ClassFailure) { ByteCount(try number(ImageNaming.size)) } }
+    var size: ByteCount { get throws(ClassFailure) { ByteCount(try requiredNumber(ImageNaming.size)) } }
     var order: UInt8 {
         get throws(ClassFailure) {
-            try decodeStored(try required(ImageNaming.order)) { r throws(WireError) in try r.readU8() }
+            try decodeStored(try requiredValue(ImageNaming.order)) { r throws(WireError) in try r.readU8() }
         }
     }
     /// The stored feature bits.
-    var features: UInt64 { get throws(ClassFailure) { try number(ImageNaming.features) } }
-    var snapshotSequence: SnapID { get throws(ClassFailure) { SnapID(try number(ImageNaming.snapshotSequence)) } }
+    var features: UInt64 { get throws(ClassFailure) { try requiredNumber(ImageNaming.features) } }
+    var snapshotSequence: SnapID {
+        get throws(ClassFailure) { SnapID(try requiredNumber(ImageNaming.snapshotSequence)) }
+    }
     /// True for a clone with block-level copy-up, whose objects get their own blocks one at a time.
     var hasOwnBlocks: Bool { get throws(ClassFailure) { try features & ImageFeature.ownBlocks != 0 } }
     var hasLock: Bool { get throws(ClassFailure) { try features & ImageFeature.withoutLock == 0 } }
@@ -58,12 +60,12 @@ struct StoredHeader {
     /// The derived features: whether the image is a clone, or has clones, removed snapshots or a group.
     func operationFeatures(_ context: any ObjectContext) throws(ClassFailure) -> UInt64 {
         var features: UInt64 = 0
-        if try !context.entries(prefix: ImageNaming.children(of: nil), limit: 1).isEmpty {
+        if try !context.omapEntries(prefix: ImageNaming.children(of: nil), limit: 1).isEmpty {
             features |= HeaderFeatures.hasClones
         }
         if values[ImageNaming.parent] != nil { features |= HeaderFeatures.isClone }
         if values[ImageNaming.group] != nil { features |= HeaderFeatures.isInGroup }
-        for entry in try context.entries(prefix: ImageNaming.snapshotPrefix) {
+        for entry in try context.omapEntries(prefix: ImageNaming.snapshotPrefix) {
             let snapshot = try decodeStored(entry.value) { r throws(WireError) in
                 try ImageSnapshot(decoding: try r.readRaw(r.remaining))
             }
@@ -100,7 +102,7 @@ struct StoredHeader {
     // MARK: Policy
 
     /// Throws unless `ImagePolicy` allows the calling Ceph client this operation.
-    func require(_ operation: ImagePolicy.Operation, _ context: any ObjectContext) throws(ClassFailure) {
+    func requireAllowed(_ operation: ImagePolicy.Operation, _ context: any ObjectContext) throws(ClassFailure) {
         var states = try states
         // A damaged owner record must not prevent the operations that do not depend on it.
         if operation == .changeHeader, try hasLock, let owner = try owner, owner.client != context.client {
@@ -150,7 +152,7 @@ enum HeaderFeatures {
     static let neededToWrite = UInt64(0xfff) | ImageFeature.ownBlocks | ImageFeature.witnessed | ImageFeature.attached
 
     /// The features that clients pick from their defaults when the user names none.
-    static func offered(at level: FormatLevel) -> UInt64 {
+    static func offeredFeatures(at level: FormatLevel) -> UInt64 {
         let missing = level.supports(.optionalImageFeatures) ? 0 : ImageFeature.deepFlatten.rawValue
         return creatable & ~missing | ImageFeature.operations.rawValue
     }

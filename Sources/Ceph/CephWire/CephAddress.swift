@@ -88,7 +88,7 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
                 let kind = Kind(rawValue: try r.readU32()) ?? .none
                 let nonce = try r.readU32()
                 let address = try r.readBytes(atMost: 128)
-                let (host, port) = try Self.socketAddress(in: address, familyIsSwapped: false)
+                let (host, port) = try Self.decodeSocketAddress(in: address, familyIsSwapped: false)
                 return CephAddress(kind, host, port: port, nonce: nonce)
             }
         default: throw WireError("an address begins with \(marker)")
@@ -98,12 +98,13 @@ public struct CephAddress: Hashable, Sendable, CustomStringConvertible {
     private static func readLegacy(from reader: inout ByteReader) throws(WireError) -> CephAddress {
         _ = try reader.readRaw(3)
         let nonce = try reader.readU32()
-        let (host, port) = try socketAddress(in: try reader.readRaw(128), familyIsSwapped: true)
+        let (host, port) = try decodeSocketAddress(in: try reader.readRaw(128), familyIsSwapped: true)
         return CephAddress(.first, host, port: port, nonce: nonce)
     }
 
     /// Decodes a `sockaddr`.
-    private static func socketAddress(in bytes: Bytes, familyIsSwapped: Bool) throws(WireError) -> (Host, UInt16) {
+    private static func decodeSocketAddress(in bytes: Bytes, familyIsSwapped: Bool) throws(WireError) -> (Host, UInt16)
+    {
         guard !bytes.isEmpty else { return (.none, 0) }
         var reader = ByteReader(bytes)
         let raw = try reader.readU16()

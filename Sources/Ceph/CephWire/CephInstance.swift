@@ -15,7 +15,7 @@ public enum CephInstance {
         }
     }
 
-    /// False for an address that stands for all clients of a host.
+    /// True if the address identifies one client instance. False if it stands for all clients of a host.
     public static func names(_ address: CephAddress) -> Bool { isNacreClient(address) || address.nonce != 0 }
 
     /// True for the synthetic address of a Nacre client.

@@ -78,7 +78,7 @@ struct BucketChoice {
             let lanes = min(UInt32(Self.lanes), left)
             for lane in 0..<Int(lanes) {
                 let weight = weights[lane]
-                let deficit = Int64(bitPattern: logarithm.deficit(hashes[lane]))
+                let deficit = Int64(bitPattern: logarithm.negatedLogarithm(hashes[lane]))
                 let quotient = UInt64(bitPattern: Int64(Double(deficit) / Double(Int64(max(weight, 1)))))
                 let key = (weight == 0 ? UInt64.max : quotient) &<< Self.slotBits | slot
                 best = min(best, key)

@@ -7,14 +7,14 @@ enum BucketTables {
     static func table(of bucket: Bucket, strawVersion: UInt8) -> [UInt32]? {
         let weights = bucket.items.map(\.weight.rawValue)
         switch bucket.kind {
-        case .straw: return strawVersion == 0 ? version0Straws(weights) : straws(weights)
+        case .straw: return strawVersion == 0 ? version0Straws(weights) : strawLengths(weights)
         case .tree: return nodeWeights(weights)
         case .uniform, .list, .straw2: return nil
         }
     }
 
     /// How many entries the table of a bucket of this kind and size has.
-    static func count(of kind: Bucket.Kind, items: Int) -> Int {
+    static func entryCount(of kind: Bucket.Kind, items: Int) -> Int {
         switch kind {
         case .straw: items
         case .tree: nodeCount(items)
@@ -66,7 +66,7 @@ enum BucketTables {
     }
 
     /// Version 1: every item counts, except those of weight 0.
-    private static func straws(_ weights: [UInt32]) -> [UInt32] {
+    private static func strawLengths(_ weights: [UInt32]) -> [UInt32] {
         var lengths = [UInt32](repeating: 0, count: weights.count)
         let order = indicesByWeight(weights).drop { weights[$0] == 0 }
         var left = UInt32(order.count)

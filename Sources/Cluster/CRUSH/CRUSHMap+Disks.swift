@@ -53,12 +53,12 @@ extension CRUSHMap {
         for holder in buckets where holder.type != diskType {
             for item in holder.items {
                 guard let osd = item.id.osd else { continue }
-                draft.put(item.id, in: holder.id, weighing: nil)
+                draft.setItem(item.id, in: holder.id, weighing: nil)
                 let disk = try draft.makeDisk(named: "\(holder.name)-\(osd)", in: holder.id)
                 try draft.setWeight(of: item.id, in: disk, to: item.weight)
             }
         }
-        self = try draft.finish()
+        self = try draft.buildValidatedMap()
     }
 }
 
@@ -74,7 +74,7 @@ extension Draft {
             free = "\(name).\(number)"
         }
         let disk = makeBucket(named: free, type: type)
-        put(disk, in: holder, weighing: .zero)
+        setItem(disk, in: holder, weighing: .zero)
         return disk
     }
 
@@ -90,7 +90,8 @@ extension Draft {
         return type
     }
 
-    /// Renames the disks among these items whose names begin with that of their host.
+    /// Updates disk names after a host is renamed. Affects the disks among `items` whose names begin with the old host
+    /// name.
     mutating func renameDisks(in items: [ItemID], from host: String, to other: String) {
         for item in items {
             guard let disk = buckets[item], types[disk.type] == CRUSHMap.diskTypeName, disk.name.hasPrefix(host + "-")

@@ -13,7 +13,7 @@ extension CRUSHMap {
         _ osd: OSDID, weight: CRUSHWeight, host: String, disk: String? = nil, root: String = defaultRoot,
         deviceClass: String? = nil
     ) throws(CRUSHError) {
-        try checkNew(osd)
+        try validateNewOSD(osd)
         var draft = Draft(self)
         guard let level = type(named: "host") else { throw CRUSHError("the CRUSH map has no type 'host'") }
         var holder: ItemID
@@ -25,7 +25,7 @@ extension CRUSHMap {
         } else {
             let top = try existingBucket(root)
             holder = draft.makeBucket(named: host, type: level)
-            draft.put(holder, in: top.id, weighing: .zero)
+            draft.setItem(holder, in: top.id, weighing: .zero)
         }
         // If the map has a disk level, rules can require distinct disks. So every new OSD gets a disk bucket.
         if disk != nil || diskType != nil {
@@ -33,7 +33,7 @@ extension CRUSHMap {
         }
         draft.devices.append(Device(id: osd, name: osd.description, deviceClass: deviceClass))
         try draft.setWeight(of: ItemID(osd), in: holder, to: weight)
-        self = try draft.finish()
+        self = try draft.buildValidatedMap()
     }
 
     /// Adds an OSD under a name, at a location given by type and name of the buckets above it. Missing buckets are
@@ -42,15 +42,15 @@ extension CRUSHMap {
     public mutating func add(
         _ osd: OSDID, named name: String, weight: CRUSHWeight, at location: [TypeID: String]
     ) throws(CRUSHError) {
-        try checkNew(osd)
+        try validateNewOSD(osd)
         if item(named: name) != nil { throw CRUSHError("the name '\(name)' is taken in the CRUSH map") }
         var draft = Draft(self)
         draft.devices.append(Device(id: osd, name: name))
         try draft.propagateWeights(from: [try insert(ItemID(osd), weighing: weight, at: location, &draft)])
-        self = try draft.finish()
+        self = try draft.buildValidatedMap()
     }
 
-    private func checkNew(_ osd: OSDID) throws(CRUSHError) {
+    private func validateNewOSD(_ osd: OSDID) throws(CRUSHError) {
         // Check this first: a negative ID would refer to a bucket.
         guard (0..<CRUSHLimits.devices).contains(Int(osd.rawValue)) else {
             throw CRUSHError("\(osd): the numbers of OSDs are from 0 to \(CRUSHLimits.devices - 1)")
@@ -66,7 +66,7 @@ extension CRUSHMap {
         var draft = Draft(self)
         for holder in holders { try draft.setWeight(of: ItemID(osd), in: holder.id, to: nil) }
         draft.devices.removeAll { $0.id == osd }
-        self = try draft.finish()
+        self = try draft.buildValidatedMap()
         removeEmptyDisks(among: holders)
     }
 
@@ -76,7 +76,7 @@ extension CRUSHMap {
         let holders = contains(osd) ? draft.parentBuckets(of: ItemID(osd)) : []
         guard !holders.isEmpty else { throw CRUSHError("\(osd) is in no bucket of the CRUSH map") }
         for holder in holders { try draft.setWeight(of: ItemID(osd), in: holder, to: weight) }
-        self = try draft.finish()
+        self = try draft.buildValidatedMap()
     }
 
     /// Sets each bucket's weight in its parents to the sum of its items. The two differ only if a text map set another
@@ -84,7 +84,7 @@ extension CRUSHMap {
     public mutating func reweightBuckets() throws(CRUSHError) {
         var draft = Draft(self)
         try draft.propagateWeights(from: buckets.map(\.id))
-        self = try draft.finish()
+        self = try draft.buildValidatedMap()
     }
 
     /// Gives an OSD a class. Refuses if it already has another class, since rules would silently lose the OSD.
@@ -98,7 +98,7 @@ extension CRUSHMap {
             throw CRUSHError("\(osd) has the class '\(old)' already: remove that first to set '\(name)'")
         }
         draft.devices[index].deviceClass = name
-        self = try draft.finish()
+        self = try draft.buildValidatedMap()
     }
 
     /// Removes the class of an OSD, if it has one.
@@ -108,7 +108,7 @@ extension CRUSHMap {
             throw CRUSHError("\(osd) is not in the CRUSH map")
         }
         draft.devices[index].deviceClass = nil
-        self = try draft.finish()
+        self = try draft.buildValidatedMap()
     }
 
     // MARK: Buckets
@@ -124,7 +124,7 @@ extension CRUSHMap {
         if !location.isEmpty {
             try draft.propagateWeights(from: [try insert(id, weighing: .zero, at: location, &draft)])
         }
-        self = try draft.finish()
+        self = try draft.buildValidatedMap()
     }
 
     /// Moves an item, with everything below it, from all its locations to one location, given as for
@@ -141,11 +141,11 @@ extension CRUSHMap {
         }
         var draft = Draft(self)
         let weight = bucket(item)?.weight ?? holders.first?.items.first { $0.id == item }?.weight ?? .zero
-        for holder in holders { draft.put(item, in: holder.id, weighing: nil) }
+        for holder in holders { draft.setItem(item, in: holder.id, weighing: nil) }
         let holder = try insert(item, weighing: weight, at: location, &draft)
         // Update both locations in one step, so that a bucket above both keeps its weight.
         try draft.propagateWeights(from: holders.map(\.id) + [holder])
-        self = try draft.finish()
+        self = try draft.buildValidatedMap()
         removeEmptyDisks(among: holders)
     }
 
@@ -164,7 +164,7 @@ extension CRUSHMap {
         var draft = Draft(self)
         for holder in draft.parentBuckets(of: bucket.id) { try draft.setWeight(of: bucket.id, in: holder, to: nil) }
         draft.buckets[bucket.id] = nil
-        self = try draft.finish()
+        self = try draft.buildValidatedMap()
     }
 
     /// Renames a bucket. Its ID stays, so no placement changes. The names of a host's disks begin with the host's name,
@@ -176,7 +176,7 @@ extension CRUSHMap {
         var draft = Draft(self)
         draft.buckets[bucket.id]?.name = other
         draft.renameDisks(in: bucket.items.map(\.id), from: name, to: other)
-        self = try draft.finish()
+        self = try draft.buildValidatedMap()
     }
 
     // MARK: Tunables
@@ -217,7 +217,7 @@ extension CRUSHMap {
             guard !draft.isInSubtree(holder, below: current) else {
                 throw CRUSHError("'\(bucketName)' is, or is below, '\(draft.buckets[current]?.name ?? "")'")
             }
-            draft.put(current, in: holder, weighing: lowest == nil ? weight : .zero)
+            draft.setItem(current, in: holder, weighing: lowest == nil ? weight : .zero)
             lowest = lowest ?? holder
             if known != nil { break }
             (current, level) = (holder, type)

@@ -102,7 +102,7 @@ extension CRUSHMap {
         guard let top = bucket(named: root) else { throw CRUSHError("the CRUSH map has no bucket '\(root)'") }
         guard let deviceClass else { return top.id }
         // A text map without rules has classes, but no shadow trees yet.
-        if top.shadows.isEmpty { self = try Draft(self).finish() }
+        if top.shadows.isEmpty { self = try Draft(self).buildValidatedMap() }
         guard let shadow = shadow(of: top.id, deviceClass: deviceClass) else {
             let known = classes.map(\.name).joined(separator: ", ")
             throw CRUSHError("no OSD has the class '\(deviceClass)'; there are: \(known.isEmpty ? "none" : known)")
@@ -124,7 +124,7 @@ extension CRUSHMap {
         return id
     }
 
-    /// The failure domain of a rule that has the form of those from `addReplicatedRule`; nil for other rules.
+    /// The failure domain of a rule. Nil unless the rule has the steps that `addReplicatedRule` creates.
     public func failureDomain(of id: RuleID) -> TypeID? {
         guard let steps = rule(id)?.steps, case .take(let root)? = steps.first else { return nil }
         return types.keys.first { steps == Self.replicatedSteps(root: root, failureDomain: $0) }

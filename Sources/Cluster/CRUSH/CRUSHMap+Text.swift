@@ -29,8 +29,8 @@ extension CRUSHMap {
         return text
     }
 
-    /// A tunable is written if it differs from the value that applies when a map does not contain it, which is that of
-    /// 2012.
+    /// Writes the tunables that differ from their legacy values of 2012. A tunable that a map omits has its legacy
+    /// value.
     private func writeTunables(into text: inout String) {
         let values: [(name: String, value: UInt32, absent: UInt32)] = [
             ("choose_local_tries", tunables.chooseLocalTries, 2),

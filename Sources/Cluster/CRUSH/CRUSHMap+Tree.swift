@@ -10,7 +10,7 @@ extension CRUSHMap {
         let sets = chooseArguments.sorted(by: { $0.key < $1.key })
         let table = TreeTable(map: self, sets: sets.map(\.value))
         for root in all.reversed().sorted(by: { $0.id < $1.id }) where !held.contains(root.id) {
-            table.add(root.id, at: nil, weight: root.weight, depth: 0, to: &rows)
+            table.appendRows(root.id, at: nil, weight: root.weight, depth: 0, to: &rows)
         }
         let titles =
             ["ID", "CLASS", "WEIGHT"]
@@ -44,16 +44,16 @@ private struct TreeTable {
     }
 
     /// Adds an item and everything below it. `CRUSHLimits.depth` bounds the recursion.
-    func add(
+    func appendRows(
         _ item: ItemID, at position: (parent: ItemID, index: Int)?, weight: CRUSHWeight, depth: Int,
         to rows: inout [[String]]
     ) {
-        var row = ["\(item)", classes[item] ?? "", Self.text(weight)]
+        var row = ["\(item)", classes[item] ?? "", Self.formatWeight(weight)]
         for set in sets {
             let own = position.flatMap { position in
                 set.replacements[position.parent]?.weightSets.first.map { $0[position.index] }
             }
-            row.append(own.map(Self.text) ?? "")
+            row.append(own.map(Self.formatWeight) ?? "")
         }
         let bucket = map.bucket(item)
         let name = bucket.map { "\(map.types[$0.type] ?? "") \($0.name)" } ?? "osd.\(item)"
@@ -62,14 +62,14 @@ private struct TreeTable {
         // Buckets with several parents multiply the rows, so the output stops at a limit.
         guard let bucket, rows.count < CRUSHLimits.items else { return }
         // Sort buckets by name, and devices by class and ID.
-        let children = bucket.items.enumerated().map { (key: key(of: $1.id), index: $0, item: $1) }
+        let children = bucket.items.enumerated().map { (key: sortKey(of: $1.id), index: $0, item: $1) }
         for child in children.sorted(by: { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }) {
-            add(
+            appendRows(
                 child.item.id, at: (bucket.id, child.index), weight: child.item.weight, depth: depth + 1, to: &rows)
         }
     }
 
-    private func key(of item: ItemID) -> String {
+    private func sortKey(of item: ItemID) -> String {
         if item.isBucket { return "_" + (map.name(of: item) ?? "") }
         let digits = "\(item)"
         let padding = String(repeating: "0", count: max(0, 8 - digits.utf8.count))
@@ -77,7 +77,7 @@ private struct TreeTable {
     }
 
     /// With five decimals; zero is a plain 0.
-    private static func text(_ weight: CRUSHWeight) -> String {
+    private static func formatWeight(_ weight: CRUSHWeight) -> String {
         weight == .zero ? "0" : FixedPoint.text(UInt32(exactly: Float(weight.rawValue)) ?? weight.rawValue, decimals: 5)
     }
 }

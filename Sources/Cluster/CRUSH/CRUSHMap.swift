@@ -79,15 +79,15 @@ public struct CRUSHMap: Sendable {
             (buckets, shadows) = try Shadows.make(devices: devices, buckets: buckets, classes: classes)
             try validation.check(buckets: buckets, shadows: shadows)
         }
-        self.buckets = Self.withTables(buckets, tunables)
-        shadowBuckets = Self.withTables(shadows, tunables)
+        self.buckets = Self.addingMissingTables(buckets, tunables)
+        shadowBuckets = Self.addingMissingTables(shadows, tunables)
         let all = self.buckets + shadowBuckets
         try validation.check(rules: rules, buckets: all)
         try validation.check(parts.chooseArguments, buckets: all)
         layout = Layout(buckets: all, rules: rules, arguments: chooseArguments)
     }
 
-    private static func withTables(_ buckets: [Bucket], _ tunables: Tunables) -> [Bucket] {
+    private static func addingMissingTables(_ buckets: [Bucket], _ tunables: Tunables) -> [Bucket] {
         buckets.map { bucket in
             guard bucket.table == nil else { return bucket }
             var bucket = bucket

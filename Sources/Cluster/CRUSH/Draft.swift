@@ -58,9 +58,9 @@ struct Draft {
         return false
     }
 
-    /// Sets the weight of an item in a bucket with `put`, then updates all ancestors with `propagateWeights`.
+    /// Sets the weight of an item in a bucket with `setItem`, then updates all ancestors with `propagateWeights`.
     mutating func setWeight(of item: ItemID, in holder: ItemID, to weight: CRUSHWeight?) throws(CRUSHError) {
-        put(item, in: holder, weighing: weight)
+        setItem(item, in: holder, weighing: weight)
         try propagateWeights(from: [holder])
     }
 
@@ -74,23 +74,23 @@ struct Draft {
         // A bucket comes before its parents, so a bucket with several parents is counted once.
         var order: [ItemID] = []
         var seen: Set<ItemID> = []
-        for bucket in changed { Self.sortAscending(from: bucket, parents, &seen, &order) }
+        for bucket in changed { Self.appendAncestorsFirst(from: bucket, parents, &seen, &order) }
         for id in order.reversed() {
             guard let bucket = buckets[id] else { preconditionFailure("bucket \(id) is missing") }
             guard bucket.weight <= CRUSHLimits.weight else {
                 throw CRUSHError("bucket '\(bucket.name)': the weights add up to more than \(CRUSHLimits.weight)")
             }
-            for parent in (parents[id] ?? []).sorted() { put(id, in: parent, weighing: bucket.weight) }
+            for parent in (parents[id] ?? []).sorted() { setItem(id, in: parent, weighing: bucket.weight) }
         }
     }
 
     /// Adds everything above a bucket to the order, and then the bucket itself. `CRUSHLimits.depth` bounds the
     /// recursion.
-    private static func sortAscending(
+    private static func appendAncestorsFirst(
         from bucket: ItemID, _ parents: [ItemID: [ItemID]], _ seen: inout Set<ItemID>, _ order: inout [ItemID]
     ) {
         guard seen.insert(bucket).inserted else { return }
-        for parent in parents[bucket] ?? [] { sortAscending(from: parent, parents, &seen, &order) }
+        for parent in parents[bucket] ?? [] { appendAncestorsFirst(from: parent, parents, &seen, &order) }
         order.append(bucket)
     }
 
@@ -99,7 +99,7 @@ struct Draft {
     ///
     /// Choose arguments of the bucket are updated. The weight of an item in them changes only with the item's own
     /// weight. For a bucket that has weight sets of its own, it is always their sum.
-    mutating func put(_ item: ItemID, in holder: ItemID, weighing weight: CRUSHWeight?) {
+    mutating func setItem(_ item: ItemID, in holder: ItemID, weighing weight: CRUSHWeight?) {
         guard var bucket = buckets[holder] else { preconditionFailure("bucket \(holder) is missing") }
         let index = bucket.items.firstIndex { $0.id == item }
         let before = index.map { bucket.items[$0].weight }
@@ -137,7 +137,7 @@ struct Draft {
     }
 
     /// Checks the changed map and returns it. Its shadow trees are updated, and unused classes are removed.
-    func finish() throws(CRUSHError) -> CRUSHMap {
+    func buildValidatedMap() throws(CRUSHError) -> CRUSHMap {
         var parts = CRUSHMap.Parts(
             tunables: tunables, types: types, devices: devices, buckets: Array(buckets.values), rules: rules,
             chooseArguments: arguments, classes: classesInUse())

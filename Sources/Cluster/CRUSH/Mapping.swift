@@ -245,7 +245,7 @@ private struct Mapping {
                     }
                     collides = taken.contains(item)
                     if !collides, accept(item, attempt), type != .osd || isIn(item) {
-                        if let profile { count(failures, in: profile) }
+                        if let profile { recordFailureCount(failures, in: profile) }
                         return item
                     }
                 }
@@ -292,7 +292,7 @@ private struct Mapping {
             if chosen[position] == Self.undecided { chosen[position] = .none }
             if goal.leaf, leaves[position] == Self.undecided { leaves[position] = .none }
         }
-        if let profile { count(round, in: profile) }
+        if let profile { recordFailureCount(round, in: profile) }
         return size
     }
 
@@ -306,7 +306,7 @@ private struct Mapping {
         while true {
             let node = choice.node(bucket)
             guard node.count > 0 else { return nil }
-            let attempt = UInt32(position) &+ stride(of: node, goal.count) &* round
+            let attempt = UInt32(position) &+ retryStride(of: node, goal.count) &* round
             let item = choice.choose(node, bucket, attempt, position: 0)
             let found = item.isBucket ? choice.node(item).type : .osd
             guard found == goal.type else {
@@ -321,7 +321,7 @@ private struct Mapping {
                     leaves[position] = item
                     return isIn(item) ? item : nil
                 }
-                leaves[position] = leaf(below: item, goal.count, position: position, attempt: attempt)
+                leaves[position] = findPositionalLeaf(below: item, goal.count, position: position, attempt: attempt)
                 if leaves[position] == .none { return nil }
             }
             return goal.type != .osd || isIn(item) ? item : nil
@@ -329,7 +329,7 @@ private struct Mapping {
     }
 
     /// Finds a device that is in, below a chosen bucket; `none` if there is none.
-    private func leaf(below start: ItemID, _ count: Int, position: Int, attempt: UInt32) -> ItemID {
+    private func findPositionalLeaf(below start: ItemID, _ count: Int, position: Int, attempt: UInt32) -> ItemID {
         let limit = max(leafTries, 1)
         var round: UInt32 = 0
         var leaf = ItemID.none
@@ -338,7 +338,7 @@ private struct Mapping {
             while true {
                 let node = choice.node(bucket)
                 guard node.count > 0 else { break }
-                let replica = UInt32(position) &+ attempt &+ stride(of: node, count) &* round
+                let replica = UInt32(position) &+ attempt &+ retryStride(of: node, count) &* round
                 let item = choice.choose(node, bucket, replica, position: position)
                 if item.isBucket {
                     bucket = item
@@ -349,14 +349,14 @@ private struct Mapping {
             }
             round += 1
         }
-        if let profile { self.count(round, in: profile) }
+        if let profile { self.recordFailureCount(round, in: profile) }
         return leaf
     }
 
     /// The distance between the attempts of a position. In a uniform bucket whose size is a multiple of the count,
     /// steps of the count itself would always return to the same items.
     @inline(__always)
-    private func stride(of node: Layout.Node, _ count: Int) -> UInt32 {
+    private func retryStride(of node: Layout.Node, _ count: Int) -> UInt32 {
         let count = UInt32(truncatingIfNeeded: count)
         return node.kind == .uniform && UInt32(bitPattern: node.count) % count == 0 ? count + 1 : count
     }
@@ -375,7 +375,7 @@ private struct Mapping {
         return weight > 0 && CRUSHHash.hash(choice.input, UInt32(bitPattern: device.rawValue)) & 0xffff < weight
     }
 
-    private func count(_ failures: UInt32, in profile: UnsafeMutableBufferPointer<UInt32>) {
+    private func recordFailureCount(_ failures: UInt32, in profile: UnsafeMutableBufferPointer<UInt32>) {
         if Int(failures) < profile.count { profile[Int(failures)] += 1 }
     }
 }

@@ -114,16 +114,16 @@ private struct MappingTester {
         var stored = [Int](repeating: 0, count: weights.count)
         var sizes: [Int: Int] = [:]
         for input in test.inputs {
-            map(input, count, rule)
+            mapInput(input, count, rule)
             var hole = false
             for item in result {
                 // A rule that ends at buckets gives no devices to count.
                 if item == .none { hole = true } else if !item.isBucket { stored[Int(item.rawValue)] += 1 }
             }
             sizes[result.count, default: 0] += 1
-            if test.showsMappings { show("CRUSH rule ", rule, " x ", input) }
+            if test.showsMappings { appendMappingLine("CRUSH rule ", rule, " x ", input) }
             if test.showsBadMappings, result.count != count || hole {
-                show("bad mapping rule ", rule, " x ", input, count: count)
+                appendMappingLine("bad mapping rule ", rule, " x ", input, count: count)
             }
             if text.utf8.count > 1 << 16 {
                 write(text)
@@ -146,7 +146,7 @@ private struct MappingTester {
         }
     }
 
-    private mutating func map(_ input: Int32, _ count: Int, _ rule: Rule) {
+    private mutating func mapInput(_ input: Int32, _ count: Int, _ rule: Rule) {
         var hashed = UInt32(bitPattern: input)
         if let pool = test.pool { hashed = CRUSHHash.hash(hashed, UInt32(truncatingIfNeeded: pool)) }
         // crushtool always tests with the choose arguments of pool 0.
@@ -161,7 +161,9 @@ private struct MappingTester {
         }
     }
 
-    private mutating func show(_ prefix: String, _ rule: Rule, _ middle: String, _ input: Int32, count: Int? = nil) {
+    private mutating func appendMappingLine(
+        _ prefix: String, _ rule: Rule, _ middle: String, _ input: Int32, count: Int? = nil
+    ) {
         text += prefix
         text += rule.id.description
         text += middle

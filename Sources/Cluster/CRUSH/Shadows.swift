@@ -31,7 +31,7 @@ struct Shadows {
         var held: Set<ItemID> = []
         for bucket in buckets { for item in bucket.items where item.id.isBucket { held.insert(item.id) } }
         for root in buckets.sorted(by: { $0.id < $1.id }) where !held.contains(root.id) {
-            for each in classes { _ = try shadows.shadow(of: root.id, in: each.name) }
+            for each in classes { _ = try shadows.findOrCreateShadow(of: root.id, in: each.name) }
         }
         let marked = buckets.map { bucket in
             var bucket = bucket
@@ -53,13 +53,13 @@ struct Shadows {
 
     /// The shadow of a bucket. If it does not exist yet, it is created with everything below it. `CRUSHLimits.depth`
     /// bounds the recursion.
-    private mutating func shadow(of id: ItemID, in deviceClass: String) throws(CRUSHError) -> Bucket {
+    private mutating func findOrCreateShadow(of id: ItemID, in deviceClass: String) throws(CRUSHError) -> Bucket {
         if let made = created[id]?[deviceClass] { return made }
         guard let original = originals[id] else { preconditionFailure("bucket \(id) is missing") }
         var items: [Bucket.Item] = []
         for item in original.items {
             if item.id.isBucket {
-                let child = try shadow(of: item.id, in: deviceClass)
+                let child = try findOrCreateShadow(of: item.id, in: deviceClass)
                 items.append(Bucket.Item(id: child.id, weight: child.weight))
             } else if classOf[item.id] == deviceClass {
                 items.append(item)

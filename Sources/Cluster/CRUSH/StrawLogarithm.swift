@@ -35,7 +35,7 @@ struct StrawLogarithm: @unchecked Sendable {
 
     /// How far the logarithm of the lower 16 bits of `hash`, plus one, is below the largest, in units of 2^-44.
     @inline(__always)
-    func deficit(_ hash: UInt32) -> UInt64 {
+    func negatedLogarithm(_ hash: UInt32) -> UInt64 {
         let u = (hash & 0xffff) + 1
         // Shift u up to 2^15 or more (2^16 stays), so that it is a number from 1 to 2 with 15 binary places.
         let shift = u >= 0x8000 ? 0 : UInt32(truncatingIfNeeded: u.leadingZeroBitCount) &- 16

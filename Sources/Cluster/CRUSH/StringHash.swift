@@ -9,16 +9,16 @@ public enum StringHash {
         var c: UInt32 = 0
         var position = 0
         while name.count - position >= 12 {
-            a &+= word(name, position)
-            b &+= word(name, position + 4)
-            c &+= word(name, position + 8)
+            a &+= loadWord(name, position)
+            b &+= loadWord(name, position + 4)
+            c &+= loadWord(name, position + 8)
             CRUSHHash.mix(&a, &b, &c)
             position += 12
         }
         // The lowest byte of c contains the length, so the bytes from the ninth on are one byte higher.
-        a &+= tail(name, position..<position + 4)
-        b &+= tail(name, position + 4..<position + 8)
-        c &+= tail(name, position + 8..<position + 11) << 8
+        a &+= loadPartialWord(name, position..<position + 4)
+        b &+= loadPartialWord(name, position + 4..<position + 8)
+        c &+= loadPartialWord(name, position + 8..<position + 11) << 8
         c &+= UInt32(truncatingIfNeeded: name.count)
         CRUSHHash.mix(&a, &b, &c)
         return c
@@ -29,12 +29,12 @@ public enum StringHash {
         name.withUnsafeBytes { rjenkins($0) }
     }
 
-    private static func word(_ name: UnsafeRawBufferPointer, _ position: Int) -> UInt32 {
+    private static func loadWord(_ name: UnsafeRawBufferPointer, _ position: Int) -> UInt32 {
         UInt32(littleEndian: name.loadUnaligned(fromByteOffset: position, as: UInt32.self))
     }
 
     /// The bytes of `range` that exist, as a little-endian number.
-    private static func tail(_ name: UnsafeRawBufferPointer, _ range: Range<Int>) -> UInt32 {
+    private static func loadPartialWord(_ name: UnsafeRawBufferPointer, _ range: Range<Int>) -> UInt32 {
         var value: UInt32 = 0
         for position in range.clamped(to: 0..<name.count) {
             value |= UInt32(name[position]) << UInt32(8 * (position - range.lowerBound))

@@ -47,7 +47,7 @@ struct TextParser {
     init(_ bytes: UnsafeRawBufferPointer) throws(CRUSHError) { lexer = try TextLexer(bytes) }
 
     mutating func parseMap() throws(CRUSHError) -> CRUSHMap {
-        guard !lexer.next.text.isEmpty else { throw expected("a map", lexer.next) }
+        guard !lexer.next.text.isEmpty else { throw syntaxError("a map", lexer.next) }
         while !lexer.next.text.isEmpty { try parseStatement() }
         do {
             try resolveBuckets()
@@ -75,24 +75,24 @@ struct TextParser {
 
     private mutating func expect(_ text: String) throws(CRUSHError) {
         let token = try lexer.consume()
-        guard token.text == text else { throw expected("'\(text)'", token) }
+        guard token.text == text else { throw syntaxError("'\(text)'", token) }
     }
 
     /// Consumes the next word if it equals `text`.
-    private mutating func skip(_ text: String) throws(CRUSHError) -> Bool {
+    private mutating func consumeIfPresent(_ text: String) throws(CRUSHError) -> Bool {
         guard lexer.next.text == text else { return false }
         _ = try lexer.consume()
         return true
     }
 
-    private func expected(_ what: String, _ token: Word) -> CRUSHError {
+    private func syntaxError(_ what: String, _ token: Word) -> CRUSHError {
         CRUSHError(at: token.location, "\(what) expected, not \(token.text.isEmpty ? "the end" : "'\(token.text)'")")
     }
 
     private mutating func parseName(_ what: String) throws(CRUSHError) -> Word {
         let token = try lexer.consume()
         guard !token.text.isEmpty, token.text.utf8.allSatisfy(Validation.isNameByte) else {
-            throw expected(what, token)
+            throw syntaxError(what, token)
         }
         return token
     }
@@ -105,7 +105,7 @@ struct TextParser {
         let digits = token.text.utf8.drop { $0 == UInt8(ascii: "-") }
         guard token.text.utf8.count - digits.count <= 1, !digits.isEmpty,
             digits.allSatisfy({ (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) })
-        else { throw expected(what, token) }
+        else { throw syntaxError(what, token) }
         guard let value = Int(token.text), range.contains(value) else {
             throw CRUSHError(
                 at: token.location, "\(what) \(token.text): out of range, \(range.lowerBound) to \(range.upperBound)")
@@ -117,7 +117,7 @@ struct TextParser {
     private mutating func parseWeight() throws(CRUSHError) -> UInt32 {
         let token = try lexer.consume()
         guard token.text.utf8.allSatisfy({ "0123456789.eE+-".utf8.contains($0) }), Float(token.text) != nil else {
-            throw expected("a weight", token)
+            throw syntaxError("a weight", token)
         }
         guard let weight = CRUSHWeight(text: token.text), weight <= CRUSHLimits.weight else {
             throw CRUSHError(
@@ -143,11 +143,13 @@ struct TextParser {
         let (value, location) = try parseNumber("a device number", in: 0...CRUSHLimits.devices - 1)
         let name = try parseName("the name of device \(value)")
         var device = Device(id: OSDID(Int32(value)), name: name.text)
-        if try skip("class") { device.deviceClass = try registerClass(self.parseName("the class of device \(value)")) }
+        if try consumeIfPresent("class") {
+            device.deviceClass = try registerClass(self.parseName("the class of device \(value)"))
+        }
         guard locations.updateValue(location, forKey: .device(Int32(value))) == nil else {
             throw CRUSHError(at: location, "device \(value) appears twice")
         }
-        try define(name, ItemID(device.id))
+        try defineItemName(name, ItemID(device.id))
         parts.devices.append(device)
     }
 
@@ -161,7 +163,7 @@ struct TextParser {
         return token.text
     }
 
-    private mutating func define(_ name: Word, _ id: ItemID) throws(CRUSHError) {
+    private mutating func defineItemName(_ name: Word, _ id: ItemID) throws(CRUSHError) {
         guard itemNumbers.updateValue(id, forKey: name.text) == nil else {
             throw CRUSHError(at: name.location, "the name '\(name.text)' appears twice")
         }
@@ -185,7 +187,7 @@ struct TextParser {
         let type = try parseName("a statement")
         var bucket = RawBucket(type: type, name: try parseName("the name of a bucket"))
         try expect("{")
-        while try !skip("}") {
+        while try !consumeIfPresent("}") {
             let token = try lexer.consume()
             switch token.text {
             case "id": try parseID(of: &bucket)
@@ -199,7 +201,7 @@ struct TextParser {
                     throw CRUSHError(at: hash.location, "hash \(hash.text): only 0 (rjenkins1) is known")
                 }
             case "item": try parseItem(of: &bucket)
-            default: throw expected("id, alg, hash, item or '}'", token)
+            default: throw syntaxError("id, alg, hash, item or '}'", token)
             }
         }
         guard bucket.kind != nil else { throw CRUSHError(at: type.location, "bucket '\(bucket.name.text)' has no alg") }
@@ -208,7 +210,7 @@ struct TextParser {
 
     private mutating func parseID(of bucket: inout RawBucket) throws(CRUSHError) {
         let (value, location) = try parseNumber("a bucket number", in: -CRUSHLimits.buckets...(-1))
-        if try skip("class") {
+        if try consumeIfPresent("class") {
             let name = try registerClass(self.parseName("a device class"))
             guard bucket.shadows.updateValue(ItemID(Int32(value)), forKey: name) == nil else {
                 throw CRUSHError(at: location, "class '\(name)' appears twice")
@@ -225,8 +227,8 @@ struct TextParser {
         guard itemCount <= CRUSHLimits.items else {
             throw CRUSHError(at: item.name.location, "more than \(CRUSHLimits.items) items")
         }
-        if try skip("weight") { item.weight = try parseWeight() }
-        if try skip("pos") { item.position = try parseNumber("a position", in: 0...CRUSHLimits.items) }
+        if try consumeIfPresent("weight") { item.weight = try parseWeight() }
+        if try consumeIfPresent("pos") { item.position = try parseNumber("a position", in: 0...CRUSHLimits.items) }
         bucket.items.append(item)
     }
 
@@ -234,7 +236,7 @@ struct TextParser {
         try expect("rule")
         let name = try parseName("the name of a rule")
         try expect("{")
-        if try !skip("ruleset") { try expect("id") }
+        if try !consumeIfPresent("ruleset") { try expect("id") }
         let (value, location) = try parseNumber("a rule number", in: 0...CRUSHLimits.rules - 1)
         let id = RuleID(Int32(value))
         guard locations.updateValue(location, forKey: .rule(id)) == nil else {
@@ -246,8 +248,8 @@ struct TextParser {
             throw CRUSHError(at: token.location, Rule.rejectionReason(toKind: "'\(token.text)'", of: name.text))
         }
         // Ceph 17 and later omit these, and compile them to the same values.
-        let minSize = try skip("min_size") ? UInt8(try parseNumber("min_size", in: 0...255).value) : 1
-        let maxSize = try skip("max_size") ? UInt8(try parseNumber("max_size", in: 0...255).value) : 100
+        let minSize = try consumeIfPresent("min_size") ? UInt8(try parseNumber("min_size", in: 0...255).value) : 1
+        let maxSize = try consumeIfPresent("max_size") ? UInt8(try parseNumber("max_size", in: 0...255).value) : 100
         var rule = RawRule(
             rule: Rule(id: id, name: name.text, kind: kind, minSize: minSize, maxSize: maxSize, steps: []))
         repeat {
@@ -255,7 +257,7 @@ struct TextParser {
                 throw CRUSHError(at: lexer.next.location, "more than \(CRUSHLimits.steps) steps")
             }
             rule.steps.append(try parseStep())
-        } while try !skip("}")
+        } while try !consumeIfPresent("}")
         rawRules.append(rule)
     }
 
@@ -269,7 +271,7 @@ struct TextParser {
         switch token.text {
         case "take":
             raw.item = try parseName("an item")
-            if try skip("class") { raw.deviceClass = try parseName("a device class") }
+            if try consumeIfPresent("class") { raw.deviceClass = try parseName("a device class") }
         case "choose", "chooseleaf":
             let mode = try lexer.consume()
             let count = Int32(try parseNumber("a count", in: -CRUSHLimits.replicas...CRUSHLimits.replicas).value)
@@ -280,7 +282,7 @@ struct TextParser {
             case ("choose", "indep"): raw.step = .chooseIndep(count: count, type: .osd)
             case ("chooseleaf", "firstn"): raw.step = .chooseLeafFirstN(count: count, type: .osd)
             case ("chooseleaf", "indep"): raw.step = .chooseLeafIndep(count: count, type: .osd)
-            default: throw expected("firstn or indep", mode)
+            default: throw syntaxError("firstn or indep", mode)
             }
         case "set_choose_tries": raw.step = .setChooseTries(try value())
         case "set_chooseleaf_tries": raw.step = .setChooseLeafTries(try value())
@@ -289,7 +291,7 @@ struct TextParser {
         case "set_chooseleaf_vary_r": raw.step = .setChooseLeafVaryR(try value())
         case "set_chooseleaf_stable": raw.step = .setChooseLeafStable(try value())
         case "emit": raw.step = .emit
-        default: throw expected("a step", token)
+        default: throw syntaxError("a step", token)
         }
         return raw
     }
@@ -301,7 +303,7 @@ struct TextParser {
         let token = try lexer.consume()
         // The set for all pools is -1, which Ceph's tools write as an unsigned number.
         guard let unsigned = UInt64(token.text), unsigned == .max || unsigned <= UInt64(Int32.max) else {
-            throw expected("the number of a pool", token)
+            throw syntaxError("the number of a pool", token)
         }
         let set = Int64(bitPattern: unsigned)
         guard parts.chooseArguments[set] == nil else {
@@ -310,17 +312,17 @@ struct TextParser {
         locations[.argumentSet(set)] = token.location
         var arguments = ChooseArguments()
         try expect("{")
-        while try !skip("}") {
+        while try !consumeIfPresent("}") {
             try expect("{")
             try expect("bucket_id")
             let (value, location) = try parseNumber("a bucket number", in: -CRUSHLimits.buckets...(-1))
             let id = ItemID(Int32(value))
             locations[.replacement(set, id)] = location
             var replacement = ChooseArguments.Replacement()
-            if try skip("weight_set") { replacement.weightSets = try parseWeightSets() }
-            if try skip("ids") {
+            if try consumeIfPresent("weight_set") { replacement.weightSets = try parseWeightSets() }
+            if try consumeIfPresent("ids") {
                 try expect("[")
-                while try !skip("]") {
+                while try !consumeIfPresent("]") {
                     let (value, location) = try parseNumber("an id", in: Int(Int32.min)...Int(Int32.max))
                     replacement.ids.append(ItemID(Int32(value)))
                     guard replacement.ids.count <= CRUSHLimits.items else {
@@ -339,13 +341,13 @@ struct TextParser {
     private mutating func parseWeightSets() throws(CRUSHError) -> [[CRUSHWeight]] {
         var sets: [[CRUSHWeight]] = []
         try expect("[")
-        while try !skip("]") {
+        while try !consumeIfPresent("]") {
             guard sets.count < CRUSHLimits.replicas else {
                 throw CRUSHError(at: lexer.next.location, "more than \(CRUSHLimits.replicas) weight sets")
             }
             try expect("[")
             var weights: [CRUSHWeight] = []
-            while try !skip("]") {
+            while try !consumeIfPresent("]") {
                 let location = lexer.next.location
                 weights.append(CRUSHWeight(try parseWeight()))
                 guard weights.count <= CRUSHLimits.items else { throw CRUSHError(at: location, "too many weights") }
@@ -371,7 +373,7 @@ struct TextParser {
             rawBuckets[index].id = id
             guard let id else { preconditionFailure("bucket \(index) without a number") }
             let name = rawBuckets[index].name
-            try define(name, id)
+            try defineItemName(name, id)
             guard locations.updateValue(name.location, forKey: .bucket(id)) == nil else {
                 throw CRUSHError(at: name.location, "bucket \(id) '\(name.text)': the number appears twice")
             }

@@ -181,7 +181,7 @@ struct Validation {
                 at: .item(bucket.id, CRUSHLimits.treeItems))
         }
         if let table = bucket.table {
-            let count = BucketTables.count(of: bucket.kind, items: bucket.items.count)
+            let count = BucketTables.entryCount(of: bucket.kind, items: bucket.items.count)
             guard table.count == count else {
                 throw CRUSHError(
                     "bucket '\(bucket.name)': \(table.count) computed weights, \(count) expected",
@@ -190,8 +190,8 @@ struct Validation {
         }
     }
 
-    /// Every shadow belongs to one bucket and one class. A bucket may name shadows that are not created yet, but no
-    /// number may be used twice, or be that of a bucket.
+    /// Checks that every shadow belongs to one bucket and one class. A bucket may refer to shadows that do not exist
+    /// yet. Shadow IDs must be unique, and must differ from all bucket IDs.
     private static func checkShadows(of buckets: [Bucket], _ shadows: [Bucket]) throws(CRUSHError) {
         var names: [ItemID: String] = [:]
         for shadow in shadows { names[shadow.id] = shadow.name }

@@ -39,7 +39,7 @@ public struct BlockedAddress: Hashable, Comparable, Sendable, CustomStringConver
     // MARK: Encoding
 
     /// Reads entries. Each is the two halves of the address, u8 prefix or 0, and the u64 expiry time in seconds.
-    static func table(from reader: inout ByteReader) throws(WireError) -> [BlockedAddress: UInt64] {
+    static func decodeTable(from reader: inout ByteReader) throws(WireError) -> [BlockedAddress: UInt64] {
         let entries = try reader.readArray(atMost: MapLimits.blockedAddresses) {
             r throws(WireError) -> (BlockedAddress, UInt64) in
             let address = NumericAddress(high: try r.readU64(), low: try r.readU64())

@@ -6,7 +6,7 @@ struct CachedChecksum: Hashable, Sendable {
     private var sum: PartialChecksum?
 
     /// The checksum of what `encode` writes for the part.
-    mutating func of<Part>(_ part: Part, _ encode: (inout ByteWriter, Part) -> Void) -> PartialChecksum {
+    mutating func computeIfNeeded<Part>(_ part: Part, _ encode: (inout ByteWriter, Part) -> Void) -> PartialChecksum {
         if let sum { return sum }
         let new = PartialChecksum(Bytes.encoding(capacity: 4096) { encode(&$0, part) })
         sum = new

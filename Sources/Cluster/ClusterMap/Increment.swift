@@ -3,7 +3,7 @@ import Wire
 
 extension Pool {
     /// Whether both pools agree in everything that affects the placement of their PGs.
-    package func placesGroups(as other: Pool?) -> Bool {
+    package func hasSamePlacementInputs(as other: Pool?) -> Bool {
         guard var other else { return false }
         (other.name, other.application, other.snapshots, other.quota) = (name, application, snapshots, quota)
         return other == self
@@ -14,7 +14,8 @@ extension OSDMap {
     /// Whether both maps agree in everything that affects the placement of PGs.
     public func placesGroups(as other: OSDMap) -> Bool {
         osds == other.osds && crush == other.crush && exceptions == other.exceptions
-            && pools.count == other.pools.count && pools.values.allSatisfy { $0.placesGroups(as: other.pools[$0.id]) }
+            && pools.count == other.pools.count
+            && pools.values.allSatisfy { $0.hasSamePlacementInputs(as: other.pools[$0.id]) }
     }
 
     /// What changes from one epoch to the next. Records are replaced whole, so an increment has the same result
@@ -59,7 +60,7 @@ extension OSDMap {
         /// `up_thru`. Snapshots change all the time but do not affect this, and neither do names or blocklisted
         /// clients.
         public func mayMoveGroups(after before: OSDMap) -> Bool {
-            let movesPool = pools.contains { !$0.placesGroups(as: before.pools[$0.id]) }
+            let movesPool = pools.contains { !$0.hasSamePlacementInputs(as: before.pools[$0.id]) }
             return movesPool || !removedPools.isEmpty || !osds.isEmpty || !removedOSDs.isEmpty || crush != nil
                 || !exceptions.isEmpty
         }
@@ -76,24 +77,26 @@ extension OSDMap {
                 }
                 increment.nextPool = try r.readOptional { r throws(WireError) in PoolID(try r.readI64()) }
                 let osds = try r.readArray(atMost: MapLimits.osds) { r throws(WireError) in
-                    (try OSDMap.osdNumber(from: &r), try OSDRecord(from: &r))
+                    (try OSDMap.decodeOSDID(from: &r), try OSDRecord(from: &r))
                 }
                 for (id, record) in osds { increment.osds[id] = record }
                 increment.removedOSDs = try r.readArray(atMost: MapLimits.osds) { r throws(WireError) in
-                    try OSDMap.osdNumber(from: &r)
+                    try OSDMap.decodeOSDID(from: &r)
                 }
                 increment.crush = try r.readOptional { r throws(WireError) in try CRUSHMap(from: &r) }
                 if version >= 2 { increment.exceptions = try PGExceptions(from: &r) }
-                if version >= 3 { increment.blocklist = try OSDMap.blocklist(from: &r) }
+                if version >= 3 { increment.blocklist = try OSDMap.decodeBlocklist(from: &r) }
                 increment.resultChecksum = try r.readU32()
                 guard version < 6 else {
                     increment.flags = try r.readOptional { r throws(WireError) in MapFlags(rawValue: try r.readU32()) }
-                    increment.monitors = try r.readOptional { r throws(WireError) in try MonitorRecord.list(from: &r) }
-                    increment.blockedAddresses = try BlockedAddress.table(from: &r)
+                    increment.monitors = try r.readOptional { r throws(WireError) in
+                        try MonitorRecord.decodeList(from: &r)
+                    }
+                    increment.blockedAddresses = try BlockedAddress.decodeTable(from: &r)
                     return increment
                 }
                 if version >= 4 { increment.flags = MapFlags(rawValue: try r.readU32()) }
-                if version >= 5 { increment.monitors = try MonitorRecord.list(from: &r) }
+                if version >= 5 { increment.monitors = try MonitorRecord.decodeList(from: &r) }
                 return increment
             }
         }

@@ -28,7 +28,7 @@ public struct MonitorRecord: Hashable, Sendable {
         endpoint.encode(into: &writer)
     }
 
-    static func list(from reader: inout ByteReader) throws(WireError) -> [MonitorRecord] {
+    static func decodeList(from reader: inout ByteReader) throws(WireError) -> [MonitorRecord] {
         let monitors = try reader.readArray(atMost: MapLimits.monitors) { r throws(WireError) in
             try MonitorRecord(from: &r)
         }

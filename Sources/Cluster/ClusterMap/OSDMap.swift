@@ -67,7 +67,7 @@ public struct OSDMap: Sendable {
             let nextPool = PoolID(try r.readI64())
             let pools = try r.readArray(atMost: MapLimits.pools) { r throws(WireError) in try Pool(from: &r) }
             let osds = try r.readArray(atMost: MapLimits.osds) { r throws(WireError) in
-                (try Self.osdNumber(from: &r), try OSDRecord(from: &r))
+                (try Self.decodeOSDID(from: &r), try OSDRecord(from: &r))
             }
             var map = OSDMap(cluster: cluster, crush: try CRUSHMap(from: &r))
             map.epoch = epoch
@@ -80,16 +80,16 @@ public struct OSDMap: Sendable {
                 map.osds[id] = record
             }
             if version >= 2 { map.exceptions = try PGExceptions(from: &r) }
-            if version >= 3 { map.blocklist = try Self.blocklist(from: &r) }
+            if version >= 3 { map.blocklist = try Self.decodeBlocklist(from: &r) }
             if version >= 4 { map.flags = MapFlags(rawValue: try r.readU32()) }
-            if version >= 5 { map.monitors = try MonitorRecord.list(from: &r) }
-            if version >= 6 { map.blockedAddresses = try BlockedAddress.table(from: &r) }
+            if version >= 5 { map.monitors = try MonitorRecord.decodeList(from: &r) }
+            if version >= 6 { map.blockedAddresses = try BlockedAddress.decodeTable(from: &r) }
             return map
         }
     }
 
     /// Reads an OSD ID, and checks its range.
-    static func osdNumber(from reader: inout ByteReader) throws(WireError) -> OSDID {
+    static func decodeOSDID(from reader: inout ByteReader) throws(WireError) -> OSDID {
         let id = OSDID(try reader.readI32())
         guard OSDID.valid.contains(id.rawValue) else {
             throw WireError("OSD number \(id.rawValue) is not from 0 to \(MapLimits.osds - 1)")
@@ -97,7 +97,7 @@ public struct OSDMap: Sendable {
         return id
     }
 
-    static func blocklist(from reader: inout ByteReader) throws(WireError) -> [UInt64: UInt64] {
+    static func decodeBlocklist(from reader: inout ByteReader) throws(WireError) -> [UInt64: UInt64] {
         let entries = try reader.readArray(atMost: MapLimits.blocklist) { r throws(WireError) in
             (client: try r.readU64(), end: try r.readU64())
         }
@@ -153,7 +153,7 @@ public struct OSDMap: Sendable {
     public mutating func checksum() -> UInt32 {
         var body = PartialChecksum(Bytes.encoding(capacity: 4096) { encodeHead(into: &$0, withQuotas: false) })
         body.append(osds.checksum())
-        body.append(crushSum.of(crush) { $1.encode(into: &$0) })
+        body.append(crushSum.computeIfNeeded(crush) { $1.encode(into: &$0) })
         body.append(exceptions.checksum())
         body.append(PartialChecksum(Bytes.encoding { Self.encode(blocklist: blocklist, into: &$0) }))
         if !blockedAddresses.isEmpty {

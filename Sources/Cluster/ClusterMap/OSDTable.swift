@@ -137,7 +137,7 @@ extension OSDTable {
         for index in parts.indices {
             let records = parts[index].records
             sum.append(
-                parts[index].sum.of(records) {
+                parts[index].sum.computeIfNeeded(records) {
                     Self.encode(&$0, $1, from: index * Self.recordsPerPart, isWhole: false)
                 })
         }

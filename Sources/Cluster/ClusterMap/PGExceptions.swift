@@ -112,10 +112,10 @@ public struct PGExceptions: Hashable, Sendable {
 
     /// The checksum of what `encode` writes.
     mutating func checksum() -> PartialChecksum {
-        var sum = upmapsSum.of(upmaps) { Self.encode(&$0, $1) }
-        sum.append(itemsSum.of(upmapItems) { Self.encode(&$0, $1) })
-        sum.append(temporarySum.of(temporary) { Self.encode(&$0, $1) })
-        sum.append(primariesSum.of(temporaryPrimaries) { Self.encode(&$0, $1) })
+        var sum = upmapsSum.computeIfNeeded(upmaps) { Self.encode(&$0, $1) }
+        sum.append(itemsSum.computeIfNeeded(upmapItems) { Self.encode(&$0, $1) })
+        sum.append(temporarySum.computeIfNeeded(temporary) { Self.encode(&$0, $1) })
+        sum.append(primariesSum.computeIfNeeded(temporaryPrimaries) { Self.encode(&$0, $1) })
         return sum
     }
 

@@ -135,15 +135,15 @@ extension OSDMap {
         guard seed < pool.groupCount else { return }
         let pg = PGID(pool: pool.id, seed: seed)
         let input = pool.placementInput(ofGroup: seed)
-        choose(input, pool, into: &buffer)
+        computeRawSet(input, pool, into: &buffer)
         // The up set is built in place, from a copy of the raw one.
         buffer.up.append(contentsOf: buffer.raw)
         if !exceptions.upmaps.isEmpty || !exceptions.upmapItems.isEmpty { applyUpmaps(pg, to: &buffer.up) }
         let filled = pool.erasure.map { Array(buffer.up.lazy.filter { $0 != .none }.prefix($0.copies)) }
-        removeOSDs(pool, &buffer.up) { $0.isUp || allUp && $0.exists }
+        filterOSDs(pool, &buffer.up) { $0.isUp || allUp && $0.exists }
         buffer.upPrimary = buffer.up.first { $0 != .none } ?? .none
         if osds.reducedAffinityCount > 0 { applyAffinity(input, pool, &buffer) }
-        applyTemporary(pg, pool, allUp, &buffer)
+        applyTemporaryMapping(pg, pool, allUp, &buffer)
         if let filled { buffer.copies = copies(of: pg, among: filled, in: buffer) }
     }
 
@@ -160,18 +160,18 @@ extension OSDMap {
     }
 
     /// The raw set. A rule for another kind or size of pool chooses nothing, as in Ceph 16.
-    private func choose(_ input: UInt32, _ pool: Pool, into buffer: inout PlacementBuffer) {
+    private func computeRawSet(_ input: UInt32, _ pool: Pool, into buffer: inout PlacementBuffer) {
         guard pool.ruleFits(in: crush) else { return }
         crush.map(
             rule: RuleID(pool.rule), input: input, count: Int(pool.size), weights: osds.reweights,
             pool: pool.id.rawValue, tries: nil, asked: &buffer.consultedOSDs, into: &buffer.chosen)
         for item in buffer.chosen { buffer.raw.append(item.osd ?? .none) }
-        removeOSDs(pool, &buffer.raw) { $0.exists }
+        filterOSDs(pool, &buffer.raw) { $0.exists }
     }
 
     /// Removes the OSDs that `keep` refuses, or replaces them by holes.
     @inline(__always)
-    private func removeOSDs(_ pool: Pool, _ set: inout [OSDID], _ keep: (OSDTable.Traits) -> Bool) {
+    private func filterOSDs(_ pool: Pool, _ set: inout [OSDID], _ keep: (OSDTable.Traits) -> Bool) {
         if pool.canShift {
             var kept = 0
             for index in set.indices where keep(osds.traits(of: set[index])) {
@@ -225,10 +225,10 @@ extension OSDMap {
 
     /// A temporary set is ignored if none of its OSDs is up. In a pool that can shift, OSDs that are down are left out
     /// of it.
-    private func applyTemporary(_ pg: PGID, _ pool: Pool, _ allUp: Bool, _ buffer: inout PlacementBuffer) {
+    private func applyTemporaryMapping(_ pg: PGID, _ pool: Pool, _ allUp: Bool, _ buffer: inout PlacementBuffer) {
         if !exceptions.temporary.isEmpty, let temporary = exceptions.temporary[pg] {
             buffer.acting.append(contentsOf: temporary)
-            removeOSDs(pool, &buffer.acting) { $0.isUp || allUp && $0.exists }
+            filterOSDs(pool, &buffer.acting) { $0.isUp || allUp && $0.exists }
             buffer.primary = buffer.acting.first { $0 != .none } ?? .none
         }
         if !exceptions.temporaryPrimaries.isEmpty, let primary = exceptions.temporaryPrimaries[pg] {

@@ -37,7 +37,7 @@ public struct PlacementIndex: Sendable {
     }
 
     /// PGs that have to be placed again.
-    public struct Moves: Sendable {
+    public struct AffectedPGs: Sendable {
         /// Pools of which every PG may have moved.
         public fileprivate(set) var pools: Set<PoolID> = []
         /// PGs of the remaining pools that may have moved.
@@ -46,14 +46,16 @@ public struct PlacementIndex: Sendable {
 
     /// The PGs whose placement, or whose pool's placement settings, may differ between `before` and `after`. All PGs if
     /// it is not known what has changed.
-    public mutating func moves(from before: OSDMap?, to after: OSDMap, by increment: OSDMap.Increment?) -> Moves {
-        var moves = Moves()
+    public mutating func moves(from before: OSDMap?, to after: OSDMap, by increment: OSDMap.Increment?) -> AffectedPGs {
+        var moves = AffectedPGs()
         guard let before, let increment, increment.crush == nil else {
             dependents.removeAll(keepingCapacity: true)
             moves.pools = Set(after.pools.keys)
             return moves
         }
-        for pool in increment.pools where !pool.placesGroups(as: before.pools[pool.id]) { moves.pools.insert(pool.id) }
+        for pool in increment.pools where !pool.hasSamePlacementInputs(as: before.pools[pool.id]) {
+            moves.pools.insert(pool.id)
+        }
         for osd in increment.changedOSDs
         where !after.osds.hasSamePlacement(osd, as: before.osds) && Int(osd.rawValue) < dependents.count {
             moves.groups.formUnion(dependents[Int(osd.rawValue)])

@@ -26,18 +26,18 @@ package struct Administration: Sendable {
     package func report<Reply: Report>(
         _ command: String, _ arguments: [String: String] = [:]
     ) async throws(CommandError) -> Reply {
-        try Self.read(try await reply(command, arguments))
+        try Self.read(try await fetchReply(command, arguments))
     }
 
     /// Sends a command that changes something, and returns the monitor's message.
     package func sendChange(_ command: String, _ arguments: [String: String] = [:]) async throws(CommandError) -> String
     {
-        try await reply(command, arguments).message
+        try await fetchReply(command, arguments).message
     }
 
     /// Sends a command with a file.
     package func send(_ command: String, _ arguments: [String: String], input: Bytes) async throws(CommandError) {
-        _ = try await reply(command, arguments, input)
+        _ = try await fetchReply(command, arguments, input)
     }
 
     /// Decodes the report in a reply.
@@ -47,7 +47,7 @@ package struct Administration: Sendable {
         }
     }
 
-    private func reply(
+    private func fetchReply(
         _ command: String, _ arguments: [String: String], _ input: Bytes = .empty
     ) async throws(CommandError) -> CommandReply {
         let reply = try await monitor.send(command.split(separator: " ").map(String.init), arguments, input)

@@ -18,7 +18,7 @@ package struct CephSettings: Sendable {
     /// The value of a setting; `name` is spelled with underscores. The command line takes precedence over the file.
     package func value(_ name: String) -> String? {
         if let typed = values[name.replacing("_", with: "-")] { return typed }
-        guard let path = try? cluster?.path() else { return nil }
+        guard let path = try? cluster?.configurationPath() else { return nil }
         let found = (try? ClusterFile(path, for: entity, cluster: cluster?.cluster))?.value(of: name)
         return found?.isEmpty == false ? found : nil
     }
@@ -36,7 +36,7 @@ package struct CephSettings: Sendable {
 
     /// Removes the settings from the arguments that follow the program's name. Throws if a setting lacks its value.
     package init(from arguments: inout [String]) throws(CommandError) {
-        let choices = Invocation.current.choices(typed: arguments)
+        let choices = Invocation.current.clusterAndIdentity(typed: arguments)
         (cluster, entity) = (choices.cluster, choices.identity.entity)
         guard !Self.isDaemonCommand(arguments) else { return }
         var rest: [String] = []

@@ -49,7 +49,7 @@ package struct ClusterFile {
 
     private var type: String { String(entity.prefix { $0 != "." }) }
 
-    /// `outer` are the settings whose values refer to this one.
+    /// `outer` lists the settings that are being expanded and refer to `name`. It prevents endless recursion.
     private func value(of name: String, within outer: [String]) -> String? {
         guard !outer.contains(name), outer.count < 4,
             let text = [entity, type, "global"].lazy.compactMap({ sections[$0]?[name] }).first
@@ -87,7 +87,9 @@ private struct Scanner {
 
     init(_ text: String) { rest = text[...] }
 
-    private func failure(_ reason: String) -> CommandError { CommandError(errno: EINVAL, "line \(line): \(reason)") }
+    private func syntaxError(_ reason: String) -> CommandError {
+        CommandError(errno: EINVAL, "line \(line): \(reason)")
+    }
 
     private mutating func skipBlanksAndComment() {
         rest = rest.drop { $0 != "\n" && $0.isWhitespace }
@@ -106,7 +108,7 @@ private struct Scanner {
 
     mutating func endLine() throws(CommandError) {
         skipBlanksAndComment()
-        guard rest.isEmpty || rest.first == "\n" else { throw failure("unexpected text after the ] or the quotes") }
+        guard rest.isEmpty || rest.first == "\n" else { throw syntaxError("unexpected text after the ] or the quotes") }
     }
 
     /// Reads up to the end of the line, or to one of these characters. A backslash escapes the next character, or joins
@@ -127,14 +129,14 @@ private struct Scanner {
     mutating func readSectionName() throws(CommandError) -> String {
         rest.removeFirst()
         let name = readText(until: "]")
-        guard !name.isEmpty, rest.popFirst() == "]" else { throw failure("a section has the form [NAME]") }
+        guard !name.isEmpty, rest.popFirst() == "]" else { throw syntaxError("a section has the form [NAME]") }
         return name
     }
 
     /// The words of a name may be separated by blanks, hyphens or underscores.
     mutating func readName() throws(CommandError) -> String {
         let fields = readText(until: "=#;").split { $0.isWhitespace || $0 == "-" }
-        guard !fields.isEmpty, rest.popFirst() == "=" else { throw failure("a setting has the form NAME = VALUE") }
+        guard !fields.isEmpty, rest.popFirst() == "=" else { throw syntaxError("a setting has the form NAME = VALUE") }
         return fields.joined(separator: "_")
     }
 
@@ -144,9 +146,11 @@ private struct Scanner {
         if let quote = rest.first, quote == "\"" || quote == "'" {
             rest.removeFirst()
             value = readText(until: String(quote))[...]
-            guard rest.popFirst() == quote else { throw failure("the closing \(quote) is missing") }
+            guard rest.popFirst() == quote else { throw syntaxError("the closing \(quote) is missing") }
         } else {
-            guard rest.first.map("“”„‘’".contains) != true else { throw failure("write plain quotes, as in \"VALUE\"") }
+            guard rest.first.map("“”„‘’".contains) != true else {
+                throw syntaxError("write plain quotes, as in \"VALUE\"")
+            }
             value = readText(until: "#;")[...]
         }
         while value.last?.isWhitespace == true { value.removeLast() }

@@ -34,7 +34,7 @@ package struct Invocation: Sendable {
         }
         self.program = program
         if let monitors = environment("NACRE_MON") {
-            cluster = ClusterArguments(monitors: monitors).or(cluster)
+            cluster = ClusterArguments(monitors: monitors).withFallback(cluster)
         } else if let file = environment("NACRE_CONF") {
             cluster = ClusterArguments(file: file)
         }
@@ -44,10 +44,10 @@ package struct Invocation: Sendable {
     }
 
     /// The cluster and the identity that a command line refers to.
-    func choices(typed arguments: [String]) -> (cluster: ClusterArguments, identity: KeySource.Arguments) {
+    func clusterAndIdentity(typed arguments: [String]) -> (cluster: ClusterArguments, identity: KeySource.Arguments) {
         var typed = Invocation()
         _ = try? typed.extractOptions(from: Array(arguments.prefix { $0 != "--" }))
-        return (typed.cluster.or(cluster), typed.identity.or(identity))
+        return (typed.cluster.withFallback(cluster), typed.identity.or(identity))
     }
 
     /// The options of every command that choose the cluster and the identity.

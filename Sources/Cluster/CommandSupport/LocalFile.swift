@@ -64,21 +64,22 @@ package enum LocalFile {
         let new = path + newEnding
         unlink(new)
         try write(bytes, to: new, mode: mode)
-        keepOwner(of: path, for: new)
+        inheritOwner(of: path, for: new)
         try flush(new, O_RDONLY)
         guard rename(new, path) == 0 else { throw failure(path) }
         try flush(directory(of: path))
     }
 
-    /// A file that root writes still belongs to the service that owns the previous file or the directory.
-    private static func keepOwner(of path: String, for new: String) {
+    /// When running as root, gives the new file the owner of the previous file, or else of the directory. The file then
+    /// still belongs to its service.
+    private static func inheritOwner(of path: String, for new: String) {
         var status = stat()
         guard geteuid() == 0, stat(path, &status) == 0 || stat(directory(of: path), &status) == 0 else { return }
         _ = chown(new, status.st_uid, status.st_gid)
     }
 
     /// The absolute path without symbolic links; nil if it does not exist.
-    package static func resolved(_ path: String) -> String? {
+    package static func resolvedPath(_ path: String) -> String? {
         guard let location = realpath(path, nil) else { return nil }
         defer { free(location) }
         return String(cString: location)

@@ -20,7 +20,7 @@ package struct ClusterArguments: Sendable {
     /// The default cluster names of Nacre and of Ceph.
     static let defaultNames = ["nacre", "ceph"]
 
-    /// True when no cluster was chosen. This includes a default name for which there is no file.
+    /// True if no cluster was chosen. A default cluster name without a configuration file does not count as a choice.
     package func isEmpty(in directory: String = MonitorAddresses.directory) -> Bool {
         monitors == nil && file == nil && (cluster == nil || isDefault(directory))
     }
@@ -31,7 +31,7 @@ package struct ClusterArguments: Sendable {
     }
 
     /// These options, or those of the environment if they choose no cluster.
-    func or(_ ambient: ClusterArguments) -> ClusterArguments {
+    func withFallback(_ ambient: ClusterArguments) -> ClusterArguments {
         guard !isEmpty() else { return ambient }
         var arguments = self
         arguments.environmentFile = ambient.file ?? ambient.environmentFile
@@ -40,7 +40,7 @@ package struct ClusterArguments: Sendable {
 
     /// The path of the cluster's configuration file. A file that is named takes precedence. If nothing was chosen, this
     /// is the file of the default cluster, if it exists.
-    func path(in directory: String = MonitorAddresses.directory) throws(CommandError) -> String? {
+    func configurationPath(in directory: String = MonitorAddresses.directory) throws(CommandError) -> String? {
         if let file { return file }
         guard let cluster, !isDefault(directory) else {
             if let environmentFile, access(environmentFile, R_OK) == 0 { return environmentFile }
@@ -79,7 +79,7 @@ package enum MonitorAddresses {
     package static func resolve(
         _ arguments: ClusterArguments, in directory: String = Self.directory
     ) throws(CommandError) -> [Endpoint] {
-        let path = try arguments.path(in: directory)
+        let path = try arguments.configurationPath(in: directory)
         let named = try path.map { path throws(CommandError) in
             try ClusterFile(path, for: CephSettings.current.entity, cluster: arguments.cluster)
         }

@@ -26,7 +26,7 @@ package struct ClusterOptions: ParsableArguments {
 
     /// The options from the command line, or else those from the environment.
     private var arguments: ClusterArguments {
-        ClusterArguments(monitors: mon, file: conf, cluster: cluster).or(Invocation.current.cluster)
+        ClusterArguments(monitors: mon, file: conf, cluster: cluster).withFallback(Invocation.current.cluster)
     }
 
     /// Whether any option chooses a cluster.

@@ -39,7 +39,7 @@ package final class OutputFile {
             return
         }
         let named = open(path, O_CREAT | O_EXCL | O_RDWR | O_CLOEXEC, 0o666)
-        guard named >= 0 else { throw Self.failure(path) }
+        guard named >= 0 else { throw Self.errnoError(path) }
         (descriptor, hasName) = (named, true)
     }
 
@@ -64,35 +64,35 @@ package final class OutputFile {
             return writeBuffer.count >= 1 << 16 ? try flush() : ()
         }
         try flush()
-        try put(bytes)
+        try writeUnbuffered(bytes)
     }
 
     /// Adds zeros up to `end`, as a hole if possible.
-    package func skip(to end: UInt64) throws(CommandError) {
+    package func padWithZeros(to end: UInt64) throws(CommandError) {
         try flush()
         guard end > position else { return }
         if path != "-" {
-            guard lseek(descriptor, off_t(end), SEEK_SET) >= 0 else { throw Self.failure(path) }
+            guard lseek(descriptor, off_t(end), SEEK_SET) >= 0 else { throw Self.errnoError(path) }
             position = end
         }
-        while position < end { try put(Self.zeros[0..<Int(min(end - position, UInt64(Self.zeros.count)))]) }
+        while position < end { try writeUnbuffered(Self.zeros[0..<Int(min(end - position, UInt64(Self.zeros.count)))]) }
     }
 
     private func flush() throws(CommandError) {
         guard !writeBuffer.isEmpty else { return }
         let bytes = Bytes(writeBuffer)
         writeBuffer.removeAll(keepingCapacity: true)
-        try put(bytes)
+        try writeUnbuffered(bytes)
     }
 
-    private func put(_ bytes: Bytes) throws(CommandError) {
+    private func writeUnbuffered(_ bytes: Bytes) throws(CommandError) {
         var done = 0
         while done < bytes.count {
             let count = bytes.withUnsafeBytes {
                 Glibc.write(descriptor, $0.baseAddress?.advanced(by: done), $0.count - done)
             }
             if count < 0, errno == EINTR, !Task.isCancelled { continue }
-            guard count > 0 else { throw Self.failure(path) }
+            guard count > 0 else { throw Self.errnoError(path) }
             done += count
         }
         position += UInt64(bytes.count)
@@ -106,10 +106,10 @@ package final class OutputFile {
     package func complete() throws(CommandError) {
         try flush()
         guard path != "-" else { return }
-        guard ftruncate(descriptor, off_t(position)) == 0, fsync(descriptor) == 0 else { throw Self.failure(path) }
+        guard ftruncate(descriptor, off_t(position)) == 0, fsync(descriptor) == 0 else { throw Self.errnoError(path) }
         if !hasName {
             let link = "/proc/self/fd/\(descriptor)"
-            guard linkat(AT_FDCWD, link, AT_FDCWD, path, AT_SYMLINK_FOLLOW) == 0 else { throw Self.failure(path) }
+            guard linkat(AT_FDCWD, link, AT_FDCWD, path, AT_SYMLINK_FOLLOW) == 0 else { throw Self.errnoError(path) }
         }
         isComplete = true
         let directory = open(Self.directory(of: path), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
@@ -118,7 +118,7 @@ package final class OutputFile {
         close(directory)
     }
 
-    private static func failure(_ path: String) -> CommandError {
+    private static func errnoError(_ path: String) -> CommandError {
         let code = errno
         return CommandError(
             errno: code, "\(path == "-" ? "standard output" : path): \(String(cString: strerror(code)))")

@@ -61,7 +61,7 @@ public enum MessengerLimits {
     static let directBytes = 16 << 10
 
     /// Stops the program when the limits contradict each other.
-    static func check() {
+    static func assertConsistent() {
         precondition(2 * gatheredParts < 1024, "what the system takes at once is at most so many pieces")
         precondition(handshakeBytes < payloadBytes && payloadBytes < Int(UInt32.max), "payload limits")
         precondition(nameBytes + reasonBytes + 256 < handshakeBytes, "a hello or a refusal fits its limit")

@@ -21,7 +21,7 @@ public enum MonitorClientLimits {
     /// The maximum number of commands that await a reply.
     public static let commands = 1024
 
-    static func check() {
+    static func assertConsistent() {
         // Otherwise a monitor could be given up before its messenger had time to respond.
         precondition(
             attemptMilliseconds > 10 * MessengerLimits.firstBackOffMilliseconds, "an attempt is given time")

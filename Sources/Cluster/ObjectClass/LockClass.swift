@@ -16,23 +16,23 @@ enum LockClass {
             let (lock, cookie) = try decode(input) { r throws(WireError) in
                 (try ObjectLock.name(&r), try ObjectLock.name(&r))
             }
-            return try remove(context, lock, context.client, cookie)
+            return try removeHolder(context, lock, context.client, cookie)
         }
         classes.register(ObjectLock.className, "break_lock", changes: true) { context, input throws(ClassFailure) in
             let (lock, client, cookie) = try decode(input) { r throws(WireError) in
                 (try ObjectLock.name(&r), try r.readU64(), try ObjectLock.name(&r))
             }
-            return try remove(context, lock, client, cookie)
+            return try removeHolder(context, lock, client, cookie)
         }
         classes.register(ObjectLock.className, "get_info", changes: false) { context, input throws(ClassFailure) in
-            try state(context, decode(input) { r throws(WireError) in try ObjectLock.name(&r) }).encoded
+            try readLockState(context, decode(input) { r throws(WireError) in try ObjectLock.name(&r) }).encoded
         }
         classes.register(ObjectLock.className, "list_locks", changes: false) { context, _ throws(ClassFailure) in
-            try list(context)
+            try listLocks(context)
         }
         classes.register(ObjectLock.className, "assert_locked", changes: false) { context, input throws(ClassFailure) in
             let call = try decode(input) { r throws(WireError) in try ObjectLock.Request(from: &r) }
-            let state = try state(context, call.name)
+            let state = try readLockState(context, call.name)
             guard state.kind == call.kind, state.tag == call.tag,
                 state.holders.contains(where: { $0.client == context.client && $0.cookie == call.cookie })
             else { throw .errno(Errno.busy) }
@@ -44,7 +44,7 @@ enum LockClass {
 
     private static func lock(_ context: any ObjectContext, _ call: ObjectLock.Request) throws(ClassFailure) -> Bytes {
         guard !call.name.isEmpty, !(call.mayRenew && call.mustRenew) else { throw .errno(Errno.invalid) }
-        var state = try state(context, call.name)
+        var state = try readLockState(context, call.name)
         if !state.holders.isEmpty, state.tag != call.tag { throw .errno(Errno.busy) }
         if let index = state.holders.firstIndex(where: { $0.client == context.client && $0.cookie == call.cookie }) {
             guard call.mayRenew || call.mustRenew else { throw .errno(Errno.exists) }
@@ -67,10 +67,10 @@ enum LockClass {
         return .empty
     }
 
-    private static func remove(
+    private static func removeHolder(
         _ context: any ObjectContext, _ lock: Name, _ client: UInt64, _ cookie: Name
     ) throws(ClassFailure) -> Bytes {
-        var state = try state(context, lock)
+        var state = try readLockState(context, lock)
         guard let index = state.holders.firstIndex(where: { $0.client == client && $0.cookie == cookie }) else {
             throw .errno(Errno.noEntry)
         }
@@ -82,7 +82,7 @@ enum LockClass {
         return .empty
     }
 
-    private static func list(_ context: any ObjectContext) throws(ClassFailure) -> Bytes {
+    private static func listLocks(_ context: any ObjectContext) throws(ClassFailure) -> Bytes {
         let output = try context.perform(.getAttributes)
         let attributes = try decode(output) { r throws(WireError) in
             try r.readArray(atMost: OperationLimits.attributes + 2) { r throws(WireError) in try Attribute(from: &r) }
@@ -94,7 +94,9 @@ enum LockClass {
     // MARK: What is stored
 
     /// The lock without the holders whose time has expired.
-    private static func state(_ context: any ObjectContext, _ lock: Name) throws(ClassFailure) -> ObjectLock.State {
+    private static func readLockState(_ context: any ObjectContext, _ lock: Name) throws(ClassFailure)
+        -> ObjectLock.State
+    {
         let stored: Bytes
         do throws(ClassFailure) {
             stored = try context.perform(.getAttribute(name: ObjectLock.attribute(of: lock)))

@@ -32,7 +32,7 @@ public enum ClientLimits {
     public static let connectSeconds: Int64 = 30
 
     /// Stops the program when the limits contradict each other.
-    static func check() {
+    static func assertConsistent() {
         precondition(bytesInFlight >= Int(OperationLimits.readSize), "the largest read must fit into what is in flight")
         precondition(
             requestsInFlight >= administrativeRequests, "an administrative call must fit into what is in flight")

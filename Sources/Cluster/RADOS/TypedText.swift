@@ -9,16 +9,19 @@ package enum TypedText {
         _ text: String, unit: UInt64, what: String, allowsZero: Bool
     ) throws(RADOSError) -> ByteCount {
         let formatted = Self.shown(text)
-        guard !text.hasPrefix("-") else { throw invalid("\(what) '\(formatted)' is negative: give a size above 0") }
+        guard !text.hasPrefix("-") else {
+            throw invalidArgumentError("\(what) '\(formatted)' is negative: give a size above 0")
+        }
         let unsigned = text.hasPrefix("+") ? text.dropFirst() : text[...]
         let digits = unsigned.prefix { $0.isASCII && $0.isNumber }
         guard !digits.isEmpty, let factor = ByteCount.factor(of: unsigned.dropFirst(digits.count), unit: unit) else {
-            throw invalid("\(what) '\(formatted)' is not a size: give a whole number with B, K, M, G, T, P or E")
+            throw invalidArgumentError(
+                "\(what) '\(formatted)' is not a size: give a whole number with B, K, M, G, T, P or E")
         }
         guard let number = UInt64(digits), !number.multipliedReportingOverflow(by: factor).overflow else {
-            throw invalid("\(what) '\(formatted)' is too large: it does not fit into 64 bits")
+            throw invalidArgumentError("\(what) '\(formatted)' is too large: it does not fit into 64 bits")
         }
-        guard number > 0 || allowsZero else { throw invalid("\(what) is 0: give a size above 0") }
+        guard number > 0 || allowsZero else { throw invalidArgumentError("\(what) is 0: give a size above 0") }
         return ByteCount(number * factor)
     }
 
@@ -32,5 +35,5 @@ package enum TypedText {
         return name.unicodeScalars.count > 64 ? text + "…" : text
     }
 
-    private static func invalid(_ text: String) -> RADOSError { RADOSError(errno: Errno.invalid, text) }
+    private static func invalidArgumentError(_ text: String) -> RADOSError { RADOSError(errno: Errno.invalid, text) }
 }

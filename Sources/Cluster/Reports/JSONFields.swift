@@ -33,10 +33,12 @@ package struct JSONFields: JSONPart, ExpressibleByDictionaryLiteral {
     }
 
     /// An object with the fields of a report.
-    package init(_ report: some Report) { fields = Self.parts(of: Array(report.json().array.dropFirst().dropLast())) }
+    package init(_ report: some Report) {
+        fields = Self.splitFields(of: Array(report.json().array.dropFirst().dropLast()))
+    }
 
     /// The fields between the braces of an object. Their names must not contain escapes.
-    private static func parts(of json: [UInt8]) -> [(name: String, json: String)] {
+    private static func splitFields(of json: [UInt8]) -> [(name: String, json: String)] {
         var (parts, start, colon) = ([(name: String, json: String)](), 0, 0)
         var scanner = JSONScanner()
         func text(_ range: Range<Int>) -> String { String(decoding: json[range], as: UTF8.self) }
@@ -68,7 +70,7 @@ package struct JSONFields: JSONPart, ExpressibleByDictionaryLiteral {
         }
     }
 
-    /// The object with more fields. None of them may be there already.
+    /// Returns the object with additional fields. Their names must not exist in the object yet.
     package func with(_ others: JSONFields) -> JSONFields {
         var sum = self
         sum.fields += others.fields
@@ -106,7 +108,7 @@ extension UInt32: JSONPart {}
 extension UInt64: JSONPart {}
 
 extension Double: JSONPart {
-    /// JSON cannot represent infinity.
+    /// Writes 0 for infinity and NaN, because JSON cannot represent them.
     package func writeJSON(to text: inout String) { text += isFinite ? "\(self)" : "0" }
 }
 

@@ -27,13 +27,13 @@ package struct XMLText {
     private mutating func write(_ value: JSONValue, _ name: String, row: String, depth: Int) {
         let indent = isPretty ? String(repeating: " ", count: depth) : ""
         let end = isPretty ? "\n" : ""
-        let element = Self.element(name)
+        let element = Self.elementName(name)
         switch value {
         case .null, .text, .flag, .number, .largeNumber, .decimal:
             text += "\(indent)<\(element)>\(Self.escaped(value.scalar ?? ""))</\(element)>\(end)"
         case .list(let values):
             text += "\(indent)<\(element)>\(end)"
-            for value in values { write(value, Self.row(value, row), row: "row", depth: depth + 1) }
+            for value in values { write(value, Self.rowElementName(value, row), row: "row", depth: depth + 1) }
             text += "\(indent)</\(element)>\(end)"
         case .object(let fields):
             text += "\(indent)<\(element)>\(end)"
@@ -45,13 +45,13 @@ package struct XMLText {
     }
 
     /// In `rbd ls -l`, the rows of snapshots are named `snapshot`.
-    private static func row(_ value: JSONValue, _ name: String) -> String {
+    private static func rowElementName(_ value: JSONValue, _ name: String) -> String {
         guard name == "image or snapshot", case .object(let fields) = value else { return name }
         return fields["snapshot"] == nil ? "image" : "snapshot"
     }
 
     /// Converts a key to an XML element name. User-chosen keys can be invalid as element names.
-    private static func element(_ key: String) -> String {
+    private static func elementName(_ key: String) -> String {
         let name = String(
             key.unicodeScalars.map { scalar in
                 let isFit =

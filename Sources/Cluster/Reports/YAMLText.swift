@@ -27,7 +27,8 @@ package enum YAMLText {
         }
     }
 
-    /// YAML 1.1 reads a number with an exponent only if it has a point.
+    /// Adds a decimal point to a number that has an exponent but no point. YAML 1.1 would not read it as a number
+    /// otherwise.
     private static func literal(_ text: String) -> String {
         let isBare = text.last?.isNumber == true && text.contains("e") && !text.contains(".")
         return isBare ? text.split(separator: "e").joined(separator: ".0e") : text

@@ -65,8 +65,10 @@ package struct Voter {
             }
             return try fences(of: images, under: fencePrefix)
         case .enrol(let enrolment, let terms, let former): try enrol(enrolment, terms, replacing: former)
-        case .fenceAtWitness(let enrolment, let terms): try raiseFences(terms, under: try prefix(of: enrolment))
-        case .askWitness(let enrolment, let images): return try fences(of: images, under: try prefix(of: enrolment))
+        case .fenceAtWitness(let enrolment, let terms):
+            try raiseFences(terms, under: try enrolledKeyPrefix(of: enrolment))
+        case .askWitness(let enrolment, let images):
+            return try fences(of: images, under: try enrolledKeyPrefix(of: enrolment))
         }
         return .empty
     }
@@ -80,7 +82,9 @@ package struct Voter {
     // MARK: The link
 
     private func storedLink() throws(Refusal) -> MirrorLink? {
-        do { return try MirrorLink(decoding: records.value(linkKey) ?? .empty) } catch { throw Self.damaged(error) }
+        do { return try MirrorLink(decoding: records.value(linkKey) ?? .empty) } catch {
+            throw Self.damagedRecordError(error)
+        }
     }
 
     private func pairedLink() throws(Refusal) -> MirrorLink {
@@ -147,7 +151,7 @@ package struct Voter {
 
     private static func key(of enrolment: UniqueID) -> String { "mirror-witness/\(enrolment)" }
 
-    private func prefix(of enrolment: UniqueID) throws(Refusal) -> String {
+    private func enrolledKeyPrefix(of enrolment: UniqueID) throws(Refusal) -> String {
         guard records.value(Self.key(of: enrolment)) != nil else {
             throw Refusal(
                 errno: Errno.notConnected,
@@ -175,10 +179,10 @@ package struct Voter {
 
     private static func decodeTerms(_ value: Bytes?) throws(Refusal) -> [SiteTerm] {
         guard let value else { return [] }
-        do { return try SiteTerm.list(decoding: value) } catch { throw damaged(error) }
+        do { return try SiteTerm.list(decoding: value) } catch { throw damagedRecordError(error) }
     }
 
-    private static func damaged(_ error: WireError) -> Refusal {
+    private static func damagedRecordError(_ error: WireError) -> Refusal {
         Refusal(errno: Errno.inputOutput, message: "a record of the mirror cannot be read: \(error)")
     }
 }

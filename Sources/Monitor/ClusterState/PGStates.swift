@@ -79,11 +79,11 @@ package struct PGStates {
                 state.isDegraded = true
             }
         }
-        if !state.isServing { state.reason = reason(state, pool) }
+        if !state.isServing { state.reason = inactiveReason(state, pool) }
         return state
     }
 
-    private func reason(_ state: PGState, _ pool: Pool) -> String {
+    private func inactiveReason(_ state: PGState, _ pool: Pool) -> String {
         if !state.waitingFor.isEmpty { return "waits for " + state.waitingFor.map(describe).joined(separator: ", ") }
         if state.pg.wanted.count < pool.copyCount {
             let rule = map.crush.rule(RuleID(pool.rule))?.name ?? "\(pool.rule)"

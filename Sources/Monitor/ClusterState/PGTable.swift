@@ -22,7 +22,7 @@ package struct PGTable {
     private var placements = PlacementIndex()
 
     package init(_ map: OSDMap) {
-        place(placements.moves(from: nil, to: map, by: nil), map)
+        updatePlacements(placements.moves(from: nil, to: map, by: nil), map)
     }
 
     package subscript(group: PGID) -> PG? {
@@ -34,23 +34,23 @@ package struct PGTable {
     package mutating func handleMapChange(_ map: OSDMap, after before: OSDMap, _ increment: OSDMap.Increment) {
         guard increment.mayMoveGroups(after: before) else { return }
         for pool in increment.removedPools { pgs[pool] = nil }
-        place(placements.moves(from: before, to: map, by: increment), map)
+        updatePlacements(placements.moves(from: before, to: map, by: increment), map)
     }
 
-    private mutating func place(_ moves: PlacementIndex.Moves, _ map: OSDMap) {
+    private mutating func updatePlacements(_ moves: PlacementIndex.AffectedPGs, _ map: OSDMap) {
         var buffer = OSDMap.PlacementBuffer()
         for id in moves.pools {
             guard let pool = map.pools[id] else { continue }
-            pgs[id] = pool.groups.map { placed($0, pool, map, &buffer) }
+            pgs[id] = pool.groups.map { placePG($0, pool, map, &buffer) }
         }
         for id in moves.groups {
             guard let pool = map.pools[id.pool] else { continue }
-            let pg = placed(id, pool, map, &buffer)
+            let pg = placePG(id, pool, map, &buffer)
             pgs[id.pool]?[Int(id.seed)] = pg
         }
     }
 
-    private mutating func placed(
+    private mutating func placePG(
         _ id: PGID, _ pool: Pool, _ map: OSDMap, _ buffer: inout OSDMap.PlacementBuffer
     ) -> PG {
         placements.place(id, in: pool, of: map, into: &buffer)

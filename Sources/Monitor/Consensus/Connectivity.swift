@@ -102,7 +102,7 @@ struct Connectivity {
 
     /// This member's election score: how well it is connected with a majority. The steps are coarse, so that member IDs
     /// decide between small differences. 0 if it is not connected, or must first catch up.
-    func claim(_ members: Members?, committed: Epoch, now: UInt64) -> UInt8 {
+    func electionScore(_ members: Members?, committed: Epoch, now: UInt64) -> UInt8 {
         guard let members, members.contains(me) else { return 0 }
         var links: [Int] = []
         for member in members.ids where member != me {
@@ -128,7 +128,7 @@ struct Connectivity {
     }
 
     /// True when a majority wants this member to lead.
-    func isChosen(_ members: Members, now: UInt64) -> Bool {
+    func isChosenAsLeader(_ members: Members, now: UInt64) -> Bool {
         members.isMajority {
             $0 == me || (linkQuality(with: $0, now: now) != nil && neighbours[$0]!.heartbeat.choice == me)
         }

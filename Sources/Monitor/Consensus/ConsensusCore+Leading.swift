@@ -41,9 +41,9 @@ extension ConsensusCore {
             let isStuck = highestPromise > leading.ballot || (isBehind && now > leading.requestedAt + times.leaderLease)
             guard isStuck, leading.promises[me] != nil, isSupported || !hasMajority else { return }
         } else {
-            let claim = connectivity.claim(members, committed: state.committed, now: now)
+            let claim = connectivity.electionScore(members, committed: state.committed, now: now)
             guard preferredLeader(claim: claim) == me, leaderLease.until <= now || leaderLease.leader == me,
-                connectivity.isChosen(members, now: now)
+                connectivity.isChosenAsLeader(members, now: now)
             else { return }
         }
         let ballot = Ballot(round: highestPromise.round + 1, member: me)

@@ -25,7 +25,7 @@ extension ConsensusCore {
 
     /// Commits the entries that follow the local ones. A decision is permanent, so it does not matter which member
     /// reports it, or when.
-    mutating func learn(_ entries: [Entry], after epoch: Epoch) {
+    mutating func commitDecidedEntries(_ entries: [Entry], after epoch: Epoch) {
         guard epoch <= state.committed else { return }
         let known = Int(state.committed.rawValue - epoch.rawValue)
         guard known < entries.count else { return }

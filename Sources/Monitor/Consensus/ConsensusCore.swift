@@ -46,7 +46,7 @@ package struct ConsensusCore: Sendable {
     package init(
         me: MemberID, incarnation: UInt64, state: ConsensusState, times: ConsensusTimes = ConsensusTimes(), now: UInt64
     ) {
-        ConsensusLimits.check()
+        ConsensusLimits.checkConsistency()
         precondition(me != MemberID(0), "member 0 is nobody")
         self.me = me
         self.incarnation = incarnation
@@ -63,7 +63,7 @@ package struct ConsensusCore: Sendable {
 
     /// Advances the time. Must be called at least every `ConsensusTimes.heartbeatInterval`.
     package mutating func tick(now: UInt64) -> [ConsensusAction] {
-        step(now) { core in
+        processEvent(now) { core in
             if let last = core.lastHeartbeat, core.now - last < core.times.heartbeatInterval { return }
             core.lastHeartbeat = core.now
             core.connectivity.updateScores(core.state.members, now: core.now)
@@ -86,12 +86,12 @@ package struct ConsensusCore: Sendable {
         guard message.round <= state.promised.round + ConsensusLimits.roundsAhead else {
             throw WireError("round \(message.round) of ballots, after round \(state.promised.round)")
         }
-        return step(now) { $0.handle(message, from: member) }
+        return processEvent(now) { $0.handle(message, from: member) }
     }
 
     /// Handles a write that has become durable. Writes complete in the order in which they were requested.
     package mutating func stored(_ write: ConsensusWrite, now: UInt64) -> [ConsensusAction] {
-        step(now) { core in
+        processEvent(now) { core in
             guard core.writes.first == write.record else {
                 preconditionFailure("\(write.record) was not the oldest write")
             }
@@ -116,7 +116,7 @@ package struct ConsensusCore: Sendable {
             let missing = members.ids.filter { !isReady($0) }
             guard members.ids.count - missing.count >= members.majority else { throw .wouldStop(missing: missing) }
         }
-        return step(now) { $0.begin(entry, isInherited: false) }
+        return processEvent(now) { $0.begin(entry, isInherited: false) }
     }
 
     // MARK: State
@@ -142,7 +142,7 @@ package struct ConsensusCore: Sendable {
 
     // MARK: Turns
 
-    private mutating func step(_ now: UInt64, _ event: (inout ConsensusCore) -> Void) -> [ConsensusAction] {
+    private mutating func processEvent(_ now: UInt64, _ event: (inout ConsensusCore) -> Void) -> [ConsensusAction] {
         self.now = max(now, self.now)
         event(&self)
         repeat {
@@ -192,7 +192,7 @@ package struct ConsensusCore: Sendable {
             // Every log begins after the first epoch, which a member has from its creation.
             guard epoch > .none, epoch < state.committed else { return }
             actions.append(.sendEntries(after: epoch, to: member))
-        case .entries(let epoch, let entries): learn(entries, after: epoch)
+        case .entries(let epoch, let entries): commitDecidedEntries(entries, after: epoch)
         case .paused: break
         }
     }
@@ -250,14 +250,14 @@ package struct ConsensusCore: Sendable {
             connectivity.update(member) { $0.grantedAt = max($0.grantedAt ?? 0, echo.time) }
         }
         let before = following
-        follow(beat, from: member)
+        updateFollowedLeader(beat, from: member)
         if state.committed < beat.committed { catchUp() }
         considerLeading()
         // A new leader waits for this heartbeat.
         if let following, following != before { self.sendHeartbeats() }
     }
 
-    private mutating func follow(_ beat: QuorumHeartbeat, from leader: MemberID) {
+    private mutating func updateFollowedLeader(_ beat: QuorumHeartbeat, from leader: MemberID) {
         guard let ballot = beat.leads else {
             if following?.member == leader { following = nil }
             return
@@ -275,7 +275,8 @@ package struct ConsensusCore: Sendable {
 
     /// Sends this member's state to all others.
     mutating func sendHeartbeats() {
-        let claim = isFit && !isRolledBack ? connectivity.claim(state.members, committed: state.committed, now: now) : 0
+        let claim =
+            isFit && !isRolledBack ? connectivity.electionScore(state.members, committed: state.committed, now: now) : 0
         let heard = connectivity.linkScores(now: now)
         for member in connectivity.heartbeatTargets(state.members) {
             let echo = connectivity[member]?.heartbeat.sent

@@ -21,7 +21,7 @@ package enum ConsensusLimits {
     static let roundsAhead: UInt64 = 1 << 34
 
     /// Checks the relations between the limits.
-    static func check() {
+    static func checkConsistency() {
         precondition(entriesBytes <= value, "a message has room for one value")
         precondition(members % 2 == 1, "an even member more survives no host more")
     }

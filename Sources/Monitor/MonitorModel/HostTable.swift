@@ -19,7 +19,7 @@ package struct HostTable {
         fileprivate var formerAddresses: Set<String> = []
 
         /// Whether a machine of this name is this host.
-        fileprivate func isCalled(_ machine: String) -> Bool {
+        fileprivate func matchesMachineName(_ machine: String) -> Bool {
             // One of the two names may include a domain.
             name == machine || machine.hasPrefix(name + ".") || name.hasPrefix(machine + ".")
         }
@@ -57,7 +57,7 @@ package struct HostTable {
             let free = hosts.indices.filter { hosts[$0].gateway == nil }
             let position =
                 free.first { hosts[$0].osds.contains { map.osds[$0]?.machine == machine } }
-                ?? free.first { hosts[$0].isCalled(machine) }
+                ?? free.first { hosts[$0].matchesMachineName(machine) }
             if let position {
                 hosts[position].gateway = name
             } else {
@@ -79,7 +79,7 @@ package struct HostTable {
     /// The index of the host of a machine. A missing host is added.
     private mutating func hostIndex(ofMachine machine: String) -> Int {
         let exact = hosts.firstIndex { $0.name == machine }
-        if let position = exact ?? hosts.firstIndex(where: { $0.isCalled(machine) }) { return position }
+        if let position = exact ?? hosts.firstIndex(where: { $0.matchesMachineName(machine) }) { return position }
         hosts.append(Host(name: machine))
         return hosts.count - 1
     }

@@ -22,9 +22,9 @@ extension OSDMap {
     /// was renamed before monitors noticed such changes, the result is the host that has all its OSDs.
     package func host(ofMachine machine: String) -> String {
         if crush.bucket(named: machine) != nil { return machine }
-        let short = Self.shortened(machine)
+        let short = Self.withoutDomain(machine)
         if let host = crush.bucket(named: short), isHost(host) {
-            let claims = machines(in: host).filter { Self.shortened($0) == short }
+            let claims = machines(in: host).filter { Self.withoutDomain($0) == short }
             if claims.isEmpty || claims.contains(machine) { return short }
         }
         let own = crush.buckets.filter { isHost($0) && Set(machines(in: $0)).contains(machine) }
@@ -32,7 +32,7 @@ extension OSDMap {
         return own[0].name
     }
 
-    private static func shortened(_ name: String) -> String { String(name.prefix { $0 != "." }) }
+    private static func withoutDomain(_ name: String) -> String { String(name.prefix { $0 != "." }) }
 
     private func isHost(_ bucket: Bucket) -> Bool { bucket.type == crush.type(named: "host") }
 
@@ -49,7 +49,7 @@ extension OSDMap {
     package func change(of osd: OSDID, to machine: String, reported: [OSDID: String]) -> MachineChange {
         let locations = crush.parents(of: crush.disk(of: osd))
         guard let before = osds[osd]?.machine, locations.count == 1, let host = locations.first, isHost(host),
-            host.name == before || host.name == Self.shortened(before)
+            host.name == before || host.name == Self.withoutDomain(before)
         else { return .none }
         let name = self.host(ofMachine: machine)
         guard name != host.name else { return .none }

@@ -11,7 +11,7 @@ extension MonitorRecords {
     private static let joiningMonitors = "mon-volunteers/"
     /// The record key for a monitor that waits for a vote. The value is the monitor's address. The address
     /// distinguishes monitors with the same name, and lets a monitor that has moved find the waiting monitor.
-    package static func joiningMonitor(_ name: String) -> Bytes { Bytes("\(joiningMonitors)\(name)") }
+    package static func joiningMonitorKey(_ name: String) -> Bytes { Bytes("\(joiningMonitors)\(name)") }
 
     /// The addresses of the waiting monitors.
     package var joiningMonitors: [Endpoint] {
@@ -23,7 +23,9 @@ extension MonitorRecords {
 
     package static func isJoiningMonitor(_ key: Bytes) -> Bool { String(key).hasPrefix(joiningMonitors) }
 
-    package func isJoiningMonitor(_ monitor: MonitorRecord) -> Bool { self[Self.joiningMonitor(monitor.name)] != nil }
+    package func isJoiningMonitor(_ monitor: MonitorRecord) -> Bool {
+        self[Self.joiningMonitorKey(monitor.name)] != nil
+    }
 }
 
 extension QuorumMember {
@@ -81,7 +83,7 @@ extension ClusterView {
     /// Waiting monitors whose address is not the recorded one.
     package var movedJoiningMonitors: [MonitorRecord] {
         quorum.filter { !$0.isMember && $0.isReady }.map(\.monitor).filter { monitor in
-            records[MonitorRecords.joiningMonitor(monitor.name)].map { $0 != Bytes("\(monitor.endpoint)") } ?? false
+            records[MonitorRecords.joiningMonitorKey(monitor.name)].map { $0 != Bytes("\(monitor.endpoint)") } ?? false
         }
     }
 

@@ -4,7 +4,7 @@ import Wire
 
 extension OSDMap {
     /// True for an erasure-coded pool whose failure domain is the OSD or the disk.
-    func sharesHosts(_ pool: Pool) -> Bool {
+    func allowsShardsOnSameHost(_ pool: Pool) -> Bool {
         guard pool.erasure != nil, let domain = crush.rule(RuleID(pool.rule)).flatMap(crush.shardDomain) else {
             return false
         }

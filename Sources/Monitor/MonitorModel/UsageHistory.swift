@@ -51,7 +51,7 @@ package struct UsageHistory {
     }
 
     /// Must be called every few seconds. Returns true when an hour is complete, and should be stored.
-    package mutating func observe(_ view: ClusterView) -> Bool {
+    package mutating func recordSample(_ view: ClusterView) -> Bool {
         // A new leader has no reports yet.
         guard view.watch.awaited.isEmpty, !view.watch.reports.isEmpty else { return false }
         let data = view.dataCounts, now = view.wallSeconds

@@ -29,7 +29,7 @@ package struct ClassDirectory {
         // Opening a library runs its constructors, so all files are checked before any is opened.
         for file in try names.map({ name throws(ClassLoadError) in try Self.resolveTrustedPath("\(directory)/\(name)") }
         ) {
-            let definition = try Self.open(file)
+            let definition = try Self.loadLibrary(file)
             do throws(ClassLoadError) { try classes.register(definition) } catch {
                 throw ClassLoadError(errno: error.errno, "\(file): \(error)")
             }
@@ -49,7 +49,7 @@ package struct ClassDirectory {
         return names.sorted()
     }
 
-    private static func open(_ file: String) throws(ClassLoadError) -> nacre_class {
+    private static func loadLibrary(_ file: String) throws(ClassLoadError) -> nacre_class {
         guard let library = dlopen(file, RTLD_NOW | RTLD_LOCAL) else {
             let reason = dlerror().map { String(cString: $0) } ?? file
             throw ClassLoadError(errno: ENOEXEC, "cannot load an object class: \(reason)")

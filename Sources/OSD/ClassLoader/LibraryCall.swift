@@ -28,7 +28,7 @@ final class LibraryCall {
 
     func run(_ function: Function, _ input: Bytes) throws(ClassFailure) -> Bytes {
         let handle = OpaquePointer(Unmanaged.passUnretained(self).toOpaque())
-        let result = withUnsafePointer(to: nacre_osd.functions) { function($0, handle, lend(input)) }
+        let result = withUnsafePointer(to: nacre_osd.functions) { function($0, handle, retainForCall(input)) }
         if let failure = interruption ?? exceededLimit { throw failure }
         guard result != 0 else { return Bytes(output) }
         let isUsable = (-Self.largestErrno..<0).contains(result) && !Self.reserved.contains(-result)
@@ -36,7 +36,9 @@ final class LibraryCall {
     }
 
     /// Runs the body of one of the OSD's functions, and returns its result for C.
-    static func result(_ handle: OpaquePointer?, _ body: (LibraryCall) throws(ClassFailure) -> Void) -> Int32 {
+    static func runReturningStatus(_ handle: OpaquePointer?, _ body: (LibraryCall) throws(ClassFailure) -> Void)
+        -> Int32
+    {
         guard let handle else { return -Errno.invalid }
         let call = Unmanaged<LibraryCall>.fromOpaque(UnsafeRawPointer(handle)).takeUnretainedValue()
         guard call.interruption == nil else { return -Errno.tryAgain }
@@ -51,7 +53,7 @@ final class LibraryCall {
     }
 
     /// The bytes stay in memory until the call ends.
-    func lend(_ bytes: Bytes) -> nacre_bytes {
+    func retainForCall(_ bytes: Bytes) -> nacre_bytes {
         lent.append(bytes)
         return bytes.withUnsafeBytes { nacre_bytes(data: $0.baseAddress, size: $0.count) }
     }
@@ -79,7 +81,7 @@ final class LibraryCall {
     }
 
     /// Applies a write step. Exceeding a limit fails the whole call, so that a method cannot commit half of its work.
-    func change(_ step: () throws(ClassFailure) -> ObjectOperation) throws(ClassFailure) {
+    func applyWriteStep(_ step: () throws(ClassFailure) -> ObjectOperation) throws(ClassFailure) {
         do { try object.perform(step()) } catch {
             if case .errno(let errno) = error, Self.limits.contains(errno) { exceededLimit = error }
             throw error

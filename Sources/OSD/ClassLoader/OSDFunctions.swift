@@ -10,9 +10,11 @@ extension nacre_osd {
         var table = nacre_osd()
         table.abi = UInt32(NACRE_CLASS_ABI)
         table.output = { handle, data in
-            LibraryCall.result(handle) { call throws(ClassFailure) in try call.append(output: data) }
+            LibraryCall.runReturningStatus(handle) { call throws(ClassFailure) in try call.append(output: data) }
         }
-        table.now = { handle, time in LibraryCall.result(handle) { time?.pointee = $0.object.wallNanoseconds } }
+        table.now = { handle, time in
+            LibraryCall.runReturningStatus(handle) { time?.pointee = $0.object.wallNanoseconds }
+        }
         table.addReadFunctions()
         table.addWriteFunctions()
         return table
@@ -20,7 +22,7 @@ extension nacre_osd {
 
     private mutating func addReadFunctions() {
         stat = { handle, size, modified in
-            LibraryCall.result(handle) { call throws(ClassFailure) in
+            LibraryCall.runReturningStatus(handle) { call throws(ClassFailure) in
                 let output = try call.object.perform(.stat)
                 guard let status = try? ObjectStatus(decoding: output) else { throw .errno(Errno.inputOutput) }
                 size?.pointee = status.size
@@ -28,71 +30,72 @@ extension nacre_osd {
             }
         }
         read = { handle, offset, length, data in
-            LibraryCall.result(handle) { call throws(ClassFailure) in
+            LibraryCall.runReturningStatus(handle) { call throws(ClassFailure) in
                 guard length <= OperationLimits.readSize else { throw .errno(Errno.tooLarge) }
                 try checkRange(offset, UInt64(length))
                 let bytes = try call.object.perform(.read(offset: offset, length: length))
-                data?.pointee = call.lend(bytes)
+                data?.pointee = call.retainForCall(bytes)
             }
         }
         get_xattr = { handle, name, value in
-            LibraryCall.result(handle) { call throws(ClassFailure) in
+            LibraryCall.runReturningStatus(handle) { call throws(ClassFailure) in
                 let bytes = try call.object.perform(.getAttribute(name: attributeName(name)))
-                value?.pointee = call.lend(bytes)
+                value?.pointee = call.retainForCall(bytes)
             }
         }
         get_omap = { handle, key, value in
-            LibraryCall.result(handle) { call throws(ClassFailure) in
+            LibraryCall.runReturningStatus(handle) { call throws(ClassFailure) in
                 let entry = try call.entry(.getOmap(keys: [omapKey(key)]))
-                value?.pointee = call.lend(entry.value)
+                value?.pointee = call.retainForCall(entry.value)
             }
         }
         next_omap = { handle, after, key, value in
-            LibraryCall.result(handle) { call throws(ClassFailure) in
+            LibraryCall.runReturningStatus(handle) { call throws(ClassFailure) in
                 let entry = try call.entry(after: omapKey(after))
-                key?.pointee = call.lend(entry.key)
-                value?.pointee = call.lend(entry.value)
+                key?.pointee = call.retainForCall(entry.key)
+                value?.pointee = call.retainForCall(entry.value)
             }
         }
     }
 
     private mutating func addWriteFunctions() {
-        create = { handle, exclusive in change(handle) { .create(exclusive: exclusive != 0) } }
-        remove = { handle in change(handle) { .remove } }
+        create = { handle, exclusive in applyWriteOperation(handle) { .create(exclusive: exclusive != 0) } }
+        remove = { handle in applyWriteOperation(handle) { .remove } }
         write = { handle, offset, data in
-            change(handle) { () throws(ClassFailure) in
+            applyWriteOperation(handle) { () throws(ClassFailure) in
                 let bytes = try data.copy(atMost: OperationLimits.metadataSize)
                 try checkRange(offset, UInt64(bytes.count))
                 return .write(offset: offset, data: bytes)
             }
         }
         truncate = { handle, size in
-            change(handle) { () throws(ClassFailure) in
+            applyWriteOperation(handle) { () throws(ClassFailure) in
                 try checkRange(size, 0)
                 return .truncate(size: size)
             }
         }
         set_xattr = { handle, name, value in
-            change(handle) { () throws(ClassFailure) in
+            applyWriteOperation(handle) { () throws(ClassFailure) in
                 try .setAttribute(name: attributeName(name), value: value.copy(atMost: StorageLimits.attributeValue))
             }
         }
         remove_xattr = { handle, name in
-            change(handle) { () throws(ClassFailure) in try .removeAttribute(name: attributeName(name)) }
+            applyWriteOperation(handle) { () throws(ClassFailure) in try .removeAttribute(name: attributeName(name)) }
         }
         set_omap = { handle, key, value in
-            change(handle) { () throws(ClassFailure) in
+            applyWriteOperation(handle) { () throws(ClassFailure) in
                 try .setOmap(entries: [KeyValue(omapKey(key), value.copy(atMost: StorageLimits.omapValue))])
             }
         }
         remove_omap = { handle, key in
-            change(handle) { () throws(ClassFailure) in try .removeOmap(keys: [omapKey(key)]) }
+            applyWriteOperation(handle) { () throws(ClassFailure) in try .removeOmap(keys: [omapKey(key)]) }
         }
     }
 }
 
-private func change(_ handle: OpaquePointer?, _ step: () throws(ClassFailure) -> ObjectOperation) -> Int32 {
-    LibraryCall.result(handle) { call throws(ClassFailure) in try call.change(step) }
+private func applyWriteOperation(_ handle: OpaquePointer?, _ step: () throws(ClassFailure) -> ObjectOperation) -> Int32
+{
+    LibraryCall.runReturningStatus(handle) { call throws(ClassFailure) in try call.applyWriteStep(step) }
 }
 
 private func checkRange(_ offset: UInt64, _ length: UInt64) throws(ClassFailure) {

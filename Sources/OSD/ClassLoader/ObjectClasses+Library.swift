@@ -9,7 +9,7 @@ extension ObjectClasses {
 
     /// Adds the class that a library defines.
     package mutating func register(_ definition: nacre_class) throws(ClassLoadError) {
-        let name = try Self.name(definition.name, of: "the class")
+        let name = try Self.validatedName(definition.name, of: "the class")
         // Ceph's clients reach built-in classes under a prefix.
         guard !names.contains(where: { $0.className == name || $0.className.hasSuffix(".\(name)") }) else {
             throw ClassLoadError(errno: EEXIST, "there is a class '\(name)' already: give this one another name")
@@ -19,7 +19,7 @@ extension ObjectClasses {
             guard methods.count < Self.maxMethodsPerClass else {
                 throw ClassLoadError("more than \(Self.maxMethodsPerClass) methods: end their list with a NULL name")
             }
-            let method = try Self.name(entry.name, of: "a method")
+            let method = try Self.validatedName(entry.name, of: "a method")
             guard methods[method] == nil else { throw ClassLoadError("method '\(method)' is listed twice") }
             guard let function = entry.call else { throw ClassLoadError("method '\(method)' has no function") }
             guard entry.flags & ~NACRE_METHOD_WRITES == 0 else {
@@ -34,7 +34,9 @@ extension ObjectClasses {
         register(LoadedClass(name: name, version: definition.version), methods)
     }
 
-    private static func name(_ pointer: UnsafePointer<CChar>?, of owner: String) throws(ClassLoadError) -> String {
+    private static func validatedName(_ pointer: UnsafePointer<CChar>?, of owner: String) throws(ClassLoadError)
+        -> String
+    {
         let name = pointer.map { String(cString: $0) } ?? ""
         let isPlain = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_" || $0 == "-") }
         guard isPlain, (1...OperationLimits.className).contains(name.utf8.count) else {

@@ -26,11 +26,11 @@ struct DamageReport {
     ) throws(StoreError) {
         var blocks: Set<UInt64> = [], end = UInt64.max
         try metadata.forEach(StoreKeys.lostTag) { key, _ throws(WireError) in
-            blocks.insert(try StoreKeys.number(key))
+            blocks.insert(try StoreKeys.decodeNumber64(key))
             lossKeys.append(key)
         }
         try metadata.forEach(StoreKeys.truncationTag) { key, _ throws(WireError) in
-            end = min(end, try StoreKeys.number(key))
+            end = min(end, try StoreKeys.decodeNumber64(key))
             lossKeys.append(key)
         }
         guard !lossKeys.isEmpty else { return }

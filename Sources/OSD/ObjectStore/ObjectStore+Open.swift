@@ -8,7 +8,7 @@ extension ObjectStore {
     public static func format(_ device: Device, identity: StoreIdentity, options: StoreOptions = StoreOptions())
         throws(StoreError)
     {
-        StoreLimits.check()
+        StoreLimits.checkConsistency()
         let unitSize = UInt64(StoreLimits.unitSize)
         let journal = options.journalLength
         precondition(
@@ -89,7 +89,7 @@ extension ObjectStore {
     public static func open(_ device: Device, _ keys: Keys, options: StoreOptions = StoreOptions()) throws(StoreError)
         -> ObjectStore
     {
-        StoreLimits.check()
+        StoreLimits.checkConsistency()
         var replay = Replay(
             device: device, keys: keys, superblock: try readSuperblock(device), keyBytesPerSort: options.replaySortBytes
         )

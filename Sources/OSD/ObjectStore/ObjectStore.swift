@@ -128,7 +128,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     /// open reports the list, because the first one may have been only a store check, or may have ended early.
     public func clearDamagedObjects() {
         guard !damage.lossKeys.isEmpty else { return }
-        log { _, writer in
+        logKeyChanges { _, writer in
             for key in damage.lossKeys { writer.remove(key) }
         }
         damage = DamageReport()
@@ -156,13 +156,13 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     /// was committed.
     public func submit(_ transaction: Transaction, token: UInt64) {
         submit(token: token) { () throws(StoreError) in
-            isOverwritingUnits = overwritesUnits(transaction)
-            try checkSpace(for: transaction)
+            isOverwritingUnits = shouldOverwriteUnitsInPlace(transaction)
+            try requireSpace(for: transaction)
             try reserveRecordSpace(for: transaction)
-            let batch = journal.openBatch(nextObject: nextObject)
+            let batch = journal.currentOrNewBatch(nextObject: nextObject)
             let isLogged = transaction.logEntry != nil
             for operation in transaction.operations { try apply(operation, isLogged: isLogged, to: batch, &keyWriter) }
-            if let (pg, entry) = transaction.logEntry { set(entry, of: pg, &keyWriter) }
+            if let (pg, entry) = transaction.logEntry { setPGKey(entry, of: pg, &keyWriter) }
             return batch
         }
     }
@@ -213,7 +213,7 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         deviceCompletions.removeAll(keepingCapacity: true)
         // Takes all completions: the descriptor becomes readable again only with the next one.
         device.poll(&deviceCompletions)
-        for completion in deviceCompletions where stopReason == nil { complete(completion) }
+        for completion in deviceCompletions where stopReason == nil { handleDeviceCompletion(completion) }
         collectLookups()
     }
 
@@ -261,10 +261,10 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
             checkpointWhenIdle()
         }
         writeback.secondPassed(isQuiet: isQuiet)
-        allocator.refreshGrowable()
+        allocator.refreshGrowthLimit()
         guard allocator.space.isMetadataShort, checkpoint == .idle, stopReason == nil else { return }
         // Holes wait for the commit point, and there may be no later record to advance it.
-        if allocator.space.nextHoleLSN.map({ $0 > journal.durableCommitPoint }) ?? chooseHoles() {
+        if allocator.space.nextHoleLSN.map({ $0 > journal.durableCommitPoint }) ?? chooseAndLogHoles() {
             requestCommitPoint()
         }
     }
@@ -272,8 +272,8 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     // MARK: - Internals
 
     /// Changes keys in an internal transaction.
-    func log<Failure: Error>(_ body: (Batch, inout KeyBatchWriter) throws(Failure) -> Void) throws(Failure) {
-        let batch = journal.openBatch(nextObject: nextObject)
+    func logKeyChanges<Failure: Error>(_ body: (Batch, inout KeyBatchWriter) throws(Failure) -> Void) throws(Failure) {
+        let batch = journal.currentOrNewBatch(nextObject: nextObject)
         var writer = KeyBatchWriter(capacity: 256)
         try body(batch, &writer)
         metadata.append(writer.finish(), to: batch)
@@ -301,12 +301,12 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
     private func beginEarlyWrite(_ batch: Batch) {
         guard journal.mayBeginEarly(batch) else { return }
         closeBatch()
-        guard seal(batch) else { return }
+        guard trySealAndWrite(batch) else { return }
         submitToDevice()
     }
 
     func submitToDevice() {
-        reader.queueSubmitted()
+        reader.resetQueuedReadCount()
         do throws(DeviceError) {
             try device.submit()
         } catch {
@@ -316,14 +316,14 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Advances all pending work, and submits it to the device in one call.
     func advancePendingWork() {
-        convert()
+        advanceConversion()
         advanceCoalescing()
         advanceResharing()
         // A transaction that has failed half-way must not be written.
         guard stopReason == nil else { return }
         if journal.isBatchDue { closeBatch() }
         while stopReason == nil, let batch = journal.nextToWrite {
-            guard seal(batch) else { break }
+            guard trySealAndWrite(batch) else { break }
         }
         guard stopReason == nil else { return }
         // Continue the writeback first: its round may end without any write, and then no completion would start the
@@ -333,15 +333,15 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         writeback.startRound(before: writebackLimit, head: journal.head.offset)
         releaseFreed()
         punchHoles()
-        allocator.growAhead()
-        prepareJournal()
-        workingSet.trim()
+        allocator.preallocateIfDue()
+        zeroNextJournalPiece()
+        workingSet.trimCache()
         guard stopReason == nil else { return }
         if workingSet.loads.hasLookups { keys.submitLookups() }
         submitToDevice()
     }
 
-    private func complete(_ completion: IOCompletion) {
+    private func handleDeviceCompletion(_ completion: IOCompletion) {
         let tag = completion.tag
         let mayFail =
             switch tag.kind {
@@ -361,11 +361,11 @@ public final class ObjectStore<Device: BlockDevice, Keys: KeyValueStore> {
         case .read: completeRead(tag.number, result: completion.result)
         case .load: completeBlockRead(tag.number)
         case .flush: completeFlush()
-        case .superblock: completeSuperblock()
+        case .superblock: completeSuperblockWrite()
         case .grow: allocator.completeGrowth(completion.result)
         case .punch: allocator.completePunch(of: UInt32(tag.number), completion.result)
         case .fill, .fillFlush: removeKeys(ofHoles: allocator.completeFill(tag, completion.result))
-        case .prepare: journal.endPreparing()
+        case .prepare: journal.endZeroFill()
         case .writebackRead:
             do throws(StoreError) {
                 try writeback.completeRead(Int(tag.number), completion.result)

@@ -25,10 +25,10 @@ public final class StoreDirectory: Sendable {
         let name = path + "/lock"
         var descriptor = open(name, O_RDWR | O_CLOEXEC)
         if descriptor < 0, errno == ENOENT {
-            if try !Self.isFormatted(path), holdsStore { throw Self.noStore(path) }
+            if try !Self.isFormatted(path), holdsStore { throw Self.missingStoreError(path) }
             descriptor = open(name, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         }
-        guard descriptor >= 0 else { throw .system(errno, "cannot use the store directory \(path)") }
+        guard descriptor >= 0 else { throw .fromErrno(errno, "cannot use the store directory \(path)") }
         guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
             let holder = Self.lockHolder(of: descriptor)
             close(descriptor)
@@ -92,7 +92,7 @@ public final class StoreDirectory: Sendable {
             throw StoreError(
                 .foreign, "the store in \(path) has its journal in \(fast), which is not there: mount that device")
         }
-        guard let directory = opendir(path) else { throw .system(errno, "cannot list the store directory \(path)") }
+        guard let directory = opendir(path) else { throw .fromErrno(errno, "cannot list the store directory \(path)") }
         defer { closedir(directory) }
         while let entry = readdir(directory) {
             let name = withUnsafePointer(to: &entry.pointee.d_name) {
@@ -110,7 +110,7 @@ public final class StoreDirectory: Sendable {
     public func checkFileSystems(options: StoreOptions = StoreOptions()) throws(StoreError) {
         try Self.checkFileSystems(path)
         guard let fast = options.fastDirectory else { return }
-        guard access(fast + "/.", W_OK) == 0 else { throw .system(errno, "cannot put the journal into \(fast)") }
+        guard access(fast + "/.", W_OK) == 0 else { throw .fromErrno(errno, "cannot put the journal into \(fast)") }
         try Self.checkFileSystems(fast)
     }
 
@@ -120,15 +120,15 @@ public final class StoreDirectory: Sendable {
         guard file >= 0 else { return }
         defer { close(file) }
         do throws(DeviceError) {
-            try FileSpace(descriptor: file, path: path).prepare()
+            try FileSpace(descriptor: file, path: path).prepareEmptyFile()
         } catch {
-            throw .system(error.code, "no store can be made in \(path)", error.description)
+            throw .fromErrno(error.code, "no store can be made in \(path)", error.description)
         }
     }
 
     /// The id for the store that will be created here. It is on disk when this returns, and stays the same until a
     /// format has finished. So an OSD whose first startup is interrupted is not registered again under another id.
-    public func reservedID() throws(StoreError) -> UniqueID {
+    public func reserveStoreID() throws(StoreError) -> UniqueID {
         var text = [UInt8](repeating: 0, count: 36)
         let length = pread(lock, &text, text.count, 0)
         let known = UniqueID(String(decoding: text.prefix(max(0, length)), as: UTF8.self))
@@ -136,19 +136,21 @@ public final class StoreDirectory: Sendable {
         let id = known ?? UniqueID(using: &random)
         text = Array(id.description.utf8)
         guard pwrite(lock, text, text.count, 0) == text.count, fsync(lock) == 0 else {
-            throw .system(errno, "cannot write to the store directory \(path)")
+            throw .fromErrno(errno, "cannot write to the store directory \(path)")
         }
         try syncDirectory()
         return id
     }
 
-    private static func noStore(_ path: String) -> StoreError { StoreError(.foreign, "there is no store in \(path)") }
+    private static func missingStoreError(_ path: String) -> StoreError {
+        StoreError(.foreign, "there is no store in \(path)")
+    }
 
     /// Makes an empty store.
     public func format(_ identity: StoreIdentity, options: StoreOptions = StoreOptions()) throws(StoreError) {
         guard try !isFormatted() else { throw StoreError(.foreign, "directory \(path) already holds a store") }
         let marker = open(markerPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
-        guard marker >= 0 else { throw .system(errno, "cannot create a store in \(path)") }
+        guard marker >= 0 else { throw .fromErrno(errno, "cannot create a store in \(path)") }
         close(marker)
         try syncDirectory()
         unlink(fastPath)
@@ -156,7 +158,7 @@ public final class StoreDirectory: Sendable {
         unlink(blockPath)
         unlink(journalPath)
         let options = try optionsForNewStore(options)
-        let device = try newDevice(options)
+        let device = try createBlockFile(options)
         do throws(KeyValueError) {
             try RocksDBStore.destroy(directory: keysPath)
             try RocksDBStore(directory: keysPath, create: true).flush()
@@ -164,9 +166,9 @@ public final class StoreDirectory: Sendable {
             throw StoreError(.failed, error.description)
         }
         do throws(DeviceError) {
-            try formatBlock(device, identity, options)
+            try formatBlockFile(device, identity, options)
         } catch {
-            throw .system(error.code, "cannot create a store in \(path)", error.description)
+            throw .fromErrno(error.code, "cannot create a store in \(path)", error.description)
         }
         if fastDirectory != nil { try syncDirectory(fastPath) }
         try syncDirectory()
@@ -178,12 +180,12 @@ public final class StoreDirectory: Sendable {
     /// Gives the store a directory of its own in `parent`, which several stores may share.
     private func linkFastDirectory(in parent: String, for store: UniqueID) throws(StoreError) {
         guard let resolved = realpath(parent, nil) else {
-            throw .system(errno, "cannot put the journal into \(parent)")
+            throw .fromErrno(errno, "cannot put the journal into \(parent)")
         }
         defer { free(resolved) }
         let directory = String(cString: resolved) + "/\(store)"
         guard nacre_make_directory(directory) == 0 || errno == EEXIST, symlink(directory, fastPath) == 0 else {
-            throw .system(errno, "cannot put the journal into \(directory)")
+            throw .fromErrno(errno, "cannot put the journal into \(directory)")
         }
         try syncDirectory(parent)
     }
@@ -193,19 +195,19 @@ public final class StoreDirectory: Sendable {
         var info = statvfs()
         let journalDirectory = fastDirectory ?? path
         guard statvfs(journalDirectory, &info) == 0 else {
-            throw .system(errno, "cannot create a store in \(journalDirectory)")
+            throw .fromErrno(errno, "cannot create a store in \(journalDirectory)")
         }
         let available = UInt64(info.f_bavail) * UInt64(info.f_frsize) / options.neighbours
         var options = options
         options.salt = UInt64.random(in: 1 ... .max)
-        options.journalSize = StoreLimits.journal(of: options.journalSize, within: available)
+        options.journalSize = StoreLimits.journalLength(of: options.journalSize, within: available)
         options.deferredSize = StoreLimits.deferredLength(
             of: options.deferredLength, within: min(available, 4 * (options.capacity?.rawValue ?? available)))
         return options
     }
 
     /// Creates the block file of a new store. Leaves nothing behind on failure.
-    private func newDevice(_ options: StoreOptions) throws(StoreError) -> FileDevice {
+    private func createBlockFile(_ options: StoreOptions) throws(StoreError) -> FileDevice {
         do throws(DeviceError) {
             let ring = options.dataStart - StoreLimits.journalStart
             let journal = fastDirectory == nil ? nil : try JournalFile(path: journalPath, creating: ring)
@@ -219,7 +221,7 @@ public final class StoreDirectory: Sendable {
             unlink(journalPath)
             // If an earlier attempt left files, keep the marker: only it shows that they are not a store.
             if access(keysPath, F_OK) != 0, fastDirectory == nil { unlink(markerPath) }
-            throw .system(error.code, "cannot create a store in \(path)", error.description)
+            throw .fromErrno(error.code, "cannot create a store in \(path)", error.description)
         }
     }
 
@@ -228,7 +230,7 @@ public final class StoreDirectory: Sendable {
         if ftruncate(lock, 0) == 0 { fsync(lock) }
     }
 
-    private func formatBlock(_ device: FileDevice, _ identity: StoreIdentity, _ options: StoreOptions)
+    private func formatBlockFile(_ device: FileDevice, _ identity: StoreIdentity, _ options: StoreOptions)
         throws(DeviceError)
     {
         do throws(StoreError) {
@@ -254,10 +256,10 @@ public final class StoreDirectory: Sendable {
         if let osd, osd != identity.osd {
             throw StoreError(.otherOSD, "the store in \(path) belongs to \(identity.osd), not to \(osd)")
         }
-        device.checkFile(journal: superblock.ringLength)
+        device.checkForSharedSpace(journal: superblock.ringLength)
         // The process that created the store may have been killed before it did this.
         clearReservedID()
-        return try DiskStore.open(device, try openKeys(options, for: device), options: options)
+        return try DiskStore.open(device, try openMetadataStore(options, for: device), options: options)
     }
 
     /// The identity of the store. Throws when there is none.
@@ -267,7 +269,7 @@ public final class StoreDirectory: Sendable {
 
     /// Opens the block file, and waits for the writes of an earlier process.
     package func openDevice(_ options: StoreOptions, beforeWaiting: () -> Void = {}) throws(StoreError) -> FileDevice {
-        guard try isFormatted() else { throw Self.noStore(path) }
+        guard try isFormatted() else { throw Self.missingStoreError(path) }
         let device: FileDevice
         do throws(DeviceError) {
             let journal = fastDirectory == nil ? nil : try JournalFile(path: journalPath)
@@ -276,7 +278,7 @@ public final class StoreDirectory: Sendable {
                 withoutRing: options.withoutRing)
             try device.awaitPreviousProcess(beforeWaiting)
         } catch {
-            throw .system(error.code, "cannot open the store in \(path)", error.description)
+            throw .fromErrno(error.code, "cannot open the store in \(path)", error.description)
         }
         if let journal = device.journal, try journal.range.upperBound != DiskStore.readSuperblock(device).dataStart {
             throw StoreError(
@@ -286,7 +288,7 @@ public final class StoreDirectory: Sendable {
     }
 
     /// Opens the metadata store. Opening writes to it.
-    package func openKeys(_ options: StoreOptions, for device: FileDevice) throws(StoreError) -> RocksDBStore {
+    package func openMetadataStore(_ options: StoreOptions, for device: FileDevice) throws(StoreError) -> RocksDBStore {
         var keyOptions = RocksDBStore.Options()
         keyOptions.unsafeNoFlush = options.unsafeNoFlush
         do throws(KeyValueError) {
@@ -300,15 +302,15 @@ public final class StoreDirectory: Sendable {
     private func syncDirectory(_ other: String? = nil) throws(StoreError) {
         let path = other ?? path
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw .system(errno, "cannot open the store directory \(path)") }
+        guard descriptor >= 0 else { throw .fromErrno(errno, "cannot open the store directory \(path)") }
         defer { close(descriptor) }
-        guard fsync(descriptor) == 0 else { throw .system(errno, "cannot flush the store directory \(path)") }
+        guard fsync(descriptor) == 0 else { throw .fromErrno(errno, "cannot flush the store directory \(path)") }
     }
 }
 
 extension StoreError {
     /// An error for a failed system call, with a code that tells the user what to do.
-    static func system(_ error: Int32, _ context: String, _ detail: String? = nil) -> StoreError {
+    static func fromErrno(_ error: Int32, _ context: String, _ detail: String? = nil) -> StoreError {
         let code: Code =
             switch error {
             case EACCES, EPERM: .permission

@@ -30,7 +30,7 @@ public enum StoreLimits {
 
     /// The journal size, given `wanted` and `available` bytes. Together with the metadata reserve and the deferred
     /// part, the journal takes a third of the available space.
-    static func journal(of wanted: UInt64, within available: UInt64) -> UInt64 {
+    static func journalLength(of wanted: UInt64, within available: UInt64) -> UInt64 {
         min(wanted, max(minReducedJournal, available / 8))
     }
 
@@ -172,7 +172,7 @@ public enum StoreLimits {
     static var holeSize: Int { unitsPerHole * unitSize }
 
     /// Stops the process if the limits are inconsistent. Called at open and at format.
-    static func check() {
+    static func checkConsistency() {
         precondition(unitSize == blockSize * blocksPerUnit, "a unit is \(blocksPerUnit) blocks")
         precondition(UInt64(superblockOffsets.count * blockSize) <= journalStart, "superblocks before the journal")
         precondition(smallestJournal <= defaultJournal && defaultJournal <= largestJournal, "journal sizes")

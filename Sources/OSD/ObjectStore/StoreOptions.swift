@@ -99,7 +99,7 @@ public struct StoreUsage: Hashable, Sendable {
     public var allocated: UInt64
 }
 
-/// How full a store is, in the steps that the cluster acts on. Each begins at a share of the store.
+/// The fullness levels that the cluster acts on. Each level begins when a certain fraction of the store is used.
 public enum StoreFullness: Int, Comparable, Sendable {
     /// There is enough space.
     case ok

@@ -34,7 +34,7 @@ struct LocalCopy {
         log = PGLog(tail: info.logTail)
         for pair in keys(PGKeys.requestsStart, PGKeys.requestsEnd) {
             let records = try PGKeys.requests(from: pair.value)
-            log.remember(PGLog.Batch(upTo: try PGKeys.version(pair.key), requests: records))
+            log.remember(PGLog.DupBatch(upTo: try PGKeys.decodeVersion(pair.key), requests: records))
         }
         for pair in keys(PGKeys.logStart, PGKeys.logEnd) {
             var reader = ByteReader(pair.value)
@@ -70,9 +70,9 @@ struct LocalCopy {
     var infoUpdate: Transaction.Operation { .setPGKeys(pg, entries: [PGKeys.entry(info)]) }
 
     /// Everything up to a version is durable.
-    mutating func committed(through version: Version) { committedThrough = version }
+    mutating func markCommitted(through version: Version) { committedThrough = version }
 
-    /// The interval ends: the remaining parts of objects in transfer do not arrive.
+    /// Forgets all incoming pushes at the end of an interval, because their remaining parts will not arrive.
     mutating func endInterval() { arriving.removeAll() }
 
     // MARK: The log
@@ -97,11 +97,11 @@ struct LocalCopy {
 
     /// Trims the log; the caller has to store the info, too. The trimmed entries' requests are kept longer, to detect
     /// duplicates.
-    mutating func trim(to version: Version, requestsKept: Int) -> [Transaction.Operation] {
+    mutating func trimLog(to version: Version, requestsKept: Int) -> [Transaction.Operation] {
         let (added, dropped) = log.trim(to: version, requestsKept: requestsKept)
         info.logTail = log.tail
         var steps: [Transaction.Operation] = [
-            .removePGKeys(pg, from: PGKeys.logStart, to: PGKeys.logAfter(version))
+            .removePGKeys(pg, from: PGKeys.logStart, to: PGKeys.logKeyAfter(version))
         ]
         steps += dropped.map { PGKeys.removal(of: PGKeys.requests($0), in: pg) }
         if let added { steps.append(.setPGKeys(pg, entries: [PGKeys.entry(added)])) }
@@ -109,13 +109,13 @@ struct LocalCopy {
     }
 
     /// Adds dups: requests that are older than the log's tail.
-    mutating func addDups(_ batch: PGLog.Batch) -> Transaction.Operation {
+    mutating func addDups(_ batch: PGLog.DupBatch) -> Transaction.Operation {
         log.remember(batch)
         return .setPGKeys(pg, entries: [PGKeys.entry(batch)])
     }
 
     /// Adopts the authoritative history; the caller has to store the info, too.
-    mutating func adopt(_ activation: Activation) -> [Transaction.Operation] {
+    mutating func applyActivation(_ activation: Activation) -> [Transaction.Operation] {
         var steps: [Transaction.Operation] = []
         var keys: [KeyValue] = []
         if activation.info.lastBackfill == .nothing {
@@ -124,7 +124,7 @@ struct LocalCopy {
             steps.append(.removePGKeys(pg, from: PGKeys.logStart, to: PGKeys.logEnd))
             steps.append(.removePGKeys(pg, from: PGKeys.requestsStart, to: PGKeys.requestsEnd))
             if !activation.requests.isEmpty {
-                let batch = PGLog.Batch(upTo: log.tail, requests: activation.requests)
+                let batch = PGLog.DupBatch(upTo: log.tail, requests: activation.requests)
                 log.remember(batch)
                 keys.append(PGKeys.entry(batch))
             }
@@ -133,7 +133,7 @@ struct LocalCopy {
                 activation.rewindTo >= log.tail, "PG \(pg): rewind to \(activation.rewindTo) behind \(log.tail)")
             log.rewind(to: activation.rewindTo)
             steps.append(
-                .removePGKeys(pg, from: PGKeys.logAfter(activation.rewindTo), to: PGKeys.logEnd))
+                .removePGKeys(pg, from: PGKeys.logKeyAfter(activation.rewindTo), to: PGKeys.logEnd))
         }
         for entry in activation.entries where entry.version > log.head { log.append(entry) }
         steps.append(.removePGKeys(pg, from: PGKeys.missingStart, to: PGKeys.missingEnd))
@@ -155,14 +155,14 @@ struct LocalCopy {
         info.missingCount = UInt32(missing.count)
     }
 
-    private mutating func record(_ missingItem: MissingObject) {
+    private mutating func addToMissingSet(_ missingItem: MissingObject) {
         missing[missingItem.object] = missingItem
         info.missingCount = UInt32(missing.count)
     }
 
     /// Adds the object to the missing set, or changes the version that is needed.
     mutating func markMissing(_ missingItem: MissingObject) -> Transaction.Operation {
-        record(missingItem)
+        addToMissingSet(missingItem)
         return .setPGKeys(pg, entries: [PGKeys.entry(missingItem), PGKeys.entry(info)])
     }
 
@@ -171,7 +171,7 @@ struct LocalCopy {
     mutating func markMissing(resultOf entry: LogEntry) -> Transaction.Operation {
         let have = missing[entry.object]?.have ?? entry.prior
         let missingItem = MissingObject(object: entry.object, need: entry.version, have: have)
-        record(missingItem)
+        addToMissingSet(missingItem)
         return .setPGKeys(pg, entries: [PGKeys.entry(missingItem)])
     }
 
@@ -183,10 +183,10 @@ struct LocalCopy {
         return [PGKeys.removal(of: PGKeys.missing(object), in: pg), infoUpdate]
     }
 
-    /// The first part of an object is stored. The stored data is not yet any version of the object, so from now on the
-    /// object counts as missing, with no version here. Objects beyond the backfill position need no record, because
-    /// they are compared anyway.
-    mutating func beginArrival(of object: ObjectID, need: Version, taking space: Int) -> [Transaction.Operation] {
+    /// Records that the first part of a pushed object is stored. The partial data is not a valid version, so the object
+    /// now counts as missing, with no local version. Objects beyond the backfill position need no record, because
+    /// backfill compares them anyway.
+    mutating func beginIncomingPush(of object: ObjectID, need: Version, taking space: Int) -> [Transaction.Operation] {
         arriving[object] = space
         let missingItem = missing[object]
         guard missingItem?.have != .zero, missingItem != nil || info.lastBackfill.covers(object) else { return [] }
@@ -194,7 +194,7 @@ struct LocalCopy {
     }
 
     /// Deducts a received part from the space that the object still needs.
-    mutating func continueArrival(of object: ObjectID, taking bytes: Int) {
+    mutating func continueIncomingPush(of object: ObjectID, taking bytes: Int) {
         arriving[object] = arriving[object].map { max(0, $0 - bytes) }
     }
 
@@ -205,22 +205,22 @@ struct LocalCopy {
     }
 
     /// Abandons a partly received object. Parts that arrive later must not be added to its stored data.
-    mutating func abortArrival(of object: ObjectID) { arriving[object] = nil }
+    mutating func abortIncomingPush(of object: ObjectID) { arriving[object] = nil }
 
-    /// The copy is valid up to a position, except for the objects in `missingItems`. Both are stored together: with the
-    /// position alone, a missing object would look as if it never existed.
+    /// Records that the copy is valid up to `position`, except for the objects in `missingItems`. The position and the
+    /// missing objects are stored together. Otherwise a missing object would look as if it had never existed.
     mutating func advanceBackfill(to position: BackfillPosition, except missingItems: [MissingObject])
         -> Transaction.Operation
     {
         info.lastBackfill = position
-        for object in missingItems { record(object) }
+        for object in missingItems { addToMissingSet(object) }
         return .setPGKeys(pg, entries: missingItems.map { PGKeys.entry($0) } + [PGKeys.entry(info)])
     }
 
     // MARK: What all members know
 
     /// Records `last_epoch_started`: all members have stored the interval's activation. Nil if already recorded.
-    mutating func markStarted(_ interval: Epoch) -> Transaction.Operation? {
+    mutating func recordLastEpochStarted(_ interval: Epoch) -> Transaction.Operation? {
         guard interval > info.historyLastEpochStarted else { return nil }
         info.historyLastEpochStarted = interval
         return infoUpdate
@@ -252,15 +252,15 @@ struct LocalCopy {
     }
 
     /// The part of this copy that belongs to a PG that splits off.
-    func part(of pg: PGID, at epoch: Epoch, where isOwn: (ObjectID) -> Bool) -> LocalCopy {
+    func splitChild(of pg: PGID, at epoch: Epoch, where isOwn: (ObjectID) -> Bool) -> LocalCopy {
         var part = self
         part.info.group = pg
-        part.shrink(at: epoch, where: isOwn)
+        part.shrinkAfterSplit(at: epoch, where: isOwn)
         return part
     }
 
     /// After a PG split at `epoch`, drops everything that moved to other PGs.
-    mutating func shrink(at epoch: Epoch, where isOwn: (ObjectID) -> Bool) {
+    mutating func shrinkAfterSplit(at epoch: Epoch, where isOwn: (ObjectID) -> Bool) {
         log = log.part(where: isOwn)
         info.cutAt = epoch
         arriving.removeAll()
@@ -271,7 +271,7 @@ struct LocalCopy {
     /// merged PGs.
     ///
     /// - Parameter parts: all copies that make up the merged PG; nil if it must be compared object by object.
-    mutating func join(_ parts: [LocalCopy]?, at version: Version) {
+    mutating func mergeCopies(_ parts: [LocalCopy]?, at version: Version) {
         log = PGLog(tail: version)
         if info.isEmpty { info = PGInfo(group: pg, cutAt: version.epoch) }
         info.cutAt = version.epoch

@@ -27,7 +27,7 @@ struct Member {
     func isMissing(_ object: ObjectID) -> Bool { missing[object] != nil }
 
     /// True if backfill has covered the object, and the member has the right version.
-    func has(_ object: ObjectID) -> Bool { position.covers(object) && missing[object] == nil }
+    func hasCurrentVersion(_ object: ObjectID) -> Bool { position.covers(object) && missing[object] == nil }
 
     /// False if the entries of another write could make the missing set too large for a message.
     var mayMissAnotherWrite: Bool { missing.count + PGLimits.entriesPerWrite <= PGLimits.missingObjects }
@@ -35,7 +35,7 @@ struct Member {
     // MARK: What it reports
 
     /// Records that the member has committed everything up to the version. False if this was already known.
-    mutating func commit(through version: Version) -> Bool {
+    mutating func recordCommit(through version: Version) -> Bool {
         guard version > committed else { return false }
         committed = version
         return true
@@ -59,7 +59,7 @@ struct Member {
 
     // MARK: Withheld writes
 
-    mutating func withhold(from version: Version) { withheld = version }
+    mutating func withholdWrites(from version: Version) { withheld = version }
 
     /// Resumes sending writes to the member.
     mutating func stopWithholding() { withheld = nil }

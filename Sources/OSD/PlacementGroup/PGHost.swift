@@ -39,11 +39,12 @@ public protocol PGStore: AnyObject {
     /// False when no more copies should be moved to this store. That happens before the store is full, because clients
     /// need the remaining space.
     var acceptsBackfill: Bool { get }
-    /// True if recovery may take this many bytes more. Without the reserve, they must not make the store full.
+    /// True if recovery may use this many more bytes. If `usingReserve` is false, these bytes must not make the store
+    /// full.
     func mayRecover(_ bytes: Int, usingReserve: Bool) -> Bool
     /// The new space that a write of these ranges takes.
     func spaceNeeded(toWrite ranges: [Range<UInt64>], of object: ObjectID) -> Int
-    /// False if the store would stop if it got this change now.
+    /// True if the store has enough space for this change now. Committing a change that does not fit stops the store.
     func hasSpace(for transaction: Transaction) -> Bool
     func hasSpace(for change: Overwrite) -> Bool
 
@@ -93,8 +94,9 @@ public protocol PGPeers: AnyObject {
     /// True if the process that served under this OSD ID, in intervals up to `epoch`, is known to have ended.
     func isKnownDead(_ osd: OSDID, afterServingUntil epoch: Epoch) -> Bool
 
-    /// When the first of this OSD's leases from these members expires, on the clock of `nowMilliseconds`. `UInt64.max`
-    /// for no members, 0 if a lease is missing. Once returned, the time may only be extended.
+    /// The earliest expiry time of the leases that these members have granted to this OSD, on the clock of
+    /// `nowMilliseconds`. `UInt64.max` for no members, 0 if a lease is missing. A time that was returned can later be
+    /// extended, but never shortened.
     func leaseEnd(from members: [OSDID]) -> UInt64
     /// The milliseconds left on the lease that this OSD granted to `osd`, including leases that it may have granted
     /// before its last restart.

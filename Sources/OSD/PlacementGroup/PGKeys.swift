@@ -37,11 +37,11 @@ enum PGKeys {
         .removePGKeys(pg, from: key, to: Bytes(key.array + [0]))
     }
 
-    static func log(_ version: Version) -> Bytes { key("l", version) }
+    static func logKey(_ version: Version) -> Bytes { key("l", version) }
     static func requests(_ version: Version) -> Bytes { key("r", version) }
 
-    /// Equivalent to `key == log(version)`, without an allocation.
-    static func isLog(_ key: Bytes, of version: Version) -> Bool {
+    /// Equivalent to `key == logKey(version)`, without an allocation.
+    static func isLogKey(_ key: Bytes, of version: Version) -> Bool {
         key.count == versionKeyLength
             && key.withUnsafeBytes { key in
                 key[0] == UInt8(ascii: "l")
@@ -63,7 +63,7 @@ enum PGKeys {
         writer.writeU64(version.counter.byteSwapped)
     }
 
-    static func entry(_ batch: PGLog.Batch) -> KeyValue {
+    static func entry(_ batch: PGLog.DupBatch) -> KeyValue {
         KeyValue(
             requests(batch.upTo),
             .encoding(capacity: 40 * batch.requests.count + 8) { writer in
@@ -78,8 +78,8 @@ enum PGKeys {
         }
     }
 
-    /// The version in a key built by `requests` or `log`.
-    static func version(_ key: Bytes) throws(WireError) -> Version {
+    /// The version in a key built by `requests` or `logKey`.
+    static func decodeVersion(_ key: Bytes) throws(WireError) -> Version {
         var reader = ByteReader(key)
         _ = try reader.readU8()
         let epoch = Epoch(try reader.readU32().byteSwapped)
@@ -87,8 +87,8 @@ enum PGKeys {
     }
 
     /// The first key after that of `version`.
-    static func logAfter(_ version: Version) -> Bytes {
-        log(Version(epoch: version.epoch, counter: version.counter + 1))
+    static func logKeyAfter(_ version: Version) -> Bytes {
+        logKey(Version(epoch: version.epoch, counter: version.counter + 1))
     }
 
     static let snapsStart = Bytes("s")
@@ -97,14 +97,14 @@ enum PGKeys {
     static let trimmedEnd = Bytes("u")
 
     /// The index entries of a snapshot are between this key and that of the next snapshot.
-    static func snap(_ snap: UInt64) -> Bytes {
+    static func snapIndexKey(_ snap: UInt64) -> Bytes {
         .encoding(capacity: 9) { writer in
             writer.writeU8(UInt8(ascii: "s"))
             writer.writeU64(snap.byteSwapped)
         }
     }
 
-    static func snap(_ snap: SnapID, _ clone: ObjectID) -> Bytes {
+    static func snapIndexKey(_ snap: SnapID, _ clone: ObjectID) -> Bytes {
         .encoding(capacity: 80) { writer in
             writer.writeU8(UInt8(ascii: "s"))
             writer.writeU64(snap.rawValue.byteSwapped)
@@ -153,7 +153,7 @@ enum PGKeys {
         }
     }
 
-    static func inconsistent(_ object: ObjectID) -> Bytes {
+    static func inconsistentKey(_ object: ObjectID) -> Bytes {
         Bytes.encoding(capacity: 64) { writer in
             writer.writeU8(UInt8(ascii: "x"))
             object.encode(into: &writer)
@@ -167,7 +167,7 @@ enum PGKeys {
     }
 
     static func entry(_ found: InconsistentObject) -> KeyValue {
-        KeyValue(inconsistent(found.object), .encoding(capacity: 512) { found.encode(into: &$0) })
+        KeyValue(inconsistentKey(found.object), .encoding(capacity: 512) { found.encode(into: &$0) })
     }
 
     static func entry(_ info: PGInfo) -> KeyValue {

@@ -57,9 +57,9 @@ struct PGServices<Host: PGHost> {
 
     func send(_ body: PGMessage.Body, to osd: OSDID) { pg.send(body, to: osd) }
     func nextSerial() -> UInt32 { pg.nextSerial() }
-    func newRead(_ read: PendingRead) -> UInt32 { pg.newRead(read) }
+    func newRead(_ read: PendingRead) -> UInt32 { pg.registerRead(read) }
     func load(_ need: StoreNeed, for purpose: @autoclosure () -> PendingRead.Purpose) -> Bool {
-        pg.load(need, for: purpose())
+        pg.ensureLoaded(need, for: purpose())
     }
     func readCompleted(_ number: UInt32, _ outcome: ReadOutcome) { pg.readCompleted(number, outcome) }
     func readCompleted(_ number: UInt32, pieces: [Bytes]) { pg.readCompleted(number, pieces: pieces) }
@@ -75,15 +75,15 @@ struct PGServices<Host: PGHost> {
     var hasEarlyRequests: Bool { !pg.requests.early.isEmpty }
 
     func waitingRequests(for head: ObjectID, limit: Int) -> [OperationRequest] {
-        pg.requests.waiting(for: head).prefix(limit).map { $0.request }
+        pg.requests.waitingRequests(for: head).prefix(limit).map { $0.request }
     }
     func isHeld(_ head: ObjectID) -> Bool { pg.requests.isHeld(head) }
-    func isAwaited(_ head: ObjectID) -> Bool { pg.requests.isAwaited(head) }
+    func isAwaited(_ head: ObjectID) -> Bool { pg.requests.hasWaitingRequests(head) }
     func isFenced(_ request: OperationRequest) -> Bool { pg.isFenced(request) }
     func isBeingRenewed(_ key: WatchKey) -> Bool { pg.isBeingRenewed(key) }
     func hold(_ object: ObjectID) { pg.hold(object) }
-    func unhold(_ object: ObjectID) { pg.unhold(object) }
-    func wake(_ object: ObjectID) { pg.wake(object) }
+    func unhold(_ object: ObjectID) { pg.releaseHold(object) }
+    func wake(_ object: ObjectID) { pg.resumeWaitingRequests(object) }
     func wakeRequests(in window: ScrubWindow) { pg.wakeRequests(in: window) }
     func continueWrite(_ execution: inout Execution) { pg.continueWrite(&execution) }
     func endRead(_ request: OperationRequest) { pg.endRead(request) }
@@ -100,7 +100,7 @@ struct PGServices<Host: PGHost> {
 
     func nextVersion(after others: Int = 0) -> Version { pg.nextVersion(after: others) }
     func newestWrite(to window: ScrubWindow) -> Version { pg.newestWrite(to: window) }
-    func mayChange(_ version: ObjectID) -> Bool { pg.mayChange(version) }
+    func mayChange(_ version: ObjectID) -> Bool { pg.canWriteInternally(version) }
     func mayUpdateWatchers(of object: ObjectID) -> Bool { pg.mayUpdateWatchers(of: object) }
     func setInfo(of object: ObjectID, _ flags: ObjectFlags, _ changes: inout VersionChanges, modified: UInt64? = nil) {
         pg.setInfo(of: object, flags, &changes, modified: modified)
@@ -110,15 +110,15 @@ struct PGServices<Host: PGHost> {
     }
 
     /// Replicates changes that no client has asked for. `kind`, `object` and `prior` describe the last log entry.
-    func submit(_ changes: VersionChanges, _ kind: LogEntry.Kind, of object: ObjectID, prior: Version) {
-        pg.order(
+    func submitInternalWrite(_ changes: VersionChanges, _ kind: LogEntry.Kind, of object: ObjectID, prior: Version) {
+        pg.logAndReplicate(
             changes.operations, kind: kind, prior: prior, outputs: [], errno: 0, for: internalRequest(on: object.head),
             from: SessionID(0), object: object, after: changes.entries)
     }
 
     /// Replicates a draft that no client has asked for.
-    func submit(_ draft: inout ObjectDraft, before: ObjectInfo) {
-        pg.finish(&draft, before: before, internalRequest(on: draft.object), SessionID(0))
+    func submitInternalWrite(_ draft: inout ObjectDraft, before: ObjectInfo) {
+        pg.submitDraft(&draft, before: before, internalRequest(on: draft.object), SessionID(0))
     }
 
     private func internalRequest(on object: ObjectID) -> OperationRequest {
@@ -150,10 +150,10 @@ struct PGServices<Host: PGHost> {
     func isSearchExhausted(for object: ObjectID) -> Bool { pg.recovery.unfound.isSearchExhausted(object) }
     func rechooseActingSet() { pg.rechooseActingSet() }
     func isMissingOnAnyMember(_ object: ObjectID) -> Bool { pg.isMissingOnAnyMember(object) }
-    func isSettled(_ head: ObjectID) -> Bool { pg.isSettled(head) }
+    func isSettled(_ head: ObjectID) -> Bool { pg.isLayoutDurable(head) }
     func absentHolders(since epoch: Epoch) -> [OSDID] { pg.absentHolders(since: epoch) }
     func continueRecovery() { pg.continueRecovery() }
-    func handOver() { pg.handOver() }
+    func handOverPrimaryRole() { pg.handOverPrimaryRole() }
     func becomeClean() { pg.becomeClean() }
     func removeUnfound(_ version: ObjectID) -> Bool { pg.removeUnfound(version) }
 
@@ -168,6 +168,6 @@ struct PGServices<Host: PGHost> {
     func patchLocalCopy(of object: ObjectID, with transaction: Transaction) -> Bool {
         pg.patchLocalCopy(of: object, with: transaction)
     }
-    func startCounting() { pg.startCounting() }
+    func startCountingObjects() { pg.startCountingObjects() }
     func resumeScrub(afterPause number: UInt32) { pg.transfers.pause(.scrub, number) }
 }

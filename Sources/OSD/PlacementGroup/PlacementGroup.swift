@@ -227,7 +227,7 @@ public final class PlacementGroup<Host: PGHost> {
             recoveryPeersChanged()
             trimmer.continueTrimming()
             erasure?.mapChanged()
-            reconsiderHolders()
+            repeerIfUnfoundMayResolve()
         default: break
         }
     }
@@ -241,8 +241,9 @@ public final class PlacementGroup<Host: PGHost> {
     /// Records that the next map marks an OSD up with an older copy of its disk.
     public func markRolledBack(_ osd: OSDID) { intervals.markRolledBack(osd) }
 
-    /// These epochs are lost, and their writes may be on any of these OSDs. Returns false if this copy was split or
-    /// merged in them, and so does not match the PG in the maps. Call this before `begin`.
+    /// Records that the maps of these epochs are lost, so any of `osds` may have writes from that time. Returns false
+    /// if the PG was split or merged during these epochs, so that this copy does not match the PG in the maps. Call
+    /// this before `begin`.
     public func lose(_ epochs: ClosedRange<Epoch>, among osds: [OSDID]) -> Bool {
         if info.historyLastEpochClean <= epochs.upperBound { intervals.lose(epochs, among: osds) }
         guard !info.isEmpty, epochs.contains(info.cutAt) else { return true }
@@ -252,7 +253,7 @@ public final class PlacementGroup<Host: PGHost> {
 
     /// The pool was deleted: removes the local PG now, or in `begin` if the OSD is still catching up on old maps.
     public func poolDeleted() {
-        intervals.end()
+        intervals.markPGRemoved()
         // Ignore the completions of transactions in flight, even those of an earlier removal.
         commits = Deque(repeating: .unawaited, count: commits.count)
         endRemoval()
@@ -301,15 +302,15 @@ public final class PlacementGroup<Host: PGHost> {
         switch purpose {
         case .write(let version, let writtenIn):
             guard writtenIn == interval else { break }
-            copy.committed(through: version)
+            copy.markCommitted(through: version)
             if phase == .active { memberCommitted(me, version, isFull: false) }
         case .replica(let version, let writtenIn, let primary):
             guard writtenIn == interval else { break }
-            copy.committed(through: version)
+            copy.markCommitted(through: version)
             send(.replicated(version, isFull: host.isFull), to: primary)
         case .activation(let activatedIn, let primary):
             guard activatedIn == interval else { break }
-            copy.committed(through: info.lastUpdate)
+            copy.markCommitted(through: info.lastUpdate)
             if primary == me {
                 activationStored(by: me, isFull: false)
             } else {
@@ -349,11 +350,11 @@ public final class PlacementGroup<Host: PGHost> {
     func handle(_ message: PGMessage, from: OSDID) {
         switch message.body {
         case .replicate(let entry, let operations, let trimTo):
-            replicate(CollectionOfOne(entry), operations, trimTo: trimTo, from: from)
+            applyReplicatedWrite(CollectionOfOne(entry), operations, trimTo: trimTo, from: from)
         case .replicateTogether(let entries, let operations, let trimTo):
-            replicate(entries, operations, trimTo: trimTo, from: from)
+            applyReplicatedWrite(entries, operations, trimTo: trimTo, from: from)
         case .flatWrite(let write):
-            replicate(write, from: from)
+            applyReplicatedFlatWrite(write, from: from)
         case .replicated(let version, let isFull):
             if phase == .active { memberCommitted(from, version, isFull: isFull) }
         case .queryInfo, .queryLog:
@@ -389,8 +390,8 @@ public final class PlacementGroup<Host: PGHost> {
         case .backfillProgress(let object, let missingItems): recordBackfillProgress(object, except: missingItems)
         case .backfilled(let missingItems): completeBackfill(except: missingItems, primary: from)
         case .reserve: host.requestReservation(.beingBackfilled, for: slot)
-        case .started(let epoch): if epoch == interval { markStarted() }
-        case .clean(let epoch): if epoch == interval { markClean() }
+        case .started(let epoch): if epoch == interval { recordLastEpochStarted() }
+        case .clean(let epoch): if epoch == interval { recordLastEpochClean() }
         case .committed(let confirmation): unconfirmed.confirm(confirmation)
         case .remove: startRemoval()
         default: break
@@ -427,7 +428,7 @@ public final class PlacementGroup<Host: PGHost> {
             if phase == .active, members.contains(osd) { send(.started(interval), to: osd) }
             resendWrites(to: osd)
             recoveryPeersChanged(reset: osd)
-            if members.contains(osd) { scrubber.repeatScrub(to: osd) }
+            if members.contains(osd) { scrubber.resendScrubMessages(to: osd) }
         case .stray:
             if osd == primary { announceStray() }
         case .replica, .settling: break

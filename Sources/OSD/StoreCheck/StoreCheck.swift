@@ -129,11 +129,11 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         try checkObjects()
         try checkOmaps()
         try readReferences()
-        try readMap()
+        try readAllocationMap()
         try readHoles()
         try checkUnits(readingData: readingData, progress)
         checkReferences()
-        checkMap()
+        checkAllocationMap()
     }
 
     private mutating func reportFinding(
@@ -191,7 +191,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
                 do throws(WireError) {
                     try body(&self, key, value)
                 } catch {
-                    reportFinding(.metadata, nil, "key \(Self.text(key)): \(error)")
+                    reportFinding(.metadata, nil, "key \(Self.hexText(key)): \(error)")
                 }
                 return true
             }
@@ -200,7 +200,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         }
     }
 
-    private static func text(_ key: Bytes) -> String {
+    private static func hexText(_ key: Bytes) -> String {
         key[0..<min(key.count, 64)].array.map { byte in
             let digits = String(byte, radix: 16)
             return byte < 16 ? "0" + digits : digits
@@ -286,7 +286,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
         }
     }
 
-    private mutating func readMap() throws(StoreError) {
+    private mutating func readAllocationMap() throws(StoreError) {
         unseenUnits = [Bool](repeating: false, count: contents.allUnits)
         try forEach(StoreKeys.pageTag) { check, key, value throws(WireError) in
             try MapPage.forEachExtent(key: key, value: value) { extent, count throws(WireError) in
@@ -304,7 +304,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// Reports extents that the map lists, but no object has.
-    private mutating func checkMap() {
+    private mutating func checkAllocationMap() {
         let units = unseenUnits.indices.filter { unseenUnits[$0] }.map { UnitExtent(unit: UInt32($0)) }
         for extent in units + unseenParts.sorted(by: { ($0.unit, $0.first) < ($1.unit, $1.first) }) {
             reportFinding(.orphan, nil, "the map of units lists \(extent), which no object has")
@@ -313,7 +313,7 @@ package struct StoreCheck<Device: BlockDevice, Keys: KeyValueStore> {
 
     private mutating func readHoles() throws(StoreError) {
         try forEach(StoreKeys.holeTag) { check, key, _ throws(WireError) in
-            let hole = try StoreKeys.shortNumber(key)
+            let hole = try StoreKeys.decodeNumber32(key)
             check.holes.insert(hole)
             guard (Int(hole) + 1) * StoreLimits.unitsPerHole <= check.contents.allUnits else {
                 return check.reportFinding(.space, nil, "a hole at \(hole) MiB is past the end of the device")

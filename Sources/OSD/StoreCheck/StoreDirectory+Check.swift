@@ -11,7 +11,8 @@ extension StoreDirectory {
         let device = try openDevice(StoreOptions())
         // Checked first, because opening the metadata store writes to it.
         _ = try DiskStore.identity(of: device)
-        var check = try StoreCheck(device: device, keys: try openKeys(StoreOptions(), for: device), report: report)
+        var check = try StoreCheck(
+            device: device, keys: try openMetadataStore(StoreOptions(), for: device), report: report)
         try check.run(readingData: readingData, progress: progress)
         return check.contents
     }

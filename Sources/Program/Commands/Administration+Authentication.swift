@@ -62,7 +62,7 @@ extension Administration {
     }
 
     /// The instructions for joining another host to the cluster.
-    package func invitation() async throws(CommandError) -> String {
+    package func createInvitation() async throws(CommandError) -> String {
         let report: InvitationReport = try await report("auth invite")
         return report.text
     }

@@ -16,7 +16,7 @@ extension Administration {
         let format = entry.outputFormat(
             for: program.rawValue, isOfCeph: program.isOfCeph, isForPeople: output.format == .plain)
         arguments["form"] = format
-        try await PoolDeletion.check(entry.wireCommand, arguments, monitor)
+        try await PoolDeletion.requireDeletable(entry.wireCommand, arguments, monitor)
         let reply = try await monitor.send(
             entry.wireCommand.split(separator: " ").map(String.init), arguments, try files.read(Command.inputKind))
         // Monitors of earlier releases support only one report format.

@@ -77,11 +77,11 @@ package struct JoiningHost: Sendable {
     /// Revokes the token, once the host is running.
     package func end(monitors: [Endpoint], key: KeySource) async throws(CommandError) {
         let poller = Poller(every: .milliseconds(500), timeout: .seconds(Self.timeLimit))
-        try await poller.retry(on: ETIMEDOUT) { try await revoke(monitors, key) }
+        try await poller.retry(on: ETIMEDOUT) { try await revokeInvitation(monitors, key) }
         try Membership.change(in: directory) { $0.isInvited = false }
     }
 
-    private func revoke(_ monitors: [Endpoint], _ key: KeySource) async throws(CommandError) {
+    private func revokeInvitation(_ monitors: [Endpoint], _ key: KeySource) async throws(CommandError) {
         let connection = try await ClusterConnection.open(monitors: monitors, key: key, timeoutSeconds: 10)
         let result: Result<Void, CommandError>
         do throws(CommandError) {

@@ -7,28 +7,28 @@ import Wire
 
 extension ClusterConnection {
     /// Fetches the state that a new monitor with this name needs to join the cluster.
-    package static func bootstrapState(
+    package static func fetchBootstrapState(
         forMonitor name: String, of monitors: [Endpoint], key: KeySource
     ) async throws(CommandError) -> BootstrapState {
-        try await bootstrapState("monitor", ["name": name], monitors, key)
+        try await fetchBootstrapState("monitor", ["name": name], monitors, key)
     }
 
     /// Fetches the bootstrap state for a candidate: a monitor that gets a vote automatically once there are enough
     /// monitors. A monitor at another address may already be called `name`, so the returned key determines the name.
     /// Nil if the cluster has enough monitors, unless `always` is set.
-    package static func bootstrapState(
+    package static func fetchBootstrapState(
         forCandidate name: String, at address: Endpoint, always: Bool, of monitors: [Endpoint], key: KeySource
     ) async throws(CommandError) -> BootstrapState? {
         do throws(CommandError) {
             let arguments = ["name": name, "address": "\(address)", "always": "\(always)"]
-            return try await bootstrapState("volunteer", arguments, monitors, key)
+            return try await fetchBootstrapState("volunteer", arguments, monitors, key)
         } catch {
             guard error.errno == EEXIST else { throw error }
             return nil
         }
     }
 
-    private static func bootstrapState(
+    private static func fetchBootstrapState(
         _ word: String, _ arguments: [String: String], _ monitors: [Endpoint], _ key: KeySource
     ) async throws(CommandError) -> BootstrapState {
         let cluster = try await open(monitors: monitors, key: key, timeoutSeconds: 30)

@@ -99,7 +99,7 @@ struct ClassOptions: ParsableArguments {
             valueName: "dir"))
     var classDir: String?
 
-    func load() throws(CommandError) -> ObjectClasses { try .ofOSDs(loading: classDir) }
+    func load() throws(CommandError) -> ObjectClasses { try .builtInAndExternal(loading: classDir) }
 }
 
 /// How the event loop of a daemon waits.
@@ -375,14 +375,14 @@ struct NBDCommand: AsyncParsableCommand {
             configuration.serials[path] = words[1]
         }
         try encryption.apply(to: &configuration)
-        let start = try daemon(configuration)
+        let start = try makeDaemonStarter(configuration)
         let listener = try metrics.listener(port: MetricsServer.gatewayPort)
         try await ProcessRunner.run(as: "nbd", metrics: listener, announce: announce) { serving in
             serving(try await start())
         }
     }
 
-    private func daemon(
+    private func makeDaemonStarter(
         _ configuration: NBDConfiguration
     ) throws(CommandError) -> @Sendable () async throws -> RunningDaemon {
         let isShared = shared

@@ -39,11 +39,11 @@ package enum Program {
             if !(error is CommandError), NacreCommand.exitCode(for: error).isSuccess {
                 NacreCommand.exit(withError: error)
             }
-            fail(failure(error), calling.program)
+            fail(commandError(error), calling.program)
         }
     }
 
-    private static func failure(_ error: any Error) -> CommandError {
+    private static func commandError(_ error: any Error) -> CommandError {
         if let error = error as? CommandError { return error }
         // The parser lists the valid values of an option, one per line.
         let lines = NacreCommand.message(for: error).split(whereSeparator: \.isNewline)
@@ -68,7 +68,7 @@ package enum Program {
                 try await run(options + arguments, of: path)
             } catch {
                 if let last { Terminal.printError(ProgramName.ceph.line(last)) }
-                last = failure(error)
+                last = commandError(error)
             }
         }
         if let last { throw last }
@@ -82,7 +82,7 @@ package enum Program {
         }
         let settings = try CephSettings(from: &arguments)
         try await CephSettings.$current.withValue(settings) { [arguments] in
-            var command = try command(arguments, of: path)
+            var command = try parseCommand(arguments, of: path)
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {
@@ -99,7 +99,7 @@ package enum Program {
             let settings = try CephSettings(from: &arguments)
             return try CephSettings.$current.withValue(settings) {
                 let ordered = try CommandName(CommandTree.rbd).ordered(arguments)
-                let (command, rest) = Shortcut.find(below: CommandTree.rbd, ordered)
+                let (command, rest) = Shortcut.findSubcommand(below: CommandTree.rbd, ordered)
                 return try targets(of: try command.parseAsRoot(rest))
             }
         }
@@ -131,18 +131,18 @@ package enum Program {
     }
 
     /// The command that was typed after the program's own name.
-    private static func command(_ typed: [String], of program: String?) throws -> any ParsableCommand {
+    private static func parseCommand(_ typed: [String], of program: String?) throws -> any ParsableCommand {
         var arguments = typed
         // If the program was called by the name of a command, through a link, it is that command.
         let called = program?.split(separator: "/").last.map(String.init)
-        if let command = Shortcut.command(arguments, of: called) { return command }
+        if let command = Shortcut.parseCommand(arguments, of: called) { return command }
         var root = CommandName(NacreCommand.self)
         if let called, let command = root.below().first(where: { $0.names[0] == called }) {
             arguments.insert(called, at: 0)
             root = CommandName([]) { [command] }
         }
         arguments = CephArguments.convertToPositional(try root.ordered(arguments))
-        return try Shortcut.command(below: NacreCommand.self, arguments) ?? NacreCommand.parseAsRoot(arguments)
+        return try Shortcut.parseCommand(below: NacreCommand.self, arguments) ?? NacreCommand.parseAsRoot(arguments)
     }
 
     private static func fail(_ error: CommandError, _ program: ProgramName) -> Never {

@@ -9,7 +9,7 @@ enum Shortcut {
 
     /// Parses the arguments of the program with this name. Nil if the full parser is needed: for help, for errors, or
     /// for other command groups.
-    static func command(_ arguments: [String], of program: String?) -> (any ParsableCommand)? {
+    static func parseCommand(_ arguments: [String], of program: String?) -> (any ParsableCommand)? {
         func commandGroup(_ name: String?) -> (any ParsableCommand.Type)? {
             commandGroups.first { $0._commandName == name }
         }
@@ -17,12 +17,12 @@ enum Shortcut {
         guard let commandGroup = called ?? commandGroup(arguments.first),
             let ordered = try? CommandName(commandGroup).ordered(Array(arguments.dropFirst(called == nil ? 1 : 0)))
         else { return nil }
-        return command(below: commandGroup, ordered)
+        return parseCommand(below: commandGroup, ordered)
     }
 
     /// Parses the subcommand of `group` that the arguments begin with.
-    static func command(below group: any ParsableCommand.Type, _ arguments: [String]) -> (any ParsableCommand)? {
-        let (command, rest) = find(below: group, arguments)
+    static func parseCommand(below group: any ParsableCommand.Type, _ arguments: [String]) -> (any ParsableCommand)? {
+        let (command, rest) = findSubcommand(below: group, arguments)
         // A request for help returns another command.
         guard command.configuration.subcommands.isEmpty, let parsed = try? command.parseAsRoot(rest),
             type(of: parsed) == command
@@ -31,7 +31,7 @@ enum Shortcut {
     }
 
     /// The subcommand that the leading words name, and the remaining arguments.
-    static func find(
+    static func findSubcommand(
         below group: any ParsableCommand.Type, _ arguments: [String]
     ) -> (command: any ParsableCommand.Type, rest: [String]) {
         var (command, rest) = (group, arguments[...])

@@ -73,7 +73,7 @@ package struct RepeatedLines {
         return "\(line) (\(known.leftOut) times more since the last such line)"
     }
 
-    /// A peer that tries again uses another port each time.
+    /// Removes port numbers, so that repeated lines compare equal. A peer uses another port for each retry.
     private static func withoutPorts(_ line: String) -> String {
         var text = ""
         var isPort = false

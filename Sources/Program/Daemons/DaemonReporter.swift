@@ -28,7 +28,7 @@ struct DaemonReporter: Sendable {
             await PeriodicJobs().run("report", every: DaemonReport.period) {
                 // Do not wait for the reply. It is slow without a quorum, and request ages must still be sampled
                 // meanwhile.
-                let input = await Self.fill(report, cluster, await more()).json()
+                let input = await Self.completeReport(report, cluster, await more()).json()
                 Task { try? await cluster.command(DaemonReport.words, input: input, timeout: DaemonReport.period) }
             }
             report.isLeaving = true
@@ -49,9 +49,11 @@ struct DaemonReporter: Sendable {
         await reporter.end()
     }
 
-    private static func fill(_ report: DaemonReport, _ cluster: Cluster, _ more: GatewayDetails) async -> DaemonReport {
-        var report = report, troubles: [ClientTrouble] = []
-        for connection in [cluster] + more.connections { troubles.append(await connection.trouble()) }
+    private static func completeReport(_ report: DaemonReport, _ cluster: Cluster, _ more: GatewayDetails) async
+        -> DaemonReport
+    {
+        var report = report, troubles: [ClientProblems] = []
+        for connection in [cluster] + more.connections { troubles.append(await connection.sampleProblems()) }
         (report.faults, report.invalidRules) = (more.faults, more.invalidRules)
         report.failures = Set(troubles.flatMap(\.failures)).sorted()
         report.wait = troubles.compactMap(\.oldest).max { $0.milliseconds < $1.milliseconds }.map {

@@ -55,7 +55,7 @@ package struct BusyPolling: Sendable {
 
     package init(microseconds: UInt32) { self.microseconds = microseconds }
 
-    func begin(on loop: any EventLoop) {
+    func enable(on loop: any EventLoop) {
         loop.execute { [microseconds] in nacre_look_before_sleeping(microseconds) }
     }
 }
@@ -81,8 +81,8 @@ extension RunningDaemon {
         _ configuration: MonitorConfiguration, key: KeySource = .none
     ) async throws(CommandError) -> RunningDaemon {
         var configuration = configuration
-        if !configuration.join.isEmpty, !hasMaps(in: configuration.directory) {
-            let bootstrapState = try await ClusterConnection.bootstrapState(
+        if !configuration.join.isEmpty, !hasMonitorStore(in: configuration.directory) {
+            let bootstrapState = try await ClusterConnection.fetchBootstrapState(
                 forMonitor: configuration.name, of: configuration.join, key: key)
             (configuration.firstMap, configuration.key) = (bootstrapState.firstMap, bootstrapState.key)
         }
@@ -90,7 +90,7 @@ extension RunningDaemon {
     }
 
     /// False if there is no monitor in the directory, or if its creation was interrupted.
-    static func hasMaps(in directory: String) -> Bool {
+    static func hasMonitorStore(in directory: String) -> Bool {
         access(directory + "/maps", F_OK) == 0 && access(directory + "/creating", F_OK) != 0
     }
 
@@ -99,7 +99,7 @@ extension RunningDaemon {
         _ configuration: MonitorConfiguration
     ) async throws(CommandError) -> (daemon: RunningDaemon, serving: MonitorDaemon.ServingInfo) {
         var configuration = configuration
-        if !hasMaps(in: configuration.directory) { try MountPoints.check(configuration.directory) }
+        if !hasMonitorStore(in: configuration.directory) { try MountPoints.requireMounted(configuration.directory) }
         let location =
             SysfsDevice(holding: configuration.directory)
             ?? SysfsDevice(holding: LocalFile.directory(of: configuration.directory))
@@ -151,9 +151,11 @@ extension RunningDaemon {
     static func startOSDWithInfo(
         _ configuration: OSDConfiguration, classes: ObjectClasses, polling: BusyPolling
     ) async throws(CommandError) -> (daemon: RunningDaemon, id: OSDID, store: UniqueID) {
-        if access(configuration.directory + "/block", F_OK) != 0 { try MountPoints.check(configuration.directory) }
+        if access(configuration.directory + "/block", F_OK) != 0 {
+            try MountPoints.requireMounted(configuration.directory)
+        }
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        polling.begin(on: group.next())
+        polling.enable(on: group.next())
         var configuration = configuration
         if Environment.skipsFlushes {
             configuration.unsafeNoFlush = true
@@ -170,7 +172,7 @@ extension RunningDaemon {
             let osd = try await OSDDaemon.start(configuration, on: group.next(), logger: DaemonLog.logger("osd"))
             let daemon = RunningDaemon(
                 ready: "\(osd.id) \(osd.endpoint)",
-                failed: { (try? await osd.whenFailed()).map { CommandError(errno: EIO, "\(osd.id): \($0)") } },
+                failed: { (try? await osd.waitForFailure()).map { CommandError(errno: EIO, "\(osd.id): \($0)") } },
                 stop: {
                     try? await osd.stop()
                     try? await group.shutdownGracefully()

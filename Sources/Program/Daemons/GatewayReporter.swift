@@ -76,7 +76,7 @@ package final class GatewayReporter: Sendable {
     func end() async {
         reporting.withLock { $0?.cancel() }
         var last = baseReport
-        use?.addLog(to: &last)
+        use?.addPendingLogLines(to: &last)
         guard isKnown.load(ordering: .relaxed) || !last.takeovers.isEmpty || !last.events.isEmpty else { return }
         last.isLeaving = true
         _ = await send(last, Self.finalTimeout)

@@ -65,7 +65,7 @@ package struct NBDConfiguration: Sendable {
 
     /// Refuses addresses that other hosts can reach, unless all clients must authenticate, or this is explicitly
     /// allowed.
-    fileprivate func check(_ logger: Logger) throws(CommandError) {
+    fileprivate func requireSafeAddresses(_ logger: Logger) throws(CommandError) {
         warnOfDuplicateSerials(logger)
         if let encryption, encryption.isRequired, encryption.authenticatesClients { return }
         for address in addresses where !address.isLocal {
@@ -100,8 +100,8 @@ package struct NBDConfiguration: Sendable {
         }
     }
 
-    /// The client only sees that the connection closes, so the reason is logged.
-    fileprivate func options(_ logger: Logger) -> ServerOptions {
+    /// Builds the server's options. The server logs why it closes a connection, because the client sees no reason.
+    fileprivate func makeServerOptions(_ logger: Logger) -> ServerOptions {
         var options = ServerOptions(connections: min(Limits.connections, ProcessRunner.filesForConnections)) { event in
             switch event {
             case .turnedAway(let peer, let reason): logger.warning("turned away \(peer): \(reason)")
@@ -147,7 +147,7 @@ package struct NBDConfiguration: Sendable {
                 reload: { [encryption] in
                     guard let encryption else { return }
                     do {
-                        await server.use(try encryption.readAgain())
+                        await server.use(try encryption.reloaded())
                         logger.notice("new connections have the certificates and keys that the files have now")
                     } catch {
                         logger.error("certificates and keys stay as they were: \(error)")
@@ -179,16 +179,16 @@ extension RunningDaemon {
         policy: ExportPolicy = ExportPolicy(), connected: (Cluster) -> Void = { _ in }
     ) async throws(CommandError) -> RunningDaemon {
         let logger = DaemonLog.logger("nbd")
-        try configuration.check(logger)
+        try configuration.requireSafeAddresses(logger)
         let cluster = try await connect(to: monitors, key, logger)
         connected(cluster)
         let polling = configuration.polling
-        polling.begin(on: cluster.loop)
+        polling.enable(on: cluster.loop)
         let loops = GatewayLoops(cluster, atMost: configuration.loops) {
             let another = try await Cluster.connect(
                 monitors: monitors, name: ClientName.own("nbd"), key: key.entry, keyAgain: key.again,
                 timeout: connectTimeout, logger: logger)
-            polling.begin(on: another.loop)
+            polling.enable(on: another.loop)
             return another
         }
         let images = ImageDirectory(
@@ -197,7 +197,7 @@ extension RunningDaemon {
                 at: configuration.addresses, isShared: isShared, isExclusive: configuration.isExclusive),
             waitsForSpace: configuration.waitsForSpace, report: { logger.warning("\($0)") })
         if !configuration.servesClients { images.willStop() }
-        let server = await images.server(on: cluster.loop, options: configuration.options(logger))
+        let server = await images.server(on: cluster.loop, options: configuration.makeServerOptions(logger))
         let schedules = Task { await cluster.keepSchedules { logger.warning("\($0)") } }
         let reporter = GatewayReporter(cluster, configuration.baseReport, images.use)
         let troubleReporter = DaemonReporter(cluster, kind: "nbd", name: configuration.baseReport.name) {
@@ -245,7 +245,7 @@ extension RunningDaemon {
         _ configuration: NBDConfiguration, memory size: ByteCount
     ) async throws(CommandError) -> RunningDaemon {
         let logger = DaemonLog.logger("nbd")
-        try configuration.check(logger)
+        try configuration.requireSafeAddresses(logger)
         guard let disk = MemoryDisk(size: size.rawValue) else {
             throw CommandError(
                 errno: ENOMEM,
@@ -253,9 +253,9 @@ extension RunningDaemon {
         }
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = group.next()
-        configuration.polling.begin(on: loop)
+        configuration.polling.enable(on: loop)
         let directory = SoleExport(disk)
-        let server = await directory.server(on: loop, options: configuration.options(logger))
+        let server = await directory.server(on: loop, options: configuration.makeServerOptions(logger))
         return try await configuration.serve(server, directory, on: loop, logger) {
             await server.stop(within: shutdownTimeout)
             try? await group.shutdownGracefully()

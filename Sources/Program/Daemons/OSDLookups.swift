@@ -36,7 +36,7 @@ actor OSDLookups: CephLookups {
         await connection?.value?.shutdown()
     }
 
-    private func cluster() async -> Cluster? {
+    private func connectedCluster() async -> Cluster? {
         guard !hasEnded else { return nil }
         let attempt =
             connection
@@ -50,12 +50,13 @@ actor OSDLookups: CephLookups {
     }
 
     func result(of lookup: CephLookup) async -> CephLookup.Result {
-        guard let cluster = await cluster() else { return .retry }
+        guard let cluster = await connectedCluster() else { return .retry }
         do {
             switch lookup {
             case .source(let locator, let snap, let version):
                 guard let name = ObjectName(locator.name.array) else { return .failed(Errno.nameTooLong) }
-                return try await Self.copy(name, in: try await Self.pool(of: locator, cluster), at: snap, version)
+                return try await Self.readObjectVersion(
+                    name, in: try await Self.pool(of: locator, cluster), at: snap, version)
             case .copyUp(let locator):
                 guard let object = try await Self.imageObject(at: locator, cluster) else { return .proceed }
                 return .context(object.copyUpContext)
@@ -125,7 +126,9 @@ actor OSDLookups: CephLookups {
         }
         // All objects are refused, because `rbd export-diff` can hang if it fails after it has begun to read.
         if try await object.hasBlockLevelLayer() { return .failed(Errno.notSupported) }
-        if object.imageMayHaveGaps { return try await object.hasGap() ? .failed(Errno.notSupported) : .proceed }
+        if object.imageMayHaveGaps {
+            return try await object.isInheritedInSomeVersions() ? .failed(Errno.notSupported) : .proceed
+        }
         if imagesWithoutGaps.count >= Self.rememberedImages { imagesWithoutGaps = [] }
         imagesWithoutGaps.insert(image)
         return .proceed
@@ -134,7 +137,7 @@ actor OSDLookups: CephLookups {
     // MARK: Copies
 
     /// Reads one version of an object.
-    private static func copy(
+    private static func readObjectVersion(
         _ name: ObjectName, in pool: RADOSPool, at snap: SnapID, _ version: UInt64
     ) async throws -> CephLookup.Result {
         let scope = SnapshotScope(snap: snap <= .last ? snap : .head)

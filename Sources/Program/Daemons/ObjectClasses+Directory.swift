@@ -5,7 +5,7 @@ import ObjectClass
 
 extension ObjectClasses {
     /// The built-in classes, and those of the shared libraries in `directory`.
-    package static func ofOSDs(loading directory: String?) throws(CommandError) -> ObjectClasses {
+    package static func builtInAndExternal(loading directory: String?) throws(CommandError) -> ObjectClasses {
         var classes = builtIn
         do throws(ClassLoadError) { try directory.map(ClassDirectory.init)?.load(into: &classes) } catch {
             throw CommandError(errno: error.errno, error.description)

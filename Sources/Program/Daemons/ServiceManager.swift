@@ -16,7 +16,8 @@ package enum ServiceManager {
     /// The sockets that the supervisor has opened for this process. Child processes do not inherit them. Throws EINVAL
     /// when one of them is not a listening socket.
     package static func takeSockets() throws(CommandError) -> [InheritedSocket] {
-        guard let process = number("LISTEN_PID"), process == getpid(), let count = number("LISTEN_FDS"), count > 0
+        guard let process = environmentNumber("LISTEN_PID"), process == getpid(),
+            let count = environmentNumber("LISTEN_FDS"), count > 0
         else {
             return []
         }
@@ -38,7 +39,9 @@ package enum ServiceManager {
     private static let firstSocket: Int32 = 3
     private static let mostSockets: Int32 = 64
 
-    private static func number(_ variable: String) -> Int32? { getenv(variable).flatMap { Int32(String(cString: $0)) } }
+    private static func environmentNumber(_ variable: String) -> Int32? {
+        getenv(variable).flatMap { Int32(String(cString: $0)) }
+    }
 
     /// Sends a notification to the socket that the environment names, if there is one.
     static func notify(_ notification: Notification) {

@@ -87,7 +87,7 @@ struct IndexShardDraft {
                 throw VersionRefusal.notInline.failure
             }
         }
-        try rows.link(entry, name, as: entry.isMarker ? .version : .entry)
+        try rows.addEntryRow(entry, name, as: entry.isMarker ? .version : .entry)
         let rowName = entry.version.rowName(name)
         if !details.isEmpty { rows.set(IndexShardRow.details.key(rowName), details) }
         if !content.isEmpty { rows.set(IndexShardRow.content.key(rowName), content) }
@@ -114,8 +114,8 @@ struct IndexShardDraft {
             entry.lock.retention = retention
         case .hold(let isHeld): entry.lock.isHeld = isHeld
         }
-        try rows.unlink(version)
-        try rows.link(entry, name, as: version.kind)
+        try rows.removeEntryRow(version)
+        try rows.addEntryRow(entry, name, as: version.kind)
     }
 
     private mutating func hasRank(_ version: Version, _ rank: VersionChange.Rank) throws(ClassFailure) -> Bool {
@@ -135,8 +135,8 @@ struct IndexShardDraft {
     }
 
     private mutating func move(_ version: Version, to kind: IndexShardRow) throws(ClassFailure) {
-        try rows.unlink(version)
-        try rows.link(version.entry, version.name, as: kind)
+        try rows.removeEntryRow(version)
+        try rows.addEntryRow(version.entry, version.name, as: kind)
     }
 
     /// Removes a version's omap entries. Its content becomes garbage, unless it is `kept`.
@@ -144,7 +144,7 @@ struct IndexShardDraft {
         _ version: Version, _ authority: LockAuthority, keeping kept: ContentLocation?
     ) throws(ClassFailure) {
         guard version.entry.lock.allowsRemoval(with: authority) else { throw VersionRefusal.locked.failure }
-        try rows.unlink(version)
+        try rows.removeEntryRow(version)
         if version.entry.detailBytes > 0 { rows.set(version.key(.details), nil) }
         if version.entry.hasContentRow { rows.set(version.key(.content), nil) }
         if version.entry.location != kept, let garbage = Garbage(of: version.entry, at: now) { add(garbage) }

@@ -35,7 +35,7 @@ struct IndexShardRows {
         self.context = context
         let attribute = try context.perform(.getAttribute(name: IndexShardRange.attribute))
         range = try S3Class.decode { () throws(WireError) in try IndexShardRange(decoding: attribute) }
-        try read([IndexShardRow.sums.prefix] + keys)
+        try loadIntoCache([IndexShardRow.sums.prefix] + keys)
         if let value = try value(IndexShardRow.sums.prefix) {
             sums = try S3Class.decode { () throws(WireError) in try IndexShardUsage(decoding: value) }
         }
@@ -53,13 +53,13 @@ struct IndexShardRows {
         }
     }
 
-    private mutating func read(_ keys: [Bytes]) throws(ClassFailure) {
+    private mutating func loadIntoCache(_ keys: [Bytes]) throws(ClassFailure) {
         for key in keys { known.updateValue(nil, forKey: key) }
         for row in try rows(.getOmap(keys: keys)) { known[row.key] = row.value }
     }
 
     mutating func value(_ key: Bytes) throws(ClassFailure) -> Bytes? {
-        if known[key] == nil { try read([key]) }
+        if known[key] == nil { try loadIntoCache([key]) }
         return known[key] ?? nil
     }
 
@@ -70,14 +70,14 @@ struct IndexShardRows {
         hasChanged = true
     }
 
-    mutating func hasNone(of kinds: [IndexShardRow]) throws(ClassFailure) -> Bool {
+    mutating func hasNoRows(of kinds: [IndexShardRow]) throws(ClassFailure) -> Bool {
         for kind in kinds where try !rows(.listOmap(after: .empty, prefix: kind.prefix, limit: 1)).isEmpty {
             return false
         }
         return true
     }
 
-    private mutating func write() throws(ClassFailure) {
+    private mutating func flushPendingRows() throws(ClassFailure) {
         let keys = pending.sorted()
         let removed = keys.filter { known[$0] == .some(nil) }
         let entries = keys.compactMap { key in (known[key] ?? nil).map { KeyValue(key, $0) } }
@@ -90,7 +90,7 @@ struct IndexShardRows {
     mutating func finish() throws(ClassFailure) {
         guard hasChanged else { return }
         set(IndexShardRow.sums.prefix, sums.encoded)
-        try write()
+        try flushPendingRows()
     }
 
     // MARK: Versions
@@ -122,7 +122,7 @@ struct IndexShardRows {
 
     /// The stamp of the `version` row that follows another; 0 if there is none.
     private mutating func stamp(after version: Version) throws(ClassFailure) -> UInt64 {
-        if pendingNames.contains(version.name) { try write() }
+        if pendingNames.contains(version.name) { try flushPendingRows() }
         let next = try rows(.listOmap(after: version.key, prefix: VersionPosition.prefix(version.name), limit: 1)).first
         return try self.version(version.name, next?.value, .version)?.entry.stamp ?? 0
     }
@@ -136,7 +136,7 @@ struct IndexShardRows {
     }
 
     /// Adds the row with a version's entry, and counts it.
-    mutating func link(_ entry: ObjectEntry, _ name: Bytes, as kind: IndexShardRow) throws(ClassFailure) {
+    mutating func addEntryRow(_ entry: ObjectEntry, _ name: Bytes, as kind: IndexShardRow) throws(ClassFailure) {
         let version = Version(name: name, entry: entry, encoded: entry.encoded, kind: kind)
         try changeHistory(for: version) { history in
             history.count += 1
@@ -148,7 +148,7 @@ struct IndexShardRows {
     }
 
     /// Removes the row with a version's entry. Its details and content stay.
-    mutating func unlink(_ version: Version) throws(ClassFailure) {
+    mutating func removeEntryRow(_ version: Version) throws(ClassFailure) {
         let old = version.kind == .version ? try history(version.name) : VersionHistory()
         let top = old.count > 1 && old.topStamp == version.entry.stamp ? try stamp(after: version) : old.topStamp
         try changeHistory(for: version) { history in
@@ -171,7 +171,7 @@ struct IndexShardRows {
     }
 
     /// The output of the method `lookup`.
-    mutating func parts(for lookup: VersionLookup) throws(ClassFailure) -> [Bytes] {
+    mutating func lookupOutput(for lookup: VersionLookup) throws(ClassFailure) -> [Bytes] {
         let found = if let id = lookup.version { try find(id, of: lookup.name) } else { try newest(lookup.name) }
         guard let found else { return [] }
         let details = found.entry.detailBytes > 0 ? try value(found.key(.details)) : nil

@@ -38,7 +38,7 @@ package enum S3Class {
             context, input throws(ClassFailure) in
             let lookup = try decode { () throws(WireError) in try VersionLookup(decoding: input) }
             var rows = try IndexShardRows(context, reading: [IndexShardRow.entry.key(lookup.name)])
-            let parts = try rows.parts(for: lookup)
+            let parts = try rows.lookupOutput(for: lookup)
             return .encoding { $0.writeArray(parts) { $0.writeBytes($1) } }
         }
         classes.register(IndexShardRequest.className, IndexShardRequest.removeMethod, changes: true) {
@@ -51,9 +51,9 @@ package enum S3Class {
             }
             guard range.bucket == bucket else { throw .errno(Errno.stale) }
             guard range.start.isEmpty, range.end == nil, range.moving == nil,
-                try rows.hasNone(of: [.entry, .version, .upload])
+                try rows.hasNoRows(of: [.entry, .version, .upload])
             else { throw .errno(Errno.notEmpty) }
-            guard try rows.hasNone(of: [.garbage]) else { throw .errno(Errno.busy) }
+            guard try rows.hasNoRows(of: [.garbage]) else { throw .errno(Errno.busy) }
             return try context.perform(.remove)
         }
     }

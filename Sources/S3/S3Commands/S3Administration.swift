@@ -93,7 +93,7 @@ package struct S3Administration: Sendable {
     }
 
     /// A new key. An access key or secret that is not given is generated at random.
-    private static func key(_ access: String?, _ secret: String?) -> S3Users.User.Key {
+    private static func makeKey(_ access: String?, _ secret: String?) -> S3Users.User.Key {
         var key = S3Users.newKey()
         if let access { key.access = access }
         if let secret { key.secret = secret }
@@ -115,7 +115,7 @@ package struct S3Administration: Sendable {
         }
         try await run { users throws(RADOSError) in
             let user = try await users.create(
-                name, displayName: displayName ?? name.text, key: Self.key(accessKey, secretKey), at: Self.now)
+                name, displayName: displayName ?? name.text, key: Self.makeKey(accessKey, secretKey), at: Self.now)
             show(user.name, user.keys[0], endpoint)
         }
     }
@@ -150,7 +150,7 @@ package struct S3Administration: Sendable {
     }
 
     /// Limits what a user may store. Nil leaves a limit as it is, and 0 removes it.
-    package func limitUser(_ name: Name, objects: UInt64?, size: ByteCount?) async throws(CommandError) {
+    package func setUserQuota(_ name: Name, objects: UInt64?, size: ByteCount?) async throws(CommandError) {
         try await run { users throws(RADOSError) in
             try await users.limit(name, objects: objects, bytes: size?.rawValue)
         }
@@ -172,7 +172,7 @@ package struct S3Administration: Sendable {
         of user: Name, accessKey: String?, secretKey: String?, scope: KeyScope?, endpoint: String
     ) async throws(CommandError) {
         try await run { users throws(RADOSError) in
-            var key = Self.key(accessKey, secretKey)
+            var key = Self.makeKey(accessKey, secretKey)
             key.scope = scope
             try await users.addKey(key, to: user)
             show(user, key, endpoint)

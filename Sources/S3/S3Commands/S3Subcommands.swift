@@ -114,7 +114,7 @@ package enum S3Subcommands {
                     throw CommandError(errno: EINVAL, "give --max-objects, --max-size, or both")
                 }
                 let size = try maxSize.map { try TypedText.size($0, unit: 1, what: "max-size", allowsZero: true) }
-                try await clientOptions.s3 { try await $0.limitUser(name, objects: maxObjects, size: size) }
+                try await clientOptions.s3 { try await $0.setUserQuota(name, objects: maxObjects, size: size) }
             }
         }
 

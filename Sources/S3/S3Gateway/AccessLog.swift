@@ -24,7 +24,7 @@ package final class AccessLog: Sendable {
         return nil
     }
 
-    /// A line that cannot be written is lost: requests go on.
+    /// Appends a line. If the write fails, the line is dropped, and requests are not affected.
     package func add(_ line: String) {
         let isFirstFailure = state.withLock { state in
             let hasFailed = write(state.descriptor, line + "\n", line.utf8.count + 1) <= line.utf8.count

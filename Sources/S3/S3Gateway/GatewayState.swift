@@ -37,7 +37,7 @@ final class GatewayState {
         return cachedDate.text
     }
 
-    func begin() {
+    func startTimeoutChecks() {
         let period = TimeAmount.seconds(GatewayLimits.checkSeconds)
         let state = NIOLoopBound(self, eventLoop: loop)
         timeoutChecks = loop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in
@@ -76,7 +76,7 @@ final class GatewayState {
 
     func connectionDidClose(_ connection: S3Connection) {
         connections[ObjectIdentifier(connection)] = nil
-        if isStopping, connections.isEmpty { finish() }
+        if isStopping, connections.isEmpty { completeShutdown() }
     }
 
     func add(_ listener: any Channel) -> Bool {
@@ -96,15 +96,15 @@ final class GatewayState {
         listeners = []
         for connection in Array(connections.values) { connection.stop() }
         let cutOff = loop.assumeIsolated().scheduleTask(in: bound) { [self] in
-            for connection in Array(connections.values) { connection.abandon() }
-            finish()
+            for connection in Array(connections.values) { connection.closeImmediately() }
+            completeShutdown()
         }
         promise.futureResult.assumeIsolated().whenComplete { _ in cutOff.cancel() }
-        if connections.isEmpty { finish() }
+        if connections.isEmpty { completeShutdown() }
         return promise.futureResult
     }
 
-    private func finish() {
+    private func completeShutdown() {
         timeoutChecks?.cancel()
         timeoutChecks = nil
         whenStopped?.succeed()

@@ -14,7 +14,7 @@ final class InboundHandler: ChannelInboundHandler {
         (self.responseWriter, self.admits) = (responseWriter, admits)
     }
 
-    func handlerAdded(context: ChannelHandlerContext) { responseWriter.begin(below: context) }
+    func handlerAdded(context: ChannelHandlerContext) { responseWriter.attachSocket(below: context) }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let bytes = unwrapInboundIn(data)

@@ -15,7 +15,7 @@ final class ResponseWriter {
     init(_ session: TLSSession?) { self.session = session }
 
     /// Every handler of the connection that sends data must call this first.
-    func begin(below context: ChannelHandlerContext) {
+    func attachSocket(below context: ChannelHandlerContext) {
         if socket == nil { socket = DirectSocket(below: context) }
     }
 
@@ -33,7 +33,7 @@ final class ResponseWriter {
     }
 
     /// Ends the TLS session, if there is one.
-    func end(on context: ChannelHandlerContext) {
+    func endTLSSession(on context: ChannelHandlerContext) {
         guard let session else { return }
         session.end()
         sendEncrypted(on: context)

@@ -63,7 +63,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         guard requestLease == nil else { return true }
         server.logRefusedClient()
         refusal = MemoryBudget.slowDown
-        refuse()
+        refuseMalformedRequest()
         return false
     }
 
@@ -71,7 +71,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
 
     func handlerAdded(context: ChannelHandlerContext) {
         self.context = context
-        responseWriter.begin(below: context)
+        responseWriter.attachSocket(below: context)
         if context.channel.isActive { context.read() }
     }
 
@@ -86,7 +86,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         handle(part)
     }
 
-    func channelReadComplete(context: ChannelHandlerContext) { receive() }
+    func channelReadComplete(context: ChannelHandlerContext) { readMoreIfNeeded() }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         guard context.channel.isWritable else { return }
@@ -121,12 +121,12 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
             error == .headerOverflow
             ? S3Error(.requestHeaderSectionTooLarge, "Your request header section exceeds the maximum allowed size.")
             : S3Error(.invalidRequest, "The request is not valid HTTP/1.1: \(error)")
-        refuse()
+        refuseMalformedRequest()
     }
 
     /// Answers a request that could not be decoded. This includes bytes beyond the announced length of a body, which
     /// are read as another request.
-    private func refuse() {
+    private func refuseMalformedRequest() {
         guard let refusal, pipelinedParts.isEmpty, !isClosing else { return }
         if let exchange { return exchange.stream.fail(refusal) }
         send(S3Response(refusal, resource: "", requestID: "", isHead: false), connection: "close")
@@ -143,19 +143,19 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
 
     private func handle(_ part: HTTPServerRequestPart) {
         switch part {
-        case .head(let head): begin(head)
+        case .head(let head): beginRequest(head)
         case .body(let buffer): exchange?.stream.received(buffer)
         case .end: exchange?.stream.end()
         }
     }
 
-    private func begin(_ head: HTTPRequestHead) {
+    private func beginRequest(_ head: HTTPRequestHead) {
         var fields = HeaderFields()
         for (name, value) in head.headers { fields.add(name, value) }
         var request = S3Request(method: head.method.rawValue, target: head.uri, fields: fields)
         (request.isEncrypted, request.peer) = (responseWriter.session != nil, peer)
         request.tlsVersion = responseWriter.session.map { String($0.version.trimmingPrefix("TLS ")) }
-        let stream = RequestStream { [weak self] in self?.receive() }
+        let stream = RequestStream { [weak self] in self?.readMoreIfNeeded() }
         let exchange = Exchange(stream, head, fields)
         self.exchange = exchange
         timeout.restart()
@@ -177,7 +177,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     }
 
     /// Reads more input if it is needed.
-    private func receive() {
+    private func readMoreIfNeeded() {
         guard let context else { return }
         if let exchange {
             guard !exchange.stream.isEnded, exchange.stream.unread < exchange.reads * GatewayLimits.readBytes / 2 else {
@@ -226,9 +226,9 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
             }
             handle(part)
         }
-        refuse()
+        refuseMalformedRequest()
         endInput()
-        receive()
+        readMoreIfNeeded()
     }
 
     private func send(_ response: S3Response, connection: String?) {
@@ -277,7 +277,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     private func closeGracefully() {
         guard let context, !isClosing else { return }
         (isClosing, pipelinedParts, requestLease) = (true, [], nil)
-        responseWriter.end(on: context)
+        responseWriter.endTLSSession(on: context)
         closeWhenSent()
     }
 
@@ -298,7 +298,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
     /// Closes an idle connection when the gateway stops. Others close after their response.
     func stop() { if exchange == nil { closeGracefully() } }
 
-    func abandon() { context?.close(promise: nil) }
+    func closeImmediately() { context?.close(promise: nil) }
 
     /// Ends the request or the connection if the client has timed out.
     func checkTimeout(_ now: NIODeadline, isUnderPressure: Bool) {
@@ -319,7 +319,7 @@ final class S3Connection: ChannelInboundHandler, @unchecked Sendable {
         else { return }
         guard isReceiving, !isSending else {
             if isSending { server.report("an answer was cut off: its client has stopped receiving") }
-            return abandon()
+            return closeImmediately()
         }
         exchange?.stream.fail(
             S3Error(

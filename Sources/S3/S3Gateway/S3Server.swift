@@ -19,7 +19,7 @@ public final class S3Server: Sendable {
         self.loop = loop
         let made = loop.submit {
             let state = GatewayState(service, connections: connections, on: loop, report: report)
-            state.begin()
+            state.startTimeoutChecks()
             return NIOLoopBound(state, eventLoop: loop)
         }
         do { state = try await made.get() } catch { preconditionFailure("the event loop is shut down: \(error)") }

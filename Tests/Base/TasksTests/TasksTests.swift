@@ -8,7 +8,7 @@ import Testing
     @Test func pollerEndsAtDeadlineAndOnCancellation() async {
         #expect(await Poller(every: .zero).next())
         let expired = Poller(every: .seconds(3600), timeout: .zero)
-        #expect(await !expired.next() && !expired.nextBlocking())
+        #expect(await !expired.next() && !expired.blockUntilNextAttempt())
         let waiter = Task { await Poller(every: .seconds(3600)).next() }
         waiter.cancel()
         #expect(await !waiter.value)

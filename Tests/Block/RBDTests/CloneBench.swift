@@ -147,7 +147,7 @@ final class OpenClone: ImageObjects, @unchecked Sendable {
     ) {
         bench.requests.append(layer)
         for case .call(let call) in steps {
-            guard call.method == "take", let taken = try? BlockOwnership.decodeTake(by: call.input),
+            guard call.method == "take", let taken = try? BlockOwnership.decodeTakeInput(by: call.input),
                 !taken.fillings.isEmpty
             else { continue }
             if bench.fillings.contains(where: { $0.owner != owner && $0.object == object }) { bench.races += 1 }

@@ -224,17 +224,17 @@ import Wire
     /// An OSD is registered under its id before its store is created. A kill in between must not change the id.
     @Test func reservedIDIsStableUntilFormatEnds() throws {
         try withDirectory { path in
-            let id = try StoreDirectory(path).reservedID()
+            let id = try StoreDirectory(path).reserveStoreID()
             // The second start is killed while it formats.
             _ = FileManager.default.createFile(atPath: path + "/formatting", contents: Data())
             let directory = try StoreDirectory(path)
             #expect(try directory.isFormatted() == false)
-            #expect(try directory.reservedID() == id)
+            #expect(try directory.reserveStoreID() == id)
             try directory.format(StoreIdentity(cluster: id, osd: OSDID(3), store: id), options: options)
             #expect(try directory.identity().store == id)
             // Once the store is removed, the directory counts as a new disk.
             for name in ["block", "meta"] { try FileManager.default.removeItem(atPath: path + "/" + name) }
-            #expect(try directory.reservedID() != id)
+            #expect(try directory.reserveStoreID() != id)
         }
     }
 
@@ -261,10 +261,10 @@ import Wire
         try withDirectory { path in
             let directory = try StoreDirectory(path)
             try directory.format(identity, options: options)
-            let id = try directory.reservedID()
+            let id = try directory.reserveStoreID()
             _ = try directory.openStore(options: options)
             for name in ["block", "meta"] { try FileManager.default.removeItem(atPath: path + "/" + name) }
-            #expect(try directory.reservedID() != id)
+            #expect(try directory.reserveStoreID() != id)
         }
     }
 

@@ -23,7 +23,7 @@ import Wire
         for second in 0..<100 {
             harness.store.endOfTurn()
             while harness.device.step(using: &harness.chooser) || harness.keys.step() { harness.store.poll() }
-            if let operation = harness.store.hangingOperation() { return (second, operation) }
+            if let operation = harness.store.checkForHungOperation() { return (second, operation) }
         }
         return nil
     }
@@ -46,7 +46,7 @@ import Wire
         // The store recovers by itself.
         harness.device.heldBack = 0..<0
         try harness.settle()
-        #expect(harness.store.hangingOperation() == nil)
+        #expect(harness.store.checkForHungOperation() == nil)
     }
 
     @Test func hangingReadIsReported() throws {
@@ -57,8 +57,8 @@ import Wire
         try harness.settle()
         harness.store.read(harness.workload.objects[0], offset: 0, length: 4096, token: 7)
         harness.store.endOfTurn()
-        for _ in 0..<StoreLimits.operationTimeoutSeconds { #expect(harness.store.hangingOperation() == nil) }
-        #expect(harness.store.hangingOperation()?.contains("a read operation") == true)
+        for _ in 0..<StoreLimits.operationTimeoutSeconds { #expect(harness.store.checkForHungOperation() == nil) }
+        #expect(harness.store.checkForHungOperation()?.contains("a read operation") == true)
     }
 
     /// A store with an object of 16 blocks, whose sixth block is unreadable.
@@ -89,7 +89,7 @@ import Wire
         while harness.device.pendingOperations > 0 {
             for _ in 0..<(outcome.reads < seconds.count ? seconds[outcome.reads] : 0) {
                 let wasHanging = isHanging
-                isHanging = harness.store.hangingOperation() != nil
+                isHanging = harness.store.checkForHungOperation() != nil
                 if isHanging, !wasHanging { outcome.hangs += 1 }
             }
             harness.device.step(using: &harness.chooser)
@@ -105,7 +105,7 @@ import Wire
         let (prepared, data) = try harnessWithBadSector()
         var harness = prepared
         #expect(read(&harness, 5..<7, taking: [20, 20, 20]) == Outcome(reads: 2, hangs: 1))
-        #expect(harness.store.hangingOperation() == nil)
+        #expect(harness.store.checkForHungOperation() == nil)
         #expect(read(&harness, 5..<7) == Outcome())
         #expect(read(&harness, 0..<16) == Outcome())
         // All other blocks are readable.
@@ -153,7 +153,7 @@ import Wire
         for _ in 0..<5 {
             try write(&harness)
             harness.store.endOfTurn()
-            for _ in 0..<StoreLimits.operationTimeoutSeconds { #expect(harness.store.hangingOperation() == nil) }
+            for _ in 0..<StoreLimits.operationTimeoutSeconds { #expect(harness.store.checkForHungOperation() == nil) }
             try harness.settle()
         }
         try write(&harness)
@@ -163,6 +163,6 @@ import Wire
             harness.store.poll()
         }
         try #require(harness.store.checkpointStep == .flush)
-        for _ in 0..<StoreLimits.flushTimeoutSeconds { #expect(harness.store.hangingOperation() == nil) }
+        for _ in 0..<StoreLimits.flushTimeoutSeconds { #expect(harness.store.checkForHungOperation() == nil) }
     }
 }

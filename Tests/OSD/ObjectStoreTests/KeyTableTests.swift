@@ -97,7 +97,7 @@ import Wire
             let (tables, models) = tables(&random, count: random.number(0..<4), changes: [5, 50, 1000][round % 3])
             let keys = Set(models.flatMap(\.changes.keys)).sorted()
             let lower = key(&random), upper = key(&random)
-            var newer = NewerChanges(tables, from: lower, to: upper)
+            var newer = MergedChangeCursor(tables, from: lower, to: upper)
             var found: [KeyChange] = []
             while let next = newer.first {
                 found.append(next)
@@ -132,7 +132,7 @@ import Wire
             }
             table.set(key, .empty)
         }
-        var newer = NewerChanges([table], from: Bytes("M"), to: Bytes("N"))
+        var newer = MergedChangeCursor([table], from: Bytes("M"), to: Bytes("N"))
         var count = 0
         while newer.first != nil {
             count += 1

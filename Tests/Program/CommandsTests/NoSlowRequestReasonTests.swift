@@ -10,7 +10,7 @@ import Wire
     private let own = "nbd@opal:17"
     private let osds = [OSDID(0), OSDID(1), OSDID(2)]
 
-    private func reason(_ users: [(String, Bool)], _ gap: NoSlowRequestReason.Gap?) throws -> String {
+    private func reason(_ users: [(String, Bool)], _ gap: NoSlowRequestReason.ReportingGap?) throws -> String {
         let users = users.map { name, hasReported in
             (user: Watcher(client: 1, cookie: 1, name: name, timeoutMilliseconds: 1), hasReported: hasReported)
         }
@@ -23,15 +23,16 @@ import Wire
         #expect(try reason([(own, true)], .level) == nothing)
         #expect(try reason([], .level).contains("is open nowhere"))
         #expect(try reason([(own, false)], nil) == "\(own) did not report: old releases do not record requests")
-        for gap in [.level, .monitors("why"), .osds(1, of: 3)] as [NoSlowRequestReason.Gap] {
+        for gap in [.level, .monitors("why"), .osds(1, of: 3)] as [NoSlowRequestReason.ReportingGap] {
             let text = try reason([(own, true), (ceph, true)], gap)
             #expect(text.hasPrefix("\(ceph) did not report: Ceph's clients do not record requests, and "))
         }
     }
 
     @Test func reportsAreCompleteOnlyWithAllOSDsAndLevel2() {
-        #expect(NoSlowRequestReason.Gap(FormatLevel(rawValue: 2), osds, reported: Set(osds)) == nil)
-        #expect(NoSlowRequestReason.Gap(.oldest, osds, reported: Set(osds)) == .level)
-        #expect(NoSlowRequestReason.Gap(FormatLevel(rawValue: 2), osds, reported: [OSDID(1)]) == .osds(2, of: 3))
+        #expect(NoSlowRequestReason.ReportingGap(FormatLevel(rawValue: 2), osds, reported: Set(osds)) == nil)
+        #expect(NoSlowRequestReason.ReportingGap(.oldest, osds, reported: Set(osds)) == .level)
+        #expect(
+            NoSlowRequestReason.ReportingGap(FormatLevel(rawValue: 2), osds, reported: [OSDID(1)]) == .osds(2, of: 3))
     }
 }

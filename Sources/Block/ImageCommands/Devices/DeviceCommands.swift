@@ -157,7 +157,7 @@ struct MapCommand: AsyncParsableCommand {
                 failures.append(error)
             }
         }
-        try HostDevices.end(with: failures)
+        try HostDevices.failIfAny(with: failures)
     }
 }
 
@@ -199,7 +199,7 @@ struct UnmapCommand: AsyncParsableCommand, TargetArguments {
         for device in devices.table.devices() {
             do throws(CommandError) { try devices.unmap(device, options) } catch { failures.append(error) }
         }
-        try HostDevices.end(with: failures)
+        try HostDevices.failIfAny(with: failures)
     }
 }
 
@@ -264,7 +264,8 @@ extension DeviceCommand {
                 throw CommandError(
                     errno: EINVAL, "the options of \(device.path) cannot be changed: unmap it and map it again")
             }
-            let gateways = try mapping.gateway.map { text throws(CommandError) in try HostDevices.gateways(text) }
+            let gateways = try mapping.gateway.map { text throws(CommandError) in try HostDevices.resolveGateways(text)
+            }
             do throws(MappingError) {
                 _ = try DeviceMapper().attach(device, at: gateways)
                 try DeviceSupervision.startIfNeeded()

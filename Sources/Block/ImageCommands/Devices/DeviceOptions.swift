@@ -20,7 +20,7 @@ struct DeviceOptions: Sendable {
                 try set(parts[0], parts.count == 2 ? parts[1] : nil)
             }
         }
-        if let device { mapping.device = try Self.number(of: device) }
+        if let device { mapping.device = try Self.parseDeviceNumber(of: device) }
         if isReadOnly { mapping.isReadOnly = true }
         mapping.cookie = cookie
     }
@@ -36,10 +36,10 @@ struct DeviceOptions: Sendable {
         // only performance.
         case (let name, nil) where Self.ignoredOptions.contains(name): break
         case ("queue_depth", _?), ("alloc_size", _?), ("osdkeepalive", _?), ("osd_idle_ttl", _?): break
-        case ("device", let value?): mapping.device = try Self.number(of: value)
-        case ("reattach-timeout", let value?): mapping.reattachSeconds = try Self.seconds(value, name)
+        case ("device", let value?): mapping.device = try Self.parseDeviceNumber(of: value)
+        case ("reattach-timeout", let value?): mapping.reattachSeconds = try Self.parseSeconds(value, name)
         case ("io-timeout", let value?), ("timeout", let value?):
-            let seconds = try Self.seconds(value, name)
+            let seconds = try Self.parseSeconds(value, name)
             mapping.requestSeconds = seconds == 0 ? nil : seconds
         default:
             throw CommandError(
@@ -55,14 +55,14 @@ struct DeviceOptions: Sendable {
         "lock_on_read", "abort_on_full",
     ]
 
-    private static func seconds(_ text: String, _ name: String) throws(CommandError) -> UInt64 {
+    private static func parseSeconds(_ text: String, _ name: String) throws(CommandError) -> UInt64 {
         guard let seconds = UInt64(text), seconds <= 31_536_000 else {
             throw CommandError(errno: EINVAL, "\(name) is '\(text)': give seconds, a year (31536000) at most")
         }
         return seconds
     }
 
-    private static func number(of device: String) throws(CommandError) -> UInt32 {
+    private static func parseDeviceNumber(of device: String) throws(CommandError) -> UInt32 {
         guard let number = DeviceTable.number(of: device) else {
             throw CommandError(errno: EINVAL, "'\(device)' is not an nbd device: give one such as /dev/nbd0")
         }

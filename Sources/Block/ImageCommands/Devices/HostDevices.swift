@@ -17,7 +17,7 @@ struct HostDevices {
         var mapping = options.mapping
         mapping.reusesExistingDevice = reusesExistingDevice
         mapping.cluster = cluster
-        let gateways = try Self.gateways(gateway)
+        let gateways = try Self.resolveGateways(gateway)
         do throws(MappingError) {
             let device = try Self.makeMapper().map(spec.description, at: gateways, mapping)
             try DeviceSupervision.startIfNeeded()
@@ -54,7 +54,7 @@ struct HostDevices {
             if (try? DeviceMapper.resizeToImage(device)) != nil { continue }
             guard machine != nil else { continue }
             let poller = Poller(every: .milliseconds(50), timeout: .seconds(5))
-            while table.device(device.number)?.size != size, poller.nextBlocking() {}
+            while table.device(device.number)?.size != size, poller.blockUntilNextAttempt() {}
         }
         try machine?.resize(disk(identity), to: size)
     }
@@ -106,7 +106,7 @@ struct HostDevices {
     }
 
     /// The gateways' addresses. The default is the packaged service, or else the default gateway address.
-    static func gateways(_ text: String?) throws(CommandError) -> GatewayList {
+    static func resolveGateways(_ text: String?) throws(CommandError) -> GatewayList {
         guard let text else {
             return GatewayList(access(GatewayAddress.service.description, F_OK) == 0 ? .service : .standard)
         }
@@ -130,7 +130,7 @@ struct HostDevices {
         }
     }
 
-    static func end(with failures: [CommandError]) throws(CommandError) {
+    static func failIfAny(with failures: [CommandError]) throws(CommandError) {
         guard let first = failures.first else { return }
         throw CommandError(errno: first.errno, failures.map(\.description).joined(separator: "; "))
     }

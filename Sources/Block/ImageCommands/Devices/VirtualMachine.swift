@@ -124,9 +124,9 @@ final class VirtualMachine {
     }
 
     /// Throws when the machine has no disk with this image.
-    func requireDisk(_ image: MachineDisk) throws(CommandError) { _ = try media(image) }
+    func requireDisk(_ image: MachineDisk) throws(CommandError) { _ = try queryMedia(image) }
 
-    private func media(_ image: MachineDisk) throws(CommandError) -> [Disk.Medium] {
+    private func queryMedia(_ image: MachineDisk) throws(CommandError) -> [Disk.Medium] {
         let disks: [Disk] = try execute(Request<Empty>(execute: "query-block"))
         let media = disks.compactMap(\.inserted).filter { image.isReferenced(by: $0.source) }
         guard !media.isEmpty else {
@@ -137,7 +137,7 @@ final class VirtualMachine {
 
     /// Resizes the disks with this image. Throws when the machine has none.
     func resize(_ image: MachineDisk, to size: UInt64) throws(CommandError) {
-        let media = try media(image)
+        let media = try queryMedia(image)
         for source in Set(media.compactMap { MachineDisk.NetworkSource($0.source) }) { try reconnect(source) }
         for node in media.compactMap(\.node) {
             let _: Empty = try execute(Request(execute: "block_resize", arguments: Resize(node: node, size: size)))
@@ -168,7 +168,7 @@ final class VirtualMachine {
             let line = Line(line: "qemu-io \(node) \"reopen -o file=\(new)\"")
             let complaint: String = try execute(Request(execute: "human-monitor-command", arguments: line))
             guard complaint.isEmpty else {
-                remove(new)
+                removeBlockNode(new)
                 throw CommandError(
                     errno: EIO,
                     "the virtual machine at \(path): \(complaint.split(whereSeparator: \.isNewline).joined(separator: " "))"
@@ -176,12 +176,12 @@ final class VirtualMachine {
             }
         }
         for node in users where node.driver == "nbd" {
-            if let old = node.node { remove(old) }
+            if let old = node.node { removeBlockNode(old) }
         }
     }
 
     /// Nodes that QEMU has created automatically are removed automatically.
-    private func remove(_ node: String) {
+    private func removeBlockNode(_ node: String) {
         let _: Empty? = try? execute(Request(execute: "blockdev-del", arguments: Node(node: node)))
     }
 

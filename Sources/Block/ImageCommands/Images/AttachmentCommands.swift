@@ -62,11 +62,12 @@ struct AttachmentCommand: AsyncParsableCommand {
             let (spec, arguments) = try target.split(["attachment's number or holder"])
             try await clientOptions.images(in: spec.place) { images in
                 let all = try await images.attachments(of: spec.image).all
-                try await images.removeAttachment(try Self.number(arguments[0], among: all, of: spec), of: spec.image)
+                try await images.removeAttachment(
+                    try Self.resolveAttachmentNumber(arguments[0], among: all, of: spec), of: spec.image)
             }
         }
 
-        private static func number(
+        private static func resolveAttachmentNumber(
             _ argument: String, among all: [ImageAttachment], of spec: ImageSpec
         ) throws(CommandError) -> UInt64 {
             let held = all.first { $0.holder == Name(argument) }?.number

@@ -34,7 +34,7 @@ struct BenchOptions: ParsableArguments {
                         throw CommandError(
                             errno: EINVAL, "image '\(spec)' has \(image.size) bytes: give a smaller --io-size")
                     }
-                    try await BenchedImage(bench, image, output).run()
+                    try await BenchmarkRun(bench, image, output).run()
                 }
             }
         }

@@ -50,7 +50,8 @@ extension RBDCommand {
                 guard let snapshot = source.snapshot else {
                     throw CommandError(errno: EINVAL, "'\(source)' names no snapshot: give [pool/]image@snap")
                 }
-                arguments = try ImageArguments.check(arguments, destination.dest == nil ? ["new image"] : [])[...]
+                arguments = try ImageArguments.requireArgumentCount(
+                    arguments, destination.dest == nil ? ["new image"] : [])[...]
                 return ((source, snapshot), try destination.imageSpec(arguments.first))
             }
         }

@@ -37,7 +37,7 @@ extension Cluster {
     /// Collects the results of `body` for the given namespace, for a pool and its namespaces, or for all pools if none
     /// is given. With `isAlone`, a pool's namespaces are skipped. A pool that denies access to this client's key is
     /// skipped, unless it was given explicitly.
-    func find<Found>(
+    func collectPerNamespace<Found>(
         in named: PoolSpec?, isAlone: Bool = false, _ body: (Images) async throws -> [Found]
     ) async throws -> [(place: PoolSpec, found: [Found])] {
         func skippingDenied<Value>(_ body: () async throws -> [Value]) async throws -> [Value] {

@@ -37,7 +37,8 @@ struct CopyOptions: ParsableArguments, TargetArguments {
                     history.namesEnd = withSnapshots && isNamed
                     let options = try request.options(like: history.info.header.layout)
                     let metadata = try await Images(pool: source).metadata(of: spec.image)
-                    try await ImageImport.create(target.image, pool, history.info.header.size, options) { creator in
+                    try await ImageImport.createAndFillImage(target.image, pool, history.info.header.size, options) {
+                        creator in
                         try await ImageImport.withImporter(
                             DiffImporter(target.image, in: pool, as: creator.actor, isNew: true, grain: grain)
                         ) { [history] importer in try await history.read(report) { try await importer.take($0) } }

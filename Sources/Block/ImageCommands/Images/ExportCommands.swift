@@ -46,13 +46,13 @@ extension RBDCommand {
             let file = try OutputFile(path)
             try await ImageHistory.read(info, at: snapshot, since: nil, in: pool, report) { record in
                 switch record {
-                case .data(let offset, _): try file.skip(to: offset)
+                case .data(let offset, _): try file.padWithZeros(to: offset)
                 case .bytes(let bytes): try file.write(bytes)
                 case .size(let size): file.size = size
                 case .from, .to, .isProtected, .zeros, .end: break
                 }
             }
-            try file.skip(to: file.size)
+            try file.padWithZeros(to: file.size)
             try file.complete()
         }
 
@@ -104,7 +104,7 @@ extension RBDCommand {
 
         func run() async throws {
             let (spec, argument) = try target.specAndArgument(file)
-            let path = try FileArgument.required(argument, path)
+            let path = try FileArgument.requirePath(argument, path)
             let (from, wholeObjects) = (fromSnap, wholeObject)
             // The diff records its end snapshot only if the user specified one.
             let isNamed = spec.snapshot != nil

@@ -13,7 +13,7 @@ extension RBDCommand {
             @OptionGroup var clientOptions: ClientOptions
             func run(isOn: Bool) async throws {
                 let (spec, arguments) = try target.split(["feature"], orMore: true)
-                let features = try NewImage.features(named: arguments)
+                let features = try NewImage.parseFeatures(named: arguments)
                 try await clientOptions.images(in: spec.place) {
                     try await $0.setFeatures(features, isOn, of: spec.image)
                 }

@@ -22,7 +22,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let group = try target.spec()
-            try await clientOptions.groups(in: group.place) { try await $0.create(group.image) }
+            try await clientOptions.withGroups(in: group.place) { try await $0.create(group.image) }
         }
     }
 
@@ -33,7 +33,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let location = try location.spec
-            try await clientOptions.groups(in: location) { groups in
+            try await clientOptions.withGroups(in: location) { groups in
                 clientOptions.output.show(try await groups.list(), as: XMLNames("groups", "name")) {
                     $0.map { "\($0)\n" }.joined()
                 }
@@ -48,7 +48,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let group = try target.spec()
-            try await clientOptions.groups(in: group.place) { try await $0.remove(group.image) }
+            try await clientOptions.withGroups(in: group.place) { try await $0.remove(group.image) }
         }
     }
 
@@ -61,7 +61,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
         private var specs: (old: ImageGroupSpec, new: ImageGroupSpec) {
             get throws(CommandError) {
-                let (group, arguments) = try target.split(destGroup == nil ? ["new name"] : [])
+                let (group, arguments) = try target.splitArguments(destGroup == nil ? ["new name"] : [])
                 let other = try ImageSpec(
                     spec: arguments.first, pool: destPool, namespace: destNamespace, image: destGroup, from: group.place
                 )
@@ -74,7 +74,7 @@ struct ImageGroupCommand: AsyncParsableCommand {
             guard group.place == other.place else {
                 throw CommandError(errno: EINVAL, "a group stays in its pool: '\(other)' would be in another")
             }
-            try await clientOptions.groups(in: group.place) { try await $0.rename(group.image, to: other.image) }
+            try await clientOptions.withGroups(in: group.place) { try await $0.rename(group.image, to: other.image) }
         }
     }
 }
@@ -88,19 +88,19 @@ struct GroupOptions: ParsableArguments, TargetArguments {
     @Option(help: "The namespace's name.") var namespace: Name?
     @Option(help: "The group's name.") var group: String?
 
-    func split(
+    func splitArguments(
         _ others: [String], orMore: Bool = false, snapshot: Name? = nil
     ) throws(CommandError) -> (group: ImageGroupSpec, others: [String]) {
         var arguments = words[...]
         let spec = try ImageSpec(
             spec: group == nil ? arguments.popFirst() : nil, pool: pool, namespace: namespace, image: group,
             snapshot: snapshot)
-        return (spec, try ImageArguments.check(arguments, others, orMore: orMore))
+        return (spec, try ImageArguments.requireArgumentCount(arguments, others, orMore: orMore))
     }
 
-    var targets: [String] { get throws { [try split([], orMore: true).group.description] } }
+    var targets: [String] { get throws { [try splitArguments([], orMore: true).group.description] } }
 
-    func spec() throws(CommandError) -> ImageGroupSpec { try split([]).group }
+    func spec() throws(CommandError) -> ImageGroupSpec { try splitArguments([]).group }
 }
 
 struct ImageGroupMembers: AsyncParsableCommand {
@@ -113,7 +113,7 @@ struct ImageGroupMembers: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (group, image) = try target.specsInSamePool
-            try await clientOptions.groups(in: group.place) { try await $0.add(image.image, to: group.image) }
+            try await clientOptions.withGroups(in: group.place) { try await $0.add(image.image, to: group.image) }
         }
     }
 
@@ -133,7 +133,7 @@ struct ImageGroupMembers: AsyncParsableCommand {
 
         func run() async throws {
             let group = try target.spec()
-            try await clientOptions.groups(in: group.place) { groups in
+            try await clientOptions.withGroups(in: group.place) { groups in
                 let rows = try await groups.images(of: group.image).map {
                     Row(image: $0, pool: group.pool, namespace: group.place.namespace)
                 }
@@ -151,7 +151,7 @@ struct ImageGroupMembers: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (group, image) = try target.specsInSamePool
-            try await clientOptions.groups(in: group.place) { try await $0.remove(image.image, from: group.image) }
+            try await clientOptions.withGroups(in: group.place) { try await $0.remove(image.image, from: group.image) }
         }
     }
 }
@@ -177,7 +177,7 @@ struct MemberOptions: ParsableArguments, TargetArguments {
             let imageSpec = try ImageSpec(
                 spec: image == nil ? arguments.popFirst() : nil, pool: imagePool ?? pool, namespace: imageNamespace,
                 image: image?.text)
-            _ = try ImageArguments.check(arguments, [])
+            _ = try ImageArguments.requireArgumentCount(arguments, [])
             return (groupSpec, imageSpec)
         }
     }
@@ -199,21 +199,23 @@ struct GroupSnapshotOptions: ParsableArguments, TargetArguments {
     @OptionGroup var target: GroupOptions
     @Option(help: "The snapshot's name.") var snap: Name?
 
-    func split(_ others: [String]) throws(CommandError) -> (group: ImageGroupSpec, others: [String]) {
-        try target.split(others, snapshot: snap)
+    func splitArguments(_ others: [String]) throws(CommandError) -> (group: ImageGroupSpec, others: [String]) {
+        try target.splitArguments(others, snapshot: snap)
     }
 
-    static func snapshot(_ spec: ImageGroupSpec) throws(CommandError) -> (group: ImageGroupSpec, snapshot: Name) {
+    static func requireSnapshotName(_ spec: ImageGroupSpec) throws(CommandError) -> (
+        group: ImageGroupSpec, snapshot: Name
+    ) {
         guard let snapshot = spec.snapshot else {
             throw CommandError(errno: EINVAL, "'\(spec)' names no snapshot: give [pool/]group@snap")
         }
         return (spec, snapshot)
     }
     var spec: (group: ImageGroupSpec, snapshot: Name) {
-        get throws(CommandError) { try Self.snapshot(split([]).group) }
+        get throws(CommandError) { try Self.requireSnapshotName(splitArguments([]).group) }
     }
     var targets: [String] {
-        get throws { [try target.split([], orMore: true, snapshot: snap).group.description] }
+        get throws { [try target.splitArguments([], orMore: true, snapshot: snap).group.description] }
     }
 }
 
@@ -233,7 +235,9 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (group, snapshot) = try target.spec
-            try await clientOptions.groups(in: group.place) { try await $0.createSnapshot(snapshot, of: group.image) }
+            try await clientOptions.withGroups(in: group.place) {
+                try await $0.createSnapshot(snapshot, of: group.image)
+            }
         }
     }
 
@@ -251,7 +255,7 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
 
         func run() async throws {
             let group = try target.spec()
-            try await clientOptions.groups(in: group.place) { groups in
+            try await clientOptions.withGroups(in: group.place) { groups in
                 let rows = try await groups.snapshots(of: group.image).map {
                     Row(snapshot: $0.name, state: $0.isComplete ? "complete" : "incomplete")
                 }
@@ -269,7 +273,9 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let (group, snapshot) = try target.spec
-            try await clientOptions.groups(in: group.place) { try await $0.removeSnapshot(snapshot, of: group.image) }
+            try await clientOptions.withGroups(in: group.place) {
+                try await $0.removeSnapshot(snapshot, of: group.image)
+            }
         }
     }
 
@@ -280,10 +286,10 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
         @Option(help: "Its new name.") var destSnap: Name?
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            let (spec, arguments) = try target.split(destSnap == nil ? ["new name"] : [])
+            let (spec, arguments) = try target.splitArguments(destSnap == nil ? ["new name"] : [])
             let name = destSnap ?? Name(arguments.first ?? "")
-            let (group, snapshot) = try GroupSnapshotOptions.snapshot(spec)
-            try await clientOptions.groups(in: group.place) {
+            let (group, snapshot) = try GroupSnapshotOptions.requireSnapshotName(spec)
+            try await clientOptions.withGroups(in: group.place) {
                 try await $0.renameSnapshot(snapshot, of: group.image, to: name)
             }
         }
@@ -310,7 +316,7 @@ struct ImageGroupSnapshots: AsyncParsableCommand {
 
 extension ClientOptions {
     /// Runs a command on the groups of a pool or namespace.
-    fileprivate func groups(in location: PoolSpec, _ body: (ImageGroups) async throws -> Void) async throws {
+    fileprivate func withGroups(in location: PoolSpec, _ body: (ImageGroups) async throws -> Void) async throws {
         try await images(in: location) { try await body(ImageGroups($0, pool: $0.poolID)) }
     }
 }

@@ -83,7 +83,7 @@ struct SnapshotSelectorOptions: ParsableArguments, TargetArguments {
     @Option(help: "The image's id, also of one in the trash.") var imageId: String?
 
     /// Protects or unprotects the snapshot.
-    func protect(_ isProtected: Bool, _ clientOptions: ClientOptions) async throws {
+    func setProtected(_ isProtected: Bool, _ clientOptions: ClientOptions) async throws {
         let (image, snapshot) = try selectors()
         try await clientOptions.rbd { cluster in
             let (images, info) = try await cluster.find(image)

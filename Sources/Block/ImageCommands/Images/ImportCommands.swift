@@ -70,7 +70,7 @@ extension RBDCommand {
                                 + "virtual machine needs raw data, from `qemu-img convert -f \(format) -O raw \(path) "
                                 + "NEW`")
                     case .complete:
-                        try await ImageImport.readHistory(file, to: spec.image, pool, request, grain, report)
+                        try await ImageImport.importHistory(file, to: spec.image, pool, request, grain, report)
                     }
                 }
             }
@@ -102,7 +102,7 @@ extension RBDCommand {
         }
         var targets: [String] { get throws { [try image.description] } }
         func run() async throws {
-            let path = try FileArgument.required(path == nil ? file : nil, path)
+            let path = try FileArgument.requirePath(path == nil ? file : nil, path)
             let spec = try image
             let grain = try sparse.grain
             try await clientOptions.rbd { cluster in
@@ -111,7 +111,7 @@ extension RBDCommand {
                     let file = try InputFile(path)
                     // If the file can be read twice, damage is found before anything has changed.
                     if file.size != nil { try DiffCheck.run(file) }
-                    try await ImageImport.readDiff(file, to: spec.image, pool, grain, report)
+                    try await ImageImport.importDiff(file, to: spec.image, pool, grain, report)
                 }
             }
         }
@@ -128,7 +128,7 @@ extension RBDCommand {
         /// Scripts pass the same options to every command.
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            let (first, second, path) = (first, second, try FileArgument.required(file, path))
+            let (first, second, path) = (first, second, try FileArgument.requirePath(file, path))
             try await progress.runInterruptible("Merging image diff") { _ in
                 try Self.merge(first, second, to: path)
             }

@@ -17,7 +17,7 @@ struct NamespaceCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let location = try location.spec
-            try await clientOptions.namespaces(of: location) { try await $0.create(location.namespace, inside: $1) }
+            try await clientOptions.withNamespaces(of: location) { try await $0.create(location.namespace, inside: $1) }
         }
     }
 
@@ -49,14 +49,14 @@ struct NamespaceCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
             let location = try location.spec
-            try await clientOptions.namespaces(of: location) { try await $0.remove(location.namespace, inside: $1) }
+            try await clientOptions.withNamespaces(of: location) { try await $0.remove(location.namespace, inside: $1) }
         }
     }
 }
 
 extension ClientOptions {
     /// Runs `body` with the namespaces of a pool, and with a pool handle for the named namespace.
-    fileprivate func namespaces(
+    fileprivate func withNamespaces(
         of location: PoolSpec, _ body: (Namespaces, RADOSPool) async throws -> Void
     ) async throws {
         guard !location.namespace.isEmpty else {

@@ -20,7 +20,7 @@ package struct NewImage: Sendable {
             throw Self.invalidArgumentError("image format \(format) is not supported: give 2, or leave it out")
         }
         let features = features.isEmpty ? CephSettings.current.features : features
-        let named = try Self.features(named: features)
+        let named = try Self.parseFeatures(named: features)
         self.size = try Self.size(size)
         if let order, !ImageLimits.order.contains(order) {
             throw CommandError(
@@ -59,8 +59,9 @@ package struct NewImage: Sendable {
         .layering, .exclusiveLock, .objectMap, .fastDiff, .deepFlatten, .striping,
     ]
 
-    /// Parses feature names, which may be separated by commas. Throws for a feature that may not be requested.
-    static func features(named arguments: [String]) throws(CommandError) -> Set<ImageFeature> {
+    /// Parses feature names, which may be separated by commas. Throws for a feature that users are not allowed to
+    /// request.
+    static func parseFeatures(named arguments: [String]) throws(CommandError) -> Set<ImageFeature> {
         let names = arguments.flatMap { $0.split(separator: ",") }
         for name in names where !ignorable.contains(where: { $0.name == name }) {
             guard name != ImageFeature.dataPool.name else {

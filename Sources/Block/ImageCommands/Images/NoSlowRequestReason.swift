@@ -5,7 +5,7 @@ import Wire
 /// Why `nacre slow` has no request to show.
 package enum NoSlowRequestReason {
     /// Why slow requests of Ceph's clients may be unknown. These clients keep no record, so only OSDs can report them.
-    package enum Gap: Hashable, Sendable {
+    package enum ReportingGap: Hashable, Sendable {
         /// The monitors do not forward the OSDs' reports. The value is the reason.
         case monitors(String)
         /// The format level is too low for OSDs to measure the stages of requests.
@@ -36,7 +36,9 @@ package enum NoSlowRequestReason {
 
     /// A one-line explanation for an image that `users` have open. It says that no request was slow only if all
     /// relevant clients and OSDs have reported.
-    package static func reason(_ spec: ImageSpec, _ users: [(user: Watcher, hasReported: Bool)], gap: Gap?) -> String {
+    package static func reason(_ spec: ImageSpec, _ users: [(user: Watcher, hasReported: Bool)], gap: ReportingGap?)
+        -> String
+    {
         guard !users.isEmpty else { return "'\(spec)' is open nowhere: who has an image open knows its requests" }
         func names(_ users: [(user: Watcher, hasReported: Bool)]) -> String {
             users.map { ImageSpec.displayName($0.user.name) }.joined(separator: ", ")

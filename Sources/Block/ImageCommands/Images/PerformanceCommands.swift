@@ -114,7 +114,7 @@ enum ImageMetric: String, CaseIterable, ExpressibleByArgument {
 /// A sample of the images' I/O counters.
 private struct ImageCounterSample {
     /// The source of a set of counters.
-    enum Counter: Hashable {
+    enum CounterSource: Hashable {
         /// A client that has the image open.
         case opening(Images.Opening)
         /// An OSD that counts the I/O of a Ceph client.
@@ -124,7 +124,7 @@ private struct ImageCounterSample {
     /// The pool or namespace of an image, and the source of its counters.
     struct Key: Hashable {
         var poolSpec: PoolSpec
-        var counter: Counter
+        var counter: CounterSource
     }
 
     struct ImageSample {
@@ -140,7 +140,7 @@ private struct ImageCounterSample {
     /// Samples the images of a namespace, of a pool with its namespaces, or of all pools.
     init(in location: PoolSpec?, of cluster: Cluster) async throws {
         let now = Double(NIODeadline.now().uptimeNanoseconds) / 1e9
-        for (location, found) in try await cluster.find(in: location, { try await $0.statistics() }) {
+        for (location, found) in try await cluster.collectPerNamespace(in: location, { try await $0.statistics() }) {
             for image in found {
                 for (opening, statistics) in image.openings {
                     images[Key(poolSpec: location, counter: .opening(opening))] = ImageSample(
@@ -151,7 +151,7 @@ private struct ImageCounterSample {
         // Monitors of earlier releases do not report this.
         let uses = (try? await cluster.namedImageUses()) ?? []
         for found in uses where location.map({ found.spec.place.isIn($0) }) ?? true {
-            let counter = Counter.osd(found.osd, client: found.use.client, found.use.image)
+            let counter = CounterSource.osd(found.osd, client: found.use.client, found.use.image)
             images[Key(poolSpec: found.spec.place, counter: counter)] = ImageSample(
                 name: found.spec.image, statistics: found.use.statistics, time: Double(found.time) / 1e6)
         }

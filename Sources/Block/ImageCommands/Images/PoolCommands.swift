@@ -50,7 +50,7 @@ extension RBDCommand {
 /// The output of `rbd pool stats`.
 private struct PoolStats: Report {
     /// The totals for a set of images.
-    struct Part: Codable {
+    struct Totals: Codable {
         /// The number of images.
         var count = 0
         /// The number of snapshots.
@@ -70,12 +70,12 @@ private struct PoolStats: Report {
     }
 
     /// Images that are not in the trash.
-    var images = Part()
+    var images = Totals()
     /// Images in the trash.
-    var trash = Part()
+    var trash = Totals()
 
     var text: String {
-        func line(_ title: String, _ value: (Part) -> String) -> String {
+        func line(_ title: String, _ value: (Totals) -> String) -> String {
             "\(title): \(value(images))" + (trash.count > 0 ? " (\(value(trash)) in trash)" : "")
                 + "\n"
         }

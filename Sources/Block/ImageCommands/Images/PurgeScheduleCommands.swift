@@ -137,6 +137,8 @@ extension Cluster {
     fileprivate func purgeSchedules(
         in poolSpec: PoolSpec?, isAlone: Bool = false
     ) async throws -> [(PoolSpec, [Schedule])] {
-        try await find(in: poolSpec, isAlone: isAlone) { try await $0.purgeSchedules() }.filter { !$1.isEmpty }
+        try await collectPerNamespace(in: poolSpec, isAlone: isAlone) { try await $0.purgeSchedules() }.filter {
+            !$1.isEmpty
+        }
     }
 }

@@ -97,7 +97,7 @@ extension RBDCommand {
             try await clientOptions.rbd { cluster in
                 try await progress.runInterruptible("Thick provisioning") { report in
                     let pool = try await cluster.existingPool(spec.place)
-                    try await ImageImport.create(spec.image, pool, image.size, image.options) { creator in
+                    try await ImageImport.createAndFillImage(spec.image, pool, image.size, image.options) { creator in
                         try await Self.fillWithZeros(spec.image, pool, as: creator.actor, image.size.rawValue, report)
                     }
                 }

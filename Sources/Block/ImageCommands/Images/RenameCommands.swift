@@ -14,7 +14,7 @@ struct RenamingOptions: ParsableArguments {
     @OptionGroup var destination: DestinationOptions
 
     /// Throws EINVAL if the new name is in another pool or namespace.
-    static func check(_ spec: ImageSpec, to other: ImageSpec) throws(CommandError) {
+    static func requireSameLocation(_ spec: ImageSpec, to other: ImageSpec) throws(CommandError) {
         guard spec.place == other.place else {
             throw CommandError(
                 errno: EINVAL,
@@ -45,7 +45,8 @@ extension RBDCommand {
                 let (spec, arguments) = try names.currentSpec()
                 let destination = names.destination
                 let missing = destination.dest == nil ? ["new name"] : []
-                let other = try destination.spec(try ImageArguments.check(arguments, missing).first, from: spec)
+                let other = try destination.spec(
+                    try ImageArguments.requireArgumentCount(arguments, missing).first, from: spec)
                 guard spec.snapshot == nil, other.snapshot == nil else {
                     throw CommandError(errno: EINVAL, "a snapshot is named: give images, or see `rbd snap rename`")
                 }
@@ -56,7 +57,7 @@ extension RBDCommand {
 
         func run() async throws {
             let (spec, other) = try specs
-            try RenamingOptions.check(spec, to: other)
+            try RenamingOptions.requireSameLocation(spec, to: other)
             try await clientOptions.images(in: spec.place) { try await $0.rename(spec.image, to: other.image) }
         }
     }
@@ -77,7 +78,7 @@ extension SnapshotCommand {
                 let destination = names.destination
                 // Without another spec, this is a new name within the same image.
                 let isSpec = destination.dest == nil && (destSnap == nil || !arguments.isEmpty)
-                let argument = try ImageArguments.check(arguments, isSpec ? ["new name"] : []).first
+                let argument = try ImageArguments.requireArgumentCount(arguments, isSpec ? ["new name"] : []).first
                 let same = argument == nil && destination.dest == nil ? spec.image.text : nil
                 return (spec, try destination.spec(argument ?? same, from: spec, snapshot: destSnap))
             }
@@ -89,7 +90,7 @@ extension SnapshotCommand {
             guard let old = spec.snapshot, let new = other.snapshot else {
                 throw CommandError(errno: EINVAL, "a snapshot is not named: give [pool/]image@snap twice")
             }
-            try RenamingOptions.check(spec, to: other)
+            try RenamingOptions.requireSameLocation(spec, to: other)
             guard spec.image == other.image else {
                 throw CommandError(
                     errno: EINVAL, "a snapshot stays with its image: '\(other)' must be a snapshot of '\(spec.image)'")

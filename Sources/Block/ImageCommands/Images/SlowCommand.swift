@@ -55,7 +55,9 @@ struct SlowCommand: AsyncParsableCommand {
     }
 
     /// The OSDs' reports on Ceph's clients, and the reason if they are incomplete.
-    private static func fetchImageUses(_ cluster: Cluster) async -> (uses: [ImageUse], gap: NoSlowRequestReason.Gap?) {
+    private static func fetchImageUses(_ cluster: Cluster) async -> (
+        uses: [ImageUse], gap: NoSlowRequestReason.ReportingGap?
+    ) {
         do {
             let (reports, map) = (try await cluster.imageUses(), try await cluster.map())
             let osds = map.osdsInOrder.filter(\.record.isUp).map(\.id)

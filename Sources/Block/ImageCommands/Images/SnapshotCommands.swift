@@ -212,7 +212,7 @@ extension SnapshotCommand {
         @OptionGroup var target: SnapshotSelectorOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await target.protect(true, clientOptions)
+            try await target.setProtected(true, clientOptions)
         }
     }
 
@@ -222,7 +222,7 @@ extension SnapshotCommand {
         @OptionGroup var target: SnapshotSelectorOptions
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await target.protect(false, clientOptions)
+            try await target.setProtected(false, clientOptions)
         }
     }
 }

@@ -113,7 +113,9 @@ extension Cluster {
         of scope: ScheduleTarget?
     ) async throws -> [(scope: ScheduleTarget, schedule: SnapshotSchedule)] {
         let isPool = scope == nil || scope?.subject == .place
-        let found = try await find(in: scope?.poolSpec, isAlone: !isPool) { try await SnapshotSchedules($0).list() }
+        let found = try await collectPerNamespace(in: scope?.poolSpec, isAlone: !isPool) {
+            try await SnapshotSchedules($0).list()
+        }
         return found.flatMap { poolSpec, schedules in schedules.map { (ScheduleTarget(poolSpec, $0.subject), $0) } }
             .filter { isPool || $0.0 == scope }
     }

@@ -77,7 +77,7 @@ enum FileArgument {
         return argument ?? option
     }
 
-    static func required(_ argument: String?, _ option: String?) throws(CommandError) -> String {
+    static func requirePath(_ argument: String?, _ option: String?) throws(CommandError) -> String {
         guard let path = try positionalOrOption(argument, option), !path.isEmpty else {
             throw CommandError(errno: EINVAL, "no file is named: give one, or -")
         }

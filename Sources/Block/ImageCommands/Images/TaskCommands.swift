@@ -153,7 +153,8 @@ extension ClientOptions {
         output.show(text: output.asStructured.text(CephReport(task), as: XMLNames("task")))
     }
 
-    /// Shows that there are no tasks, because each is done when its command ends. Throws ENOENT if one is named.
+    /// Prints an empty task list, because every task finishes before its command exits. Throws ENOENT if a task id is
+    /// given.
     fileprivate func listTasks(_ id: String?) throws(CommandError) {
         if let id { throw CommandError(errno: ENOENT, "there is no task '\(id)': each is done when its command ends") }
         output.show(text: output.asStructured.text(CephReport([JSONFields]()), as: XMLNames("tasks")))

@@ -61,7 +61,7 @@ extension Cluster {
 
 extension ClientOptions {
     /// Runs a command on the mirror of a pool or namespace.
-    func mirror(in location: PoolSpec, _ body: (PoolMirror) async throws -> Void) async throws {
+    func runMirrorCommand(in location: PoolSpec, _ body: (PoolMirror) async throws -> Void) async throws {
         try await rbd { try await $0.withMirror(in: location, body) }
     }
 }
@@ -99,12 +99,12 @@ struct PoolArguments: ParsableArguments, TargetArguments {
         let argument = pool == nil || arguments.count > others.count ? arguments.popFirst() : nil
         return (
             try PoolSpec(word: argument.map { Name($0) }, option: pool, namespace: namespace),
-            try ImageArguments.check(arguments, others)
+            try ImageArguments.requireArgumentCount(arguments, others)
         )
     }
 
     /// Like `split`, but rejects a namespace, because the peer and the witness belong to the whole pool.
-    func splitPool(_ others: [String]) throws(CommandError) -> (place: PoolSpec, others: [String]) {
+    func splitRejectingNamespace(_ others: [String]) throws(CommandError) -> (place: PoolSpec, others: [String]) {
         let (place, rest) = try split(others)
         guard place.namespace.isEmpty else {
             throw CommandError(

@@ -30,7 +30,7 @@ struct MirrorImageCommand: AsyncParsableCommand {
                     "there is no mode '\(ImageSpec.displayName(modes.joined(separator: " ")))': give 'snapshot', or leave it out"
                 )
             }
-            try await clientOptions.mirror(in: spec.place) { try await $0.enable(spec.image) }
+            try await clientOptions.runMirrorCommand(in: spec.place) { try await $0.enable(spec.image) }
             clientOptions.output.show(line: "Mirroring enabled")
         }
     }
@@ -45,7 +45,9 @@ struct MirrorImageCommand: AsyncParsableCommand {
 
         func run() async throws {
             let spec = try target.imageSpec
-            try await clientOptions.mirror(in: spec.place) { try await $0.disable(spec.image, isForced: force) }
+            try await clientOptions.runMirrorCommand(in: spec.place) {
+                try await $0.disable(spec.image, isForced: force)
+            }
             clientOptions.output.show(line: "Mirroring disabled")
         }
     }
@@ -58,7 +60,7 @@ struct MirrorImageCommand: AsyncParsableCommand {
 
         func run() async throws {
             let spec = try target.imageSpec
-            try await clientOptions.mirror(in: spec.place) { mirror in
+            try await clientOptions.runMirrorCommand(in: spec.place) { mirror in
                 let statuses = try await mirror.statuses(of: [try await MirroredImage(spec.image, in: mirror.images)])
                 let report = MirrorImageReport(statuses[0], peer: try await mirror.network.link(.voters)?.peer)
                 clientOptions.output.show(report, as: XMLNames("image"), plain: \.text)
@@ -75,7 +77,7 @@ struct MirrorImageCommand: AsyncParsableCommand {
 
         func run() async throws {
             let spec = try target.imageSpec
-            try await clientOptions.mirror(in: spec.place) { mirror in
+            try await clientOptions.runMirrorCommand(in: spec.place) { mirror in
                 clientOptions.output.show(line: "Snapshot ID: \(try await mirror.snapshot(spec.image).id)")
             }
         }
@@ -90,7 +92,7 @@ struct MirrorImageCommand: AsyncParsableCommand {
 
         func run() async throws {
             let spec = try target.imageSpec
-            try await clientOptions.mirror(in: spec.place) { try await $0.demote(spec.image) }
+            try await clientOptions.runMirrorCommand(in: spec.place) { try await $0.demote(spec.image) }
             clientOptions.output.show(line: "Image demoted to non-primary")
         }
     }
@@ -105,7 +107,7 @@ struct MirrorImageCommand: AsyncParsableCommand {
 
         func run() async throws {
             let spec = try target.imageSpec
-            try await clientOptions.mirror(in: spec.place) { mirror in
+            try await clientOptions.runMirrorCommand(in: spec.place) { mirror in
                 let image = try await MirroredImage(spec.image, in: mirror.images)
                 if let failure = try await promotion.promote([image], of: mirror).first { throw failure }
             }
@@ -123,7 +125,7 @@ struct MirrorImageCommand: AsyncParsableCommand {
 
         func run() async throws {
             let spec = try target.imageSpec
-            try await clientOptions.mirror(in: spec.place) { mirror in
+            try await clientOptions.runMirrorCommand(in: spec.place) { mirror in
                 let result = try await mirror.resync(spec.image)
                 clientOptions.output.show(line: result.text(about: spec.description))
                 if result != .trashed { clientOptions.output.show(line: "Flagged image for resync from primary") }

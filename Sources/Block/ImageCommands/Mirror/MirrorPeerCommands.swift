@@ -51,7 +51,8 @@ struct MirrorPeerCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let (location, paths) = try arguments.splitPool(tokenPath == nil ? ["file with the token"] : [])
+            let (location, paths) = try arguments.splitRejectingNamespace(
+                tokenPath == nil ? ["file with the token"] : [])
             guard direction == "rx-tx" else {
                 throw CommandError(
                     errno: EOPNOTSUPP,
@@ -81,7 +82,7 @@ struct MirrorPeerCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let (location, positionals) = try arguments.splitPool(["peer"])
+            let (location, positionals) = try arguments.splitRejectingNamespace(["peer"])
             try await clientOptions.rbd { cluster in
                 try await cluster.withMirror(in: location) { mirror in
                     try await mirror.removePeer(positionals[0], siteIsOff: siteIsOff) {

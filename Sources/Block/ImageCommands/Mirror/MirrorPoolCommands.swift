@@ -76,7 +76,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
 
         func run() async throws {
             let location = try location.spec
-            try await clientOptions.mirror(in: location) { mirror in
+            try await clientOptions.runMirrorCommand(in: location) { mirror in
                 let mode = try await mirror.directory.mode()
                 let link = mode == nil ? nil : try await mirror.network.link(.voters)
                 clientOptions.output.show(
@@ -130,7 +130,7 @@ struct MirrorPoolCommand: AsyncParsableCommand {
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let (location, positionals) = try arguments.splitPool(remove ? [] : ["witness"])
+            let (location, positionals) = try arguments.splitRejectingNamespace(remove ? [] : ["witness"])
             let token = remove ? nil : try await SiteToken(witness: positionals[0])
             try await clientOptions.rbd { cluster in
                 let locations = try await cluster.mirroredLocations(in: location.pool)
@@ -162,7 +162,9 @@ struct MirrorPoolCommand: AsyncParsableCommand {
 
         func run() async throws {
             let pool = try location.name
-            try await clientOptions.mirror(in: PoolSpec(pool: pool)) { try await $0.resume(siteIsOff: siteIsOff) }
+            try await clientOptions.runMirrorCommand(in: PoolSpec(pool: pool)) {
+                try await $0.resume(siteIsOff: siteIsOff)
+            }
             clientOptions.output.show(line: "\(pool) takes writes without a vote until \(siteIsOff) answers again")
         }
     }

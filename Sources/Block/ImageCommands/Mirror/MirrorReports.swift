@@ -35,12 +35,12 @@ struct MirrorImageReport: Report {
     init(_ status: MirrorStatus, peer: SiteToken?) {
         let (image, uuids) = (status.image, peer.map { [$0.address.cluster.description] } ?? [])
         (name, globalId) = (image.info.name, image.mirror.globalID.description)
-        (state, description, lastUpdate) = (status.own.text, status.own.description, Self.time(status.own.time))
+        (state, description, lastUpdate) = (status.own.text, status.own.description, Self.formatTime(status.own.time))
         peerSites = uuids.compactMap { uuid in
             status.peer.map {
                 PeerSite(
                     siteName: peer?.name ?? "", mirrorUuids: uuid, state: $0.text, description: $0.description,
-                    lastUpdate: Self.time($0.time))
+                    lastUpdate: Self.formatTime($0.time))
             }
         }
         snapshots = (image.mirror.isCopy ? [] : image.rounds).map {
@@ -49,7 +49,7 @@ struct MirrorImageReport: Report {
     }
 
     /// A time in UTC, in the form that programs written for Ceph parse; empty for never.
-    static func time(_ seconds: UInt64) -> String {
+    static func formatTime(_ seconds: UInt64) -> String {
         seconds == 0 ? "" : String(Text.time(seconds).prefix(19)).replacing("T", with: " ")
     }
 

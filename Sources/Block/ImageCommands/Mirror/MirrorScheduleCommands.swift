@@ -106,7 +106,7 @@ struct MirrorScheduleCommand: ScheduleCommand {
                     let next = try await mirror.directory.schedules(applyingTo: image.info.id).map {
                         $0.next(after: last)
                     }.min()
-                    rows.append(Row(scheduleTime: MirrorImageReport.time(next ?? 0), image: image.label))
+                    rows.append(Row(scheduleTime: MirrorImageReport.formatTime(next ?? 0), image: image.label))
                 }
                 return rows
             }
@@ -134,7 +134,7 @@ extension Cluster {
         in scope: ScheduleTarget?, isAlone: Bool, _ body: (PoolMirror, PoolSpec, Name?) async throws -> [Found]
     ) async throws -> [Found] {
         let image: Name? = if case .image(let name)? = scope?.subject { name } else { nil }
-        let poolSpecs = try await find(in: scope?.poolSpec, isAlone: isAlone || image != nil) { images in
+        let poolSpecs = try await collectPerNamespace(in: scope?.poolSpec, isAlone: isAlone || image != nil) { images in
             try await MirrorDirectory(images).mode().map { [$0] } ?? []
         }
         var found: [Found] = []

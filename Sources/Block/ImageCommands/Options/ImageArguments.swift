@@ -36,13 +36,13 @@ struct ImageArguments: ParsableArguments, TargetArguments {
         guard spec.snapshot == nil else {
             throw CommandError(errno: EINVAL, "'\(spec)' names a snapshot: this command needs an image")
         }
-        return (spec, try Self.check(arguments, others, orMore: orMore))
+        return (spec, try Self.requireArgumentCount(arguments, others, orMore: orMore))
     }
 
     var targets: [String] { get throws { [try split([], orMore: true).spec.description] } }
 
     /// Checks the number of arguments: one for each name, or more if `orMore`.
-    static func check(
+    static func requireArgumentCount(
         _ arguments: ArraySlice<String>, _ names: [String], orMore: Bool = false
     ) throws(CommandError) -> [String] {
         guard arguments.count >= names.count else {

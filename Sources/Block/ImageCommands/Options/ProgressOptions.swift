@@ -36,7 +36,7 @@ package struct ProgressOptions: ParsableArguments {
         try await run(name) { report in
             var throttled: Progress?
             if let report {
-                let steps = PercentSteps(report)
+                let steps = ProgressThrottle(report)
                 throttled = { steps.update($0, $1) }
             }
             try await Interruption.cancelingOnSignal { [throttled] in try await body(throttled) }

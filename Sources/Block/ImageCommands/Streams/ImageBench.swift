@@ -76,7 +76,7 @@ struct ImageBench: Sendable {
             next = (0..<UInt64(bench.pattern == .fullSeq ? 1 : bench.concurrency)).map { $0 * stretch }
         }
 
-        mutating func draw(_ generator: inout some RandomNumberGenerator) -> UInt64 {
+        mutating func chooseNextRequest(_ generator: inout some RandomNumberGenerator) -> UInt64 {
             guard bench.pattern != .rand else { return UInt64.random(in: 0..<blocks, using: &generator) * bench.size }
             defer { nextIndex = (nextIndex + 1) % next.count }
             let block = next[nextIndex]
@@ -87,7 +87,7 @@ struct ImageBench: Sendable {
 }
 
 /// One run: several tasks, each with one request in progress at a time.
-final class BenchedImage: Sendable {
+final class BenchmarkRun: Sendable {
     private struct State {
         var offsets: ImageBench.Offsets
         var generator = SystemRandomNumberGenerator()
@@ -128,14 +128,14 @@ final class BenchedImage: Sendable {
         }
         let (reads, writes) = state.withLock { ($0.reads, $0.writes) }
         let seconds = elapsed
-        screen.show(line: "elapsed: \(Int(seconds))   " + rates("", reads + writes, seconds))
+        screen.show(line: "elapsed: \(Int(seconds))   " + formatRates("", reads + writes, seconds))
         guard isMixed else { return }
-        screen.show(line: rates("read_", reads, seconds))
-        screen.show(line: rates("write_", writes, seconds))
+        screen.show(line: formatRates("read_", reads, seconds))
+        screen.show(line: formatRates("write_", writes, seconds))
     }
 
     private func runWorker() async throws {
-        while let (isRead, offset) = draw() {
+        while let (isRead, offset) = chooseNextRequest() {
             try Task.checkCancellation()
             let operation: ImageOperation =
                 isRead ? .read(offset: offset, length: Int(bench.size)) : .write(offset: offset, data: data)
@@ -146,7 +146,7 @@ final class BenchedImage: Sendable {
         }
     }
 
-    private func draw() -> (isRead: Bool, offset: UInt64)? {
+    private func chooseNextRequest() -> (isRead: Bool, offset: UInt64)? {
         state.withLock { state in
             guard state.left > 0 else { return nil }
             state.left -= 1
@@ -156,7 +156,7 @@ final class BenchedImage: Sendable {
                 case .write: false
                 case .readwrite, .rw: Int.random(in: 0..<100, using: &state.generator) < bench.readPercent
                 }
-            return (isRead, state.offsets.draw(&state.generator))
+            return (isRead, state.offsets.chooseNextRequest(&state.generator))
         }
     }
 
@@ -180,7 +180,7 @@ final class BenchedImage: Sendable {
 
     private var elapsed: Double { max(1e-9, Double((NIODeadline.now() - start).nanoseconds) / 1e9) }
 
-    private func rates(_ name: String, _ count: UInt64, _ seconds: Double) -> String {
+    private func formatRates(_ name: String, _ count: UInt64, _ seconds: Double) -> String {
         let rate = Double(count) / seconds
         return "\(name)ops: \(count)   \(name)ops/sec: \(TextFormat.decimal(rate, 2))   \(name)bytes/sec: "
             + TextFormat.bytes(UInt64(rate * Double(bench.size))) + "/s"

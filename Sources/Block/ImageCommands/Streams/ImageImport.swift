@@ -13,7 +13,7 @@ enum ImageImport {
         return first.count >= banner.count && first[0..<banner.count] == banner ? .complete : .raw
     }
 
-    static func readHistory(
+    static func importHistory(
         _ file: InputFile, to name: Name, _ pool: RADOSPool, _ request: LayoutRequest, _ grain: Int, _ report: Progress?
     ) async throws {
         var input = StreamInput()
@@ -42,7 +42,7 @@ enum ImageImport {
         guard case .diffs? = header else { throw truncationError(file) }
         let options = try request.options(like: found.model(order: request.order))
         // The first diff contains the size.
-        try await create(name, pool, ImageLimits.size.lowerBound, options) { [metadata] creator in
+        try await createAndFillImage(name, pool, ImageLimits.size.lowerBound, options) { [metadata] creator in
             try await creator.setMetadata(metadata, of: name)
             try await withImporter(DiffImporter(name, in: pool, as: creator.actor, isNew: true, grain: grain)) {
                 importer in
@@ -69,7 +69,7 @@ enum ImageImport {
         }
     }
 
-    static func readDiff(
+    static func importDiff(
         _ file: InputFile, to name: Name, _ pool: RADOSPool, _ grain: Int, _ report: Progress?
     ) async throws {
         var input = StreamInput()
@@ -126,8 +126,9 @@ enum ImageImport {
         }
     }
 
-    /// Creates an image that appears only after `body` has written it, with the actor that it receives.
-    static func create(
+    /// Creates an image that becomes visible only after `body` has written it. `body` must write as the actor of the
+    /// `Images` passed to it.
+    static func createAndFillImage(
         _ name: Name, _ pool: RADOSPool, _ size: ByteCount, _ layout: ImageOptions,
         _ body: (Images) async throws -> Void
     ) async throws {

@@ -55,7 +55,7 @@ final class InputFile: ImageSource {
             self.peekedPiece = nil
             return peekedPiece
         }
-        return try fill(Self.pieceBytes) { [descriptor, size] buffer throws(CommandError) in
+        return try readFully(Self.pieceBytes) { [descriptor, size] buffer throws(CommandError) in
             if size == nil { try Self.waitForMore(descriptor) }
             return Glibc.read(descriptor, buffer.baseAddress, buffer.count)
         }
@@ -70,7 +70,7 @@ final class InputFile: ImageSource {
     /// Up to `count` bytes at `offset`; nil after the end.
     func read(at offset: UInt64, _ count: Int) throws(CommandError) -> Bytes? {
         var position = off_t(offset)
-        return try fill(count) { [descriptor] buffer throws(CommandError) in
+        return try readFully(count) { [descriptor] buffer throws(CommandError) in
             let count = pread(descriptor, buffer.baseAddress, buffer.count, position)
             position += max(count, 0)
             return count
@@ -88,7 +88,7 @@ final class InputFile: ImageSource {
         return UInt64(start)..<(end > start ? min(UInt64(end), size) : size)
     }
 
-    private func fill(
+    private func readFully(
         _ count: Int, _ read: (UnsafeMutableRawBufferPointer) throws(CommandError) -> Int
     ) throws(CommandError) -> Bytes? {
         var done = 0

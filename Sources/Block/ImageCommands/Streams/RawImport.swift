@@ -17,7 +17,7 @@ enum RawImport {
         }
         // If the size is only known at the end, nothing limits how much is written.
         let size = source.size.map { ByteCount($0) } ?? ImageLimits.size.upperBound
-        try await ImageImport.create(name, pool, size, layout) { creator in
+        try await ImageImport.createAndFillImage(name, pool, size, layout) { creator in
             let end = try await AsyncImage.writing(to: name, in: pool, as: creator.actor) { writer in
                 if let pipe = source as? InputFile, pipe.size == nil {
                     return try await copyPipe(pipe, to: writer, grain)

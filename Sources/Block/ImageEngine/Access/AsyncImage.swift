@@ -74,7 +74,7 @@ extension AsyncImage {
     /// The pool and name of the image that `name` resolves to. During a migration, either name can resolve to the
     /// source or the target. The snapshots and objects in one image's header do not apply to the other image.
     public static func leading(to name: Name, in pool: RADOSPool) async throws(RBDError) -> (RADOSPool, Name) {
-        let (pool, info) = try await ImageSession<PendingOutcome>.leading(to: name, in: pool)
+        let (pool, info) = try await ImageSession<PendingOutcome>.resolveImage(to: name, in: pool)
         return (pool, info.name)
     }
 

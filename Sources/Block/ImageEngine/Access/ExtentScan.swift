@@ -38,7 +38,7 @@ public final class ExtentScan {
             let most = (range.lowerBound / image.objectSize + Self.objectsPerQuery) * image.objectSize
             let part = range.lowerBound..<min(most, range.upperBound)
             if part.upperBound < range.upperBound { remainingRanges.append(part.upperBound..<range.upperBound) }
-            pendingQueries.append((part, begin(part)))
+            pendingQueries.append((part, startQuery(part)))
         }
         guard !pendingQueries.isEmpty else { return nil }
         let (range, reply) = pendingQueries.removeFirst()
@@ -55,7 +55,7 @@ public final class ExtentScan {
         }
         // A reply with too many extents covers only the start of the range.
         if position < range.upperBound {
-            pendingQueries.insert((position..<range.upperBound, begin(position..<range.upperBound)), at: 0)
+            pendingQueries.insert((position..<range.upperBound, startQuery(position..<range.upperBound)), at: 0)
         }
         return found
     }
@@ -72,7 +72,7 @@ public final class ExtentScan {
         }
     }
 
-    private func begin(_ range: Range<UInt64>) -> PendingOutcome {
+    private func startQuery(_ range: Range<UInt64>) -> PendingOutcome {
         image.begin(.ask(query, offset: range.lowerBound, length: range.upperBound - range.lowerBound))
     }
 

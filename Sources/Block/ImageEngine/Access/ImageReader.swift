@@ -56,7 +56,7 @@ public final class ImageReader {
             guard !requests.isEmpty else { return nil }
             let request = requests.removeFirst()
             bytes -= request.range.upperBound - request.range.lowerBound
-            try collect(await request.reply.outcome, of: request)
+            try collectPieces(await request.reply.outcome, of: request)
             window?.ended(UInt64(request.range.count), after: now() - request.start)
         }
         return pieces.popLast()
@@ -75,11 +75,11 @@ public final class ImageReader {
                 found = more.reversed()
             }
             guard let first = found.popLast() else { return }
-            begin(with: first)
+            startRead(with: first)
         }
     }
 
-    private func begin(with first: Range<UInt64>) {
+    private func startRead(with first: Range<UInt64>) {
         let objectEnd = (first.lowerBound / image.objectSize + 1) * image.objectSize
         let end = min(objectEnd, first.lowerBound + (window?.requestBytes ?? image.objectSize))
         // Over a slow link, reading a gap costs more than sending another request.
@@ -99,7 +99,7 @@ public final class ImageReader {
         requests.append(Request(range: range, wanted: wanted, reply: image.begin(operation), start: now()))
     }
 
-    private func collect(_ outcome: ImageOutcome, of request: Request) throws(RBDError) {
+    private func collectPieces(_ outcome: ImageOutcome, of request: Request) throws(RBDError) {
         let start = request.range.lowerBound
         let parts: [ImagePart]
         switch outcome {

@@ -40,7 +40,7 @@ extension Image {
     }
 
     /// Reads the header once to find other possible writers. After that, the header is read whenever it changes.
-    func findWriters(_ layering: Layering) {
+    func checkForOtherWriters(_ layering: Layering) {
         if layering.hasOtherWriters == nil, checksForWriters, !tracker.watch.isRenewing { renew() }
     }
 

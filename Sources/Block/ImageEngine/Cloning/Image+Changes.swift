@@ -45,7 +45,7 @@ struct ObjectComparison {
     }
 
     /// Adds the result of a query. `output` is nil if the object does not exist or never did.
-    mutating func add(_ output: Bytes?) throws(WireError) {
+    mutating func addQueryResult(_ output: Bytes?) throws(WireError) {
         if hasVersions {
             let own = try output.map(BlockOwnership.decode) ?? OwnBlocks.none
             if earlier.own == nil { earlier.own = own } else { now.own = own }
@@ -74,7 +74,7 @@ struct ObjectComparison {
 
 extension Image {
     /// Finds what has changed in an object since a snapshot, for a part of a request.
-    func compare(_ object: UInt64, since: SnapID, for part: RequestPart) {
+    func findObjectChanges(_ object: UInt64, since: SnapID, for part: RequestPart) {
         func overlapInObject(_ overlap: UInt64?) -> UInt64 { layout.bytes(of: object, before: overlap ?? 0) }
         let now = scope.snap == .head ? layering?.layers[0].overlap : overlaps[scope.snap]
         continueComparison(
@@ -101,7 +101,7 @@ extension Image {
         guard reply.isAnswer, isThere || reply.outcome == .done(errno: Errno.noEntry) else {
             return handlePartReply(comparison.part, reply)
         }
-        do throws(WireError) { try comparison.add(isThere ? reply.outputs.first ?? .empty : nil) } catch {
+        do throws(WireError) { try comparison.addQueryResult(isThere ? reply.outputs.first ?? .empty : nil) } catch {
             let failure = OperationReply(number: 1, outcome: .done(errno: Errno.inputOutput))
             return handlePartReply(comparison.part, failure)
         }

@@ -26,11 +26,11 @@ extension Image {
         if !requests[index].isMap, layering.queues[object] != nil {
             layering.queues[object]?.parts.append(part)
         } else {
-            begin(part, layering)
+            beginClonePart(part, layering)
         }
     }
 
-    private func begin(_ part: RequestPart, _ layering: Layering) {
+    private func beginClonePart(_ part: RequestPart, _ layering: Layering) {
         let (index, object, range) = locate(of: part)
         switch requests[index].kind {
         case .map(let query, _):
@@ -65,7 +65,7 @@ extension Image {
             guard !layering.owns(range, object) else { return submit(part, index, object) }
             if layering.hasWholeObjects { return applyWholeObjectChange(part, layering) }
             let edges = partialEdgeBlocks(of: range, in: object, layering)
-            guard !edges.isEmpty else { return write(part, [], layering) }
+            guard !edges.isEmpty else { return writeAndMarkOwned(part, [], layering) }
             layering.queues[object, default: Layering.Queue()].isFetching = true
             assembleFromLayers(.fill, edges, from: 1, part, layering)
         }
@@ -73,7 +73,7 @@ extension Image {
 
     /// Fails a part with `errno`.
     func fail(_ part: RequestPart, _ errno: Int32) {
-        fail(Int(part.slot), errno)
+        recordFailure(Int(part.slot), errno)
         handlePartReply(part, OperationReply(number: 1, outcome: .done(errno: 0)))
     }
 
@@ -108,9 +108,9 @@ extension Image {
     }
 
     /// Writes a part, and marks its blocks as owned by the clone.
-    private func write(_ part: RequestPart, _ fillings: [BlockOwnership.Filling], _ layering: Layering) {
+    private func writeAndMarkOwned(_ part: RequestPart, _ fillings: [BlockOwnership.Filling], _ layering: Layering) {
         let (index, object, range) = locate(of: part)
-        var steps = [BlockOwnership.take(range, filling: fillings)] + steps(of: requests[index], object)
+        var steps = [BlockOwnership.take(range, filling: fillings)] + objectOperations(of: requests[index], object)
         if case .discard = requests[index].kind { steps.insert(.tryWhenFull, at: 0) }
         submit(steps, on: object, index, .take(part, object: object, range: range), layering)
     }
@@ -121,7 +121,7 @@ extension Image {
         _ layering: Layering,
         in scope: SnapshotScope? = nil
     ) {
-        let token = PartToken.layer(query: layering.begin(change, on: object))
+        let token = PartToken.layer(query: layering.registerPending(change, on: object))
         objects.submit(
             steps, on: ImageNaming.dataObject(prefix: prefix, number: object), scope: scope ?? scopeOfChange(index),
             token: token.packed, isUrgent: false)
@@ -142,7 +142,7 @@ extension Image {
                 let data = LayerPieces.join(gathering.pieces, in: range)
                 return data.isAllZero ? nil : .init(offset: layout.locate(of: range.lowerBound).offset, data: data)
             }
-            write(gathering.part, fillings, layering)
+            writeAndMarkOwned(gathering.part, fillings, layering)
         }
         continueQueue(of: object, layering)
     }
@@ -154,7 +154,7 @@ extension Image {
                 layering.queues[object] = nil
                 return
             }
-            begin(next, layering)
+            beginClonePart(next, layering)
         }
     }
 
@@ -179,7 +179,7 @@ extension Image {
         let layout = layering.layers[layer].layout
         var close: [Range<UInt64>] = []
         var (object, end) = (UInt64(0), UInt64(0))
-        for part in layout.byObject(ranges) {
+        for part in layout.splitByObject(ranges) {
             let start = layout.locate(of: part.range.lowerBound).offset
             if !close.isEmpty, part.object != object || start - end > ImageLimits.readThrough {
                 queryLayer(in: object, for: close, layer, number, layering)
@@ -198,7 +198,7 @@ extension Image {
         if needsOwnBlocks, case .extents = layering.assemblies[number].purpose {
             // The OSD must be queried anyway for the ranges that have data.
         } else if needsOwnBlocks, let known = completeCachedBlocks(layer, object, layering) {
-            let (own, others) = split(
+            let (own, others) = splitByOwnership(
                 ranges, object, known, layering.layers[layer].layout, layering.layers[layer].overlap)
             queryLayer(for: others, in: layer + 1, number, layering)
             guard !own.isEmpty else { return }
@@ -208,13 +208,13 @@ extension Image {
         let layerQuery = LayerQuery(
             gathering: number, layer: layer, object: object, ranges: ranges, needsOwnBlocks: needsOwnBlocks,
             overlap: layering.layers[layer].overlap, cacheGeneration: layering.cacheGeneration)
-        if let query = layering.begin(layerQuery) { sendLayerQuery(query, layerQuery, layering) }
+        if let query = layering.registerPending(layerQuery) { sendLayerQuery(query, layerQuery, layering) }
     }
 
     /// The blocks that an object of a layer owns, if the cache has the complete set.
     func completeCachedBlocks(_ layer: Int, _ object: UInt64, _ layering: Layering) -> OwnBlocks? {
         if layer == 0 {
-            findWriters(layering)
+            checkForOtherWriters(layering)
             guard mayRemember, !layering.isChanging(object) else { return nil }
         }
         guard let known = layering.layers[layer].known[object], known.isComplete else { return nil }
@@ -222,7 +222,7 @@ extension Image {
     }
 
     /// Splits ranges into the parts that an object owns, and the parts that the next layer may have.
-    private func split(
+    private func splitByOwnership(
         _ ranges: [Range<UInt64>], _ object: UInt64, _ own: OwnBlocks, _ layout: ImageLayout, _ overlap: UInt64
     ) -> (own: [Range<UInt64>], others: [Range<UInt64>]) {
         var result: (own: [Range<UInt64>], others: [Range<UInt64>]) = ([], [])
@@ -289,7 +289,7 @@ extension Image {
         case .layer(let layerQuery):
             if let (next, waiting) = layering.endQuery() { sendLayerQuery(next, waiting, layering) }
             do throws(WireError) {
-                try add(reply, errno, to: layerQuery, layering)
+                try addLayerResult(reply, errno, to: layerQuery, layering)
             } catch {
                 layering.assemblies[layerQuery.gathering].errno = Errno.inputOutput
             }
@@ -299,15 +299,15 @@ extension Image {
 
     /// Handles a part that was sent directly to a layer whose snapshot has been removed. A read is retried through all
     /// layers.
-    func readAgain(_ part: RequestPart, _ reply: OperationReply, _ layering: Layering) {
+    func retryThroughAllLayers(_ part: RequestPart, _ reply: OperationReply, _ layering: Layering) {
         let (index, object, range) = locate(of: part)
         guard requests[index].kind.isRead else { return handlePartReply(part, reply) }
         layering.invalidateAllBlockCaches()
         assembleFromLayers(.read, layout.ranges(of: range, in: object), from: 0, part, layering)
     }
 
-    /// Adds a layer's reply to the result, and looks for the rest in the next layer.
-    private func add(
+    /// Adds a layer's reply to the result, and queries the next layer for the ranges that this layer does not own.
+    private func addLayerResult(
         _ reply: OperationReply, _ errno: Int32, to layerQuery: LayerQuery, _ layering: Layering
     ) throws(WireError) {
         guard reply.isAnswer || errno == Errno.blocklisted else { throw WireError("the pool is gone") }
@@ -329,10 +329,10 @@ extension Image {
                     layering)
             }
         }
-        let found = split(
+        let found = splitByOwnership(
             layerQuery.ranges, layerQuery.object, own, layering.layers[layerQuery.layer].layout, layerQuery.overlap)
         if errno == 0 {
-            try add(reply.outputs.last ?? .empty, found.own, to: layerQuery, layering)
+            try addLayerResult(reply.outputs.last ?? .empty, found.own, to: layerQuery, layering)
         } else if errno != Errno.noEntry {
             layering.assemblies[layerQuery.gathering].errno = errno
         }
@@ -340,7 +340,7 @@ extension Image {
     }
 
     /// Adds an object's data within some ranges to the result.
-    private func add(
+    private func addLayerResult(
         _ output: Bytes, _ own: [Range<UInt64>], to layerQuery: LayerQuery, _ layering: Layering
     ) throws(WireError) {
         let (number, layer, layout) = (layerQuery.gathering, layerQuery.layer, layering.layers[layerQuery.layer].layout)

@@ -8,7 +8,7 @@ import Wire
 extension Image {
     /// Applies a part's change, if its object exists.
     func applyWholeObjectChange(_ part: RequestPart, _ layering: Layering) {
-        submit([.assertExists], part, layering)
+        submitWholeObjectChange([.assertExists], part, layering)
     }
 
     /// Creates the object with the parent's data, and applies the part's change.
@@ -21,7 +21,7 @@ extension Image {
         // Skip the data that the part overwrites, so that the request is no larger than an object.
         if case .write = requests[index].kind { kept = [0..<range.lowerBound, range.upperBound..<layout.objectSize] }
         let steps = kept.flatMap { LayerPieces.writes(parent, in: $0) }
-        submit([.create(exclusive: true)] + steps, part, layering)
+        submitWholeObjectChange([.create(exclusive: true)] + steps, part, layering)
     }
 
     /// Creates the object with the parent's data, if snapshots need it before the change. Other parts on the object
@@ -56,10 +56,11 @@ extension Image {
         continueQueue(of: object, layering)
     }
 
-    private func submit(_ first: [ObjectOperation], _ part: RequestPart, _ layering: Layering) {
+    private func submitWholeObjectChange(_ first: [ObjectOperation], _ part: RequestPart, _ layering: Layering) {
         let (index, object, _) = locate(of: part)
         // Keep the object, because reads of a missing object would return the parent's data again.
-        var steps = first + steps(of: requests[index], object).map { $0 == .remove ? .truncate(size: 0) : $0 }
+        var steps =
+            first + objectOperations(of: requests[index], object).map { $0 == .remove ? .truncate(size: 0) : $0 }
         if case .discard = requests[index].kind { steps.insert(.tryWhenFull, at: 0) }
         submit(steps, on: object, index, .change(part, object: object), layering)
     }

@@ -101,7 +101,7 @@ final class Layering {
 
     /// Records a query to a layer. Returns its number, or nil if it has to wait: an image with larger objects than its
     /// parent would otherwise send thousands of queries at once.
-    func begin(_ layerQuery: LayerQuery) -> Int? {
+    func registerPending(_ layerQuery: LayerQuery) -> Int? {
         let queryID = pendingQueries.add(.layer(layerQuery))
         guard activeQueries < ImageLimits.layerQueriesInFlight else {
             waiting.append(queryID)
@@ -124,7 +124,7 @@ final class Layering {
     }
 
     /// Records a change that marks blocks of an object as owned. Returns its number.
-    func begin(_ change: PendingQuery, on object: UInt64) -> Int {
+    func registerPending(_ change: PendingQuery, on object: UInt64) -> Int {
         changing[object, default: 0] += 1
         return pendingQueries.add(change)
     }

@@ -52,7 +52,7 @@ package struct AbsentObjects {
 
 extension Image {
     /// Records a write to the object. True if the request is a discard that can skip it.
-    func skips(_ object: UInt64, for request: Int) -> Bool {
+    func recordAccessAndCheckSkip(_ object: UInt64, for request: Int) -> Bool {
         switch requests[request].kind {
         case .discard: return absentObjects.skipsDiscard(of: object, at: requests[request].start)
         case .write, .provision: absentObjects.written(object)
@@ -64,11 +64,15 @@ extension Image {
     func discardFoundNoObject() {
         guard isOnlyWriter, layering == nil, let listing = absentObjects.missed(at: objects.now) else { return }
         for index in requests.indices where requests[index].reply != nil {
-            for object in requests[index].firstObject..<requests[index].next { _ = skips(object, for: index) }
+            for object in requests[index].firstObject..<requests[index].next {
+                _ = recordAccessAndCheckSkip(object, for: index)
+            }
         }
         objects.listObjects(listing)
     }
 
     /// Handles the answer to `ImageObjects.listObjects`.
-    package func objectsListed(_ numbers: [UInt64], by listing: UInt64) { absentObjects.listed(numbers, by: listing) }
+    package func handleObjectListing(_ numbers: [UInt64], by listing: UInt64) {
+        absentObjects.listed(numbers, by: listing)
+    }
 }

@@ -105,7 +105,7 @@ struct HeaderTracker<Change> {
     }
 
     /// Requests another header read, because the output of the last one was lost.
-    mutating func readAgain() { watch.needsAnotherRenewal = true }
+    mutating func requestAnotherRead() { watch.needsAnotherRenewal = true }
 
     /// Records the header version that was read and now applies.
     mutating func recordHeaderRead(at version: Version) {
@@ -115,7 +115,7 @@ struct HeaderTracker<Change> {
 
     /// Starts closing the image. Returns true if the watch can be removed now. Otherwise, the running renewal must
     /// finish first, because a resent renewal would recreate the watch.
-    mutating func close(leftAt: UInt64, wasDropped: Bool) -> Bool {
+    mutating func beginClosing(leftAt: UInt64, wasDropped: Bool) -> Bool {
         guard !watch.isClosing else { return false }
         (watch.leftAt, watch.wasDropped) = (leftAt, wasDropped)
         watch.isClosing = true
@@ -198,8 +198,8 @@ struct HeaderTracker<Change> {
 
     // MARK: Holds
 
-    /// Applies the holder from the header; nil if the image is not held. False if nothing has changed. `before` is the
-    /// snapshot scope without the snapshots that the hold is for.
+    /// Applies the hold from the header. `holder` is nil if the image is not held. `before` is the snapshot scope
+    /// without the snapshots taken under this hold. Returns false if nothing has changed.
     mutating func apply(hold holder: Bytes?, before: SnapshotScope?) -> Bool {
         guard holder != hold.holder, holder != hold.ended || holder == nil else { return false }
         hold.holder = holder
@@ -221,7 +221,7 @@ struct HeaderTracker<Change> {
     mutating func setOwnership(by rule: Ownership) { ownership = rule }
 
     /// Decides how to handle a change that is not allowed to start immediately.
-    mutating func requestChange() -> Ownership.Verdict { ownership.changeWanted() }
+    mutating func requestChange() -> Ownership.Verdict { ownership.requestChange() }
 
     /// Records a successful takeover, which the next header read must confirm.
     mutating func takeoverSucceeded() { ownership.takeoverSucceeded(nextRead: headerReads.startedCount + 1) }
@@ -240,13 +240,13 @@ struct HeaderTracker<Change> {
     }
 
     /// Releases the image. The next change takes it over again.
-    mutating func release() { ownership.release() }
+    mutating func releaseOwnership() { ownership.release() }
 
     /// Queues a change until the image is taken over.
     mutating func queueUntilTakeover(_ change: Change) { held.append(change) }
 
     /// Removes and returns the queued changes, which the caller resumes or fails.
-    mutating func takeHeld() -> [Change] {
+    mutating func takeQueuedChanges() -> [Change] {
         defer { held = [] }
         return held
     }
@@ -260,14 +260,14 @@ struct HeaderTracker<Change> {
 
     /// Records that another image has replaced this one and will execute the waiting operations.
     mutating func handOver(to place: ImagePlace, waiting: [Change]) {
-        handover = Handover(to: place, waiting: waiting + takeHeld())
+        handover = Handover(to: place, waiting: waiting + takeQueuedChanges())
     }
 
     /// True while a blocklisted session is trying to reopen the image as a new client instance.
     var isReopening: Bool { handover.map { $0.to == nil } ?? false }
 
     /// Records that another client instance will execute the waiting operations.
-    mutating func beginReopening() { handover = Handover(to: nil, waiting: takeHeld()) }
+    mutating func beginReopening() { handover = Handover(to: nil, waiting: takeQueuedChanges()) }
 
     /// Records that reopening has failed, and returns the operations that were waiting for it.
     mutating func cancelReopening() -> [Change] {

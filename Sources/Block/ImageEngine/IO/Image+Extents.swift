@@ -15,13 +15,13 @@ extension Image {
                 let extents = try extents(query, output ?? .empty)
                 requests[index].parts[Int(part)] = DepthExtent.encode(extents)
             } catch {
-                return fail(index, Errno.inputOutput)
+                return recordFailure(index, Errno.inputOutput)
             }
         case Errno.noEntry: break
         // An older OSD does not support this query, so the whole range counts as data.
         case Errno.notSupported:
             requests[index].parts[Int(part)] = DepthExtent.encode([.init(range: start..<start + length, depth: 1)])
-        default: return fail(index, errno)
+        default: return recordFailure(index, errno)
         }
         // A long result is cut short, except in a striped image, where all objects must reply first.
         guard !requests[index].isSubmitted, !layout.isStriped else { return }

@@ -43,7 +43,7 @@ extension Image {
             }
             // Apply the hold before resuming the changes that waited for the takeover.
             apply(hold: header.hold, before: before)
-            if hasOtherRole { permitChanged() }
+            if hasOtherRole { recheckWaitingWrites() }
             handleOwnerChange(event)
         } else if applyParent(header) {
             startNewGeneration()

@@ -10,7 +10,7 @@ extension Image {
         if let hold { objects.held(by: hold) }
         // Dispatch even if a new hold directly replaces the old hold. The requests that the old hold delayed started
         // before the new hold, so they must proceed.
-        pump()
+        dispatchQueuedRequests()
     }
 
     /// Ends a hold, even if the header still has it. Must be called `ImageLimits.holdMilliseconds` after
@@ -18,7 +18,7 @@ extension Image {
     @discardableResult
     public func endHold(by holder: Bytes) -> Bool {
         guard tracker.endHold(by: holder) else { return false }
-        pump()
+        dispatchQueuedRequests()
         return true
     }
 

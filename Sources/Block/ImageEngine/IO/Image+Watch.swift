@@ -45,7 +45,7 @@ extension Image {
     package func close(leftAt: UInt64, wasDropped: Bool) {
         precondition(
             outstanding == 0 && tracker.held.isEmpty, "an image is closed with \(outstanding) operations outstanding")
-        if tracker.close(leftAt: leftAt, wasDropped: wasDropped) { unregisterWatch(isUrgent: true) }
+        if tracker.beginClosing(leftAt: leftAt, wasDropped: wasDropped) { unregisterWatch(isUrgent: true) }
     }
 
     /// Stops waiting for `close` to finish. This client instance's open-handle record must be removed even if a renewal has
@@ -102,7 +102,7 @@ extension Image {
         } else if errno == 0, outputs.count < ImageHeader.steps.count || outputs.contains(where: \.isEmpty) {
             // The request created the watch. But the reply to a resent request lacks the read results, so read the
             // header again.
-            tracker.readAgain()
+            tracker.requestAnotherRead()
         } else if errno == 0, let header = try? ImageHeader(decoding: outputs) {
             updateOtherWriters(outputs)
             tracker.recordHeaderRead(at: outputs.last.flatMap { try? ObjectStatus(decoding: $0).version } ?? .zero)
@@ -116,7 +116,7 @@ extension Image {
         guard tracker.markRemoved() else { return }
         startNewGeneration()
         failHeldBack(Errno.noEntry)
-        releaseHeld()
+        resumeOrFailHeldChanges()
         replyToNotices()
         if !tracker.watch.isClosing { objects.imageRemoved() }
     }

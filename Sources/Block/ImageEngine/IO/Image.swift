@@ -55,7 +55,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     /// Requests whose parts are not all submitted, in the order of their calls.
     private var dispatchQueue: ContiguousArray<Int32> = []
     private var isPumping = false
-    /// `pump` was called while it was running.
+    /// True if `dispatchQueuedRequests` was called again while it was running.
     private var needsAnotherPump = false
     /// The number of discard and write-zeroes parts in flight, and the bytes of zeros that they carry.
     private var clearing = (parts: 0, bytes: 0)
@@ -219,7 +219,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
             request.parts = [Bytes?](repeating: nil, count: Int(last - first) + 1)
         }
         outstanding += 1
-        let slot = store(request)
+        let slot = storeInFreeSlot(request)
         if priorWait.limits | priorWait.gateway != 0 {
             slow.recordStart(slot, limits: priorWait.limits, gateway: priorWait.gateway)
             priorWait = (0, 0)
@@ -237,10 +237,10 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     /// Queues a request until earlier requests, a hold and the limits on parts in flight allow its dispatch.
     private func waitForDispatch(_ slot: Int32) {
         dispatchQueue.append(slot)
-        pump()
+        dispatchQueuedRequests()
     }
 
-    private func store(_ request: consuming Request) -> Int32 {
+    private func storeInFreeSlot(_ request: consuming Request) -> Int32 {
         if let slot = free.popLast() {
             requests[Int(slot)] = request
             return slot
@@ -252,18 +252,18 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     // MARK: Parts
 
     /// Submits more parts of the queued requests, unless they would overtake an older request.
-    func pump() {
+    func dispatchQueuedRequests() {
         needsAnotherPump = true
         guard !isPumping else { return }
         isPumping = true
         defer { isPumping = false }
         while needsAnotherPump {
             needsAnotherPump = false
-            pumpOnce()
+            runDispatchPass()
         }
     }
 
-    private func pumpOnce() {
+    private func runDispatchPass() {
         var index = 0
         while index < dispatchQueue.count {
             let slot = dispatchQueue[index]
@@ -312,7 +312,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     }
 
     /// Updates `clearing` when a part is sent or completes.
-    private func countClearing(_ index: Int, _ object: UInt64, _ sign: Int) {
+    private func updateClearingCount(_ index: Int, _ object: UInt64, _ sign: Int) {
         guard requests[index].isClearing else { return }
         clearing.parts += sign
         if case .provision = requests[index].kind {
@@ -321,7 +321,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     }
 
     /// Removes and returns the queued requests that have not started anything.
-    func takeWaiting() -> [HeldChange] {
+    func takeUnstartedRequests() -> [HeldChange] {
         var taken: [HeldChange] = []
         for slot in dispatchQueue {
             let request = requests[Int(slot)]
@@ -332,7 +332,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
                 HeldChange(
                     kind: request.kind, offset: request.offset, length: request.length, reply: reply,
                     beyondEnd: Errno.invalid, since: request.start))
-            forget(slot)
+            freeSlot(slot)
         }
         dispatchQueue.removeAll { requests[Int($0)].reply == nil }
         return taken
@@ -341,7 +341,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     /// Fails the requests that a hold has delayed, because the header can no longer report the end of the hold.
     func failHeldBack(_ errno: Int32) {
         guard tracker.hold.holder != nil, !isPumping else { return }
-        let waiting = takeWaiting()
+        let waiting = takeUnstartedRequests()
         guard !waiting.isEmpty else { return }
         startNewGeneration()
         for request in waiting {
@@ -357,7 +357,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         if time >= ImageLimits.minRecordedWaitNanoseconds { slow.recordWait(slot, time) }
     }
 
-    private func forget(_ slot: Int32) {
+    private func freeSlot(_ slot: Int32) {
         slow.forget(slot)
         requests[Int(slot)].reply = nil
         requests[Int(slot)].kind = .discard
@@ -371,25 +371,25 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         if tracker.watch.isRemoved {
             // The client that rolls the image back no longer waits for us. The rest of this request would corrupt the
             // rolled-back image.
-            fail(index, Errno.noEntry)
+            recordFailure(index, Errno.noEntry)
             requests[index].next = requests[index].lastObject + 1
         }
         requests[index].isSubmitting = true
         while !requests[index].isSubmitted, maySendPart(for: index) {
             let object = requests[index].next
             if layout.isStriped && range(of: requests[index], in: object).length == 0
-                || absentObjects.isTracking && skips(object, for: index)
+                || absentObjects.isTracking && recordAccessAndCheckSkip(object, for: index)
             {
                 requests[index].next += 1
                 continue
             }
-            countClearing(index, object, 1)
+            updateClearingCount(index, object, 1)
             requests[index].next += 1
             requests[index].partsInFlight += 1
             let number = UInt32(truncatingIfNeeded: object - requests[index].firstObject)
             let part = RequestPart(slot: slot, number: number)
             if case .map(.hasChanged(let since), _) = requests[index].kind {
-                compare(object, since: since, for: part)
+                findObjectChanges(object, since: since, for: part)
             } else if let layering {
                 submitThroughLayers(part, layering)
             } else {
@@ -403,7 +403,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     /// Submits a part directly to its object, without involving other layers.
     func submit(_ part: RequestPart, _ index: Int, _ object: UInt64) {
         objects.submit(
-            steps(of: requests[index], object), on: ImageNaming.dataObject(prefix: prefix, number: object),
+            objectOperations(of: requests[index], object), on: ImageNaming.dataObject(prefix: prefix, number: object),
             scope: requests[index].isMap ? scope : scopeOfChange(index), token: PartToken.part(part).packed,
             isUrgent: false)
     }
@@ -414,7 +414,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         return (part.lowerBound, part.upperBound - part.lowerBound)
     }
 
-    func steps(of request: Request, _ object: UInt64) -> [ObjectOperation] {
+    func objectOperations(of request: Request, _ object: UInt64) -> [ObjectOperation] {
         let (start, length) = range(of: request, in: object)
         switch request.kind {
         case .read: return [.read(offset: start, length: UInt32(length))]
@@ -446,7 +446,9 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
     public func received(_ reply: OperationReply, token: UInt64) {
         switch PartToken(token) {
         case .part(let part):
-            if let layering, reply.outcome == .done(errno: Errno.stale) { return readAgain(part, reply, layering) }
+            if let layering, reply.outcome == .done(errno: Errno.stale) {
+                return retryThroughAllLayers(part, reply, layering)
+            }
             handlePartReply(part, reply)
         case .header(let request): handleHeaderReply(reply, request)
         case .layer(let query): handleLayerReply(reply, query)
@@ -460,13 +462,13 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         precondition(
             index < requests.count && requests[index].partsInFlight > 0, "unexpected reply to \(part)")
         recordReply(reply, index, part: UInt64(part.number))
-        countClearing(index, requests[index].firstObject + UInt64(part.number), -1)
+        updateClearingCount(index, requests[index].firstObject + UInt64(part.number), -1)
         requests[index].partsInFlight -= 1
         // Any request may now have capacity for a part. Also, a query whose result is complete ends in the queue.
         let isWaitedFor = (requests[index].isClearing || requests[index].isMap) && !dispatchQueue.isEmpty
         let continues = !requests[index].isSubmitted && !requests[index].isSubmitting
         completeIfDone(part.slot)
-        if continues || isWaitedFor { pump() }
+        if continues || isWaitedFor { dispatchQueuedRequests() }
     }
 
     private func recordReply(_ reply: OperationReply, _ index: Int, part: UInt64) {
@@ -474,15 +476,15 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
             preconditionFailure("a request ended with \(reply.outcome)")
         }
         // Fail if the OSD did not answer. For example, a missing pool must not read as zeros.
-        guard reply.isAnswer || errno == Errno.blocklisted else { return fail(index, Errno.inputOutput) }
+        guard reply.isAnswer || errno == Errno.blocklisted else { return recordFailure(index, Errno.inputOutput) }
         if reply.times.isKnown { slow.recordOSDTimes(Int32(index), reply.times) }
         switch requests[index].kind {
         case .read:
             if errno == Errno.noEntry { return }
-            if errno != 0 { return fail(index, errno) }
+            if errno != 0 { return recordFailure(index, errno) }
             let object = requests[index].firstObject + part
             guard let data = reply.outputs.first, data.count <= range(of: requests[index], in: object).length else {
-                return fail(index, Errno.inputOutput)
+                return recordFailure(index, Errno.inputOutput)
             }
             if requests[index].parts.isEmpty {
                 requests[index].parts = [data]
@@ -492,13 +494,13 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
         case .map: handleExtentReply(errno, reply.outputs.last, index, part: part)
         case .discard:
             // An object that does not exist reads as zeros already.
-            if errno == Errno.noEntry { discardFoundNoObject() } else if errno != 0 { fail(index, errno) }
+            if errno == Errno.noEntry { discardFoundNoObject() } else if errno != 0 { recordFailure(index, errno) }
         case .write, .provision:
-            if errno != 0 { fail(index, errno) }
+            if errno != 0 { recordFailure(index, errno) }
         }
     }
 
-    func fail(_ index: Int, _ errno: Int32) {
+    func recordFailure(_ index: Int, _ errno: Int32) {
         if requests[index].errno == 0 { requests[index].errno = errno }
         if errno == Errno.blocklisted { handleBlocklisting() }
     }
@@ -513,7 +515,7 @@ public final class Image<Objects: ImageObjects, Reply: ImageReply> {
             return
         }
         recordStatistics(request, slot)
-        forget(slot)
+        freeSlot(slot)
         if permit.isChecked, request.kind.isChange, request.errno == 0 {
             acknowledgeIfPermitted(reply)
         } else if request.errno == Errno.blocklisted, tracker.isReopening {

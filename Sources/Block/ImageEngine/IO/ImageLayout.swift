@@ -56,7 +56,7 @@ public struct ImageLayout: Hashable, Sendable {
 
     /// The start of an object's set, and the object's position in the set. A client with access to the pool can create
     /// object numbers that no image reaches. These count as beyond the end of any image.
-    private func set(of object: UInt64) -> (base: UInt64, place: UInt64) {
+    private func objectSet(of object: UInt64) -> (base: UInt64, place: UInt64) {
         let (set, place) = object.quotientAndRemainder(dividingBy: stripeCount)
         let (base, isTooLarge) = set.multipliedReportingOverflow(by: setSize)
         return (isTooLarge ? 1 << 63 : min(base, 1 << 63), place)
@@ -83,7 +83,7 @@ public struct ImageLayout: Hashable, Sendable {
     /// Converts an offset in an object to an image offset.
     package func position(of offset: UInt64, in object: UInt64) -> UInt64 {
         guard isStriped else { return object << UInt64(order) + offset }
-        let (base, place) = set(of: object)
+        let (base, place) = objectSet(of: object)
         return base + (offset >> UInt64(unitOrder)) * stripeSize + place << UInt64(unitOrder) + offset
             & (stripeUnit - 1)
     }
@@ -94,7 +94,7 @@ public struct ImageLayout: Hashable, Sendable {
             let base = object << UInt64(order)
             return end > base ? min(end - base, objectSize) : 0
         }
-        let (base, place) = set(of: object)
+        let (base, place) = objectSet(of: object)
         guard end > base else { return 0 }
         guard end - base < setSize else { return objectSize }
         let (stripe, rest) = (end - base).quotientAndRemainder(dividingBy: stripeSize)
@@ -107,8 +107,8 @@ public struct ImageLayout: Hashable, Sendable {
         bytes(of: object, before: range.lowerBound)..<bytes(of: object, before: range.upperBound)
     }
 
-    /// The objects that have a part of a range, which must not be empty. If the image is striped, some objects between
-    /// them may have none.
+    /// The span of object numbers that a non-empty image range touches. In a striped image, some objects within the
+    /// span might hold no part of the range.
     package func objects(of range: Range<UInt64>) -> ClosedRange<UInt64> {
         guard isStriped else { return range.lowerBound >> UInt64(order)...(range.upperBound - 1) >> UInt64(order) }
         let (first, last) = (locate(of: range.lowerBound).object, locate(of: range.upperBound - 1).object)
@@ -157,7 +157,7 @@ public struct ImageLayout: Hashable, Sendable {
     }
 
     /// Splits ranges of the image by object. The parts of one object are together and in order.
-    func byObject(_ ranges: [Range<UInt64>]) -> [(object: UInt64, range: Range<UInt64>)] {
+    func splitByObject(_ ranges: [Range<UInt64>]) -> [(object: UInt64, range: Range<UInt64>)] {
         let parts = ranges.flatMap(contiguousRanges).map { (object: locate(of: $0.lowerBound).object, range: $0) }
         guard isStriped else { return parts }
         return parts.sorted { ($0.object, $0.range.lowerBound) < ($1.object, $1.range.lowerBound) }

@@ -33,9 +33,11 @@ public protocol ImageObjects: AnyObject {
     /// Like `moved`, but called when this client instance is blocklisted. The receiver must open the same image as a
     /// new client instance, if that is allowed.
     func reopen()
-    /// Asks which data objects exist. May end in `Image.objectsListed`, but not before this returns.
+    /// Starts listing the existing data objects. The result, if any, arrives through `Image.handleObjectListing` after
+    /// this call has returned.
     func listObjects(_ listing: UInt64)
-    /// The image starts no changes for now. `Image.endHold` must be called after `ImageLimits.holdMilliseconds`.
+    /// Called when a hold begins, during which the image starts no changes. The receiver must call `Image.endHold`
+    /// after `ImageLimits.holdMilliseconds`.
     func held(by holder: Bytes)
     /// Asks whether this site is still the primary of a mirrored image. The result arrives through `Image.voted`, after
     /// this call has returned. Returns false if there are no voters to ask, in which case changes fail.

@@ -100,7 +100,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         let cookie = ClientLimits.randomNumber()
         let handleRecord = OpenHandleRecord(
             client: cookie, mayHaveWritten: false, peers: SessionUsers(user.peer).listedInHeader)
-        let opened = try await find(name, at: snapshot, in: pool, cookie: cookie, as: handleRecord, by: user.actor)
+        let opened = try await resolveAndWatch(
+            name, at: snapshot, in: pool, cookie: cookie, as: handleRecord, by: user.actor)
         if user.yields, opened.snapshot == nil {
             let images = Images(pool: opened.connection)
             do throws(RBDError) { try await images.requireNoUsers(of: opened.info, but: cookie, for: user) } catch {
@@ -120,26 +121,27 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     }
 
     /// Watches the image that a name resolves to.
-    static func find(
+    static func resolveAndWatch(
         _ name: Name, at snapshot: Name?, in pool: RADOSPool, cookie: UInt64, as handleRecord: OpenHandleRecord,
         by actor: ImageActor = .user
     ) async throws(RBDError) -> Backing {
         var (connection, name) = (pool, name)
         // During a migration, the snapshots may belong to the image with the other name.
         if snapshot != nil {
-            let leading = try await leading(to: name, in: pool, as: actor)
+            let leading = try await resolveImage(to: name, in: pool, as: actor)
             (connection, name) = (leading.0, leading.1.name)
         }
         let images = Images(pool: connection.forInstance(cookie)).acting(as: actor)
         let (info, found) = try await images.watch(name, at: snapshot, cookie: cookie, as: handleRecord.encoded)
         do {
             if info.header.move != nil, snapshot == nil {
-                let (other, leading) = try await leading(to: name, in: connection, as: actor)
+                let (other, leading) = try await resolveImage(to: name, in: connection, as: actor)
                 // The new image may have just taken the name. Only its id distinguishes it from the old one, whose data
                 // is being removed.
                 if leading.id != info.id {
                     await images.unwatch(info, cookie: cookie, atSnapshot: snapshot != nil)
-                    return try await find(leading.name, at: nil, in: other, cookie: cookie, as: handleRecord, by: actor)
+                    return try await resolveAndWatch(
+                        leading.name, at: nil, in: other, cookie: cookie, as: handleRecord, by: actor)
                 }
             }
             var data: RADOSPool?
@@ -174,7 +176,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         self.report = report
         self.receiver = receiver
         loop = opened.pool.loop
-        begin(opened)
+        activateBacking(opened)
         renewal = loop.scheduleRepeatedTask(
             initialDelay: Self.delayUntilRenewal(opened.pool.connection), delay: Self.period
         ) {
@@ -183,10 +185,10 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     }
 
     /// Sends all requests to this image from now on.
-    private func begin(_ opened: Backing) {
+    private func activateBacking(_ opened: Backing) {
         lockedBacking.withLock { $0 = opened }
         image = Image(opened.info, cookie: cookie, snapshot: opened.snapshot, objects: self)
-        image.requireOwnership(as: owner(as: cookie), attachment: user.attachment)
+        image.requireOwnership(as: ownerEntry(as: cookie), attachment: user.attachment)
         if user.reopens { image.allowReopening() }
         let receiver = receiver(self)
         channel = opened.pool.channel(for: receiver)
@@ -208,7 +210,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     }
 
     /// The owner entry in the header while this client instance owns the image.
-    func owner(as cookie: UInt64) -> ImageOwner {
+    func ownerEntry(as cookie: UInt64) -> ImageOwner {
         guard user.rule == .alone else { return .shared }
         let name = user.peer.isEmpty ? pool.clientName : "\(pool.clientName)\(ImageOwner.separator)\(user.peer)"
         return ImageOwner(client: cookie, name: name, seat: user.seat)
@@ -224,10 +226,10 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     /// True once another client has taken over the image. This handle does not change it any more.
     public var isDisplaced: Bool { image.isDisplaced || wasReplaced }
     /// True if this session is blocklisted for a reason other than a takeover by another client.
-    public func isShutOut() async -> Bool { await findReplacement() == false }
+    public func isShutOut() async -> Bool { await checkWhetherDisplaced() == false }
 
     /// Whether another client took the image while we were unresponsive; nil if this session is not blocklisted.
-    private func findReplacement() async -> Bool? {
+    private func checkWhetherDisplaced() async -> Bool? {
         try? await loop.flatSubmit { [self] () -> EventLoopFuture<Bool?> in
             guard let replacement else { return loop.makeSucceededFuture(nil) }
             return replacement.map { .some($0) }
@@ -303,7 +305,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         }.get()
         if !user.seat.isEmpty, tookLeave { try? await images.forget(cookie, ofHeader: info.id, info.name) }
         // A blocklisted client instance cannot update the header, so the connection's own instance records the close.
-        if !user.seat.isEmpty, await findReplacement() == true {
+        if !user.seat.isEmpty, await checkWhetherDisplaced() == true {
             let key = ImageNaming.displacedKey(user.seat)
             let steps: [ObjectOperation] =
                 tookLeave
@@ -420,7 +422,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
             guard let numbers = await objectLister(Images(pool: opened.connection), opened.info) else { return }
             loop.execute { [weak self] in
                 guard let self, info.id == opened.info.id, cookie == opened.cookie else { return }
-                image.objectsListed(numbers, by: listing)
+                image.handleObjectListing(numbers, by: listing)
             }
         }
     }
@@ -437,7 +439,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         }
         let old = image!
         self.next = nil
-        begin(next)
+        activateBacking(next)
         image.resume(for: old, header: next.info.header)
         image.renew()
         // The user of the image has left in the meantime.

@@ -57,19 +57,20 @@ public final class Disk: Sendable {
     /// A snapshot refuses with EROFS.
     public func write(_ data: [UInt8], at offset: UInt64) async throws(RBDError) {
         let data = Bytes(data)
-        try await change("\(data.count) bytes at \(offset) cannot be written", .write(offset: offset, data: data))
+        try await performChange(
+            "\(data.count) bytes at \(offset) cannot be written", .write(offset: offset, data: data))
     }
 
     /// Discards a range. It reads as zeros afterwards, and takes no space.
     public func discard(_ length: UInt64, at offset: UInt64) async throws(RBDError) {
-        try await change(
+        try await performChange(
             "\(length) bytes at \(offset) cannot be discarded", .discard(offset: offset, length: length))
     }
 
     /// Closes the image, after all operations have ended.
     public func close() async { await image.close() }
 
-    private func change(_ what: String, _ operation: ImageOperation) async throws(RBDError) {
+    private func performChange(_ what: String, _ operation: ImageOperation) async throws(RBDError) {
         guard spec.snapshot == nil else { throw failure(Errno.readOnly, "\(what): snapshots are read-only") }
         if case .failed(let errno) = await image.begin(operation).outcome { throw failure(errno, what) }
     }

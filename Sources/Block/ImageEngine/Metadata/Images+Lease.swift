@@ -101,7 +101,7 @@ extension Images {
         try await requireWithVote(.lock, on: info)
         var (waited, attempts) = (0, 0)
         while attempts < ImageLimits.attempts {
-            let (holder, watcher) = try await holder(of: info)
+            let (holder, watcher) = try await readLeaseHolder(of: info)
             if let watcher {
                 if try await !liveWatchers([watcher], ofHeader: info.id, info.name).isEmpty {
                     guard waited < ImageLimits.leaseWaitMilliseconds else { throw busyError(info.name, watcher.name) }
@@ -185,7 +185,7 @@ extension Images {
         guard try await performGuarded(steps, on: ImageNaming.header(lease.id), name) else {
             throw .contended(displayName(name))
         }
-        await notifyWaiting(for: lease, name)
+        await notifyWaitingCephClients(for: lease, name)
         await pause(.milliseconds(ImageLimits.leasePollMilliseconds * 2))
     }
 
@@ -226,11 +226,11 @@ extension Images {
     {
         _ = try await performGuarded(
             [lease.guardStep] + steps + lease.endSteps, on: ImageNaming.header(lease.id), name)
-        await notifyWaiting(for: lease, name)
+        await notifyWaitingCephClients(for: lease, name)
     }
 
     /// Notifies Ceph clients that wait to write. Without a notification, they retry only after ten seconds.
-    private func notifyWaiting(for lease: ChangeLease, _ name: Name) async {
+    private func notifyWaitingCephClients(for lease: ChangeLease, _ name: Name) async {
         guard let watchers = try? await watchers(ofHeader: lease.id, name), watchers.contains(where: \.isOfCeph) else {
             return
         }
@@ -247,7 +247,7 @@ extension Images {
     }
 
     /// The holder of the lease according to the header, if any, and its watch while that is valid.
-    private func holder(of info: ImageInfo) async throws(RBDError) -> (Bytes?, Watcher?) {
+    private func readLeaseHolder(of info: ImageInfo) async throws(RBDError) -> (Bytes?, Watcher?) {
         let (holder, watchers): (Bytes?, [Watcher])
         do {
             // One request reads both, so that a holder that gives up the lease in between is not mistaken for dead.

@@ -68,7 +68,8 @@ extension Images {
             Self.unwatchSteps(cookie: cookie, atSnapshot: atSnapshot), on: ImageNaming.header(info.id))
     }
 
-    /// The reader of a snapshot has no key among the open handles, and may lack the right to remove one.
+    /// The operations that remove a watch and its open-handle record. The record is skipped for a snapshot reader,
+    /// which has none and might lack the right to remove keys.
     static func unwatchSteps(cookie: UInt64, atSnapshot: Bool) -> [ObjectOperation] {
         [.assertExists, .unwatch(cookie: cookie)]
             + (atSnapshot ? [] : [.removeOmap(keys: [ImageNaming.openHandleKey(cookie)])])

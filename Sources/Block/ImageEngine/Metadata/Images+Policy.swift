@@ -29,7 +29,8 @@ extension Images {
     }
 
     /// Throws unless the policy allows this actor the operation, for an image whose header has not been read.
-    func require(_ operation: ImagePolicy.Operation, on name: Name, in state: ImagePolicy.State) throws(RBDError) {
+    func requireAllowed(_ operation: ImagePolicy.Operation, on name: Name, in state: ImagePolicy.State) throws(RBDError)
+    {
         guard let refusal = ImagePolicy.refusal(of: operation, by: actor, in: [state]) else { return }
         throw error(for: refusal, of: operation, name)
     }

@@ -5,8 +5,9 @@ import Wire
 
 /// Resolves and cleans up the names that a rename has marked.
 extension Images {
-    /// The `rbd_id` entry for this name. Nil if there is none, or if its image does not have the name yet or any more.
-    package func claim(_ name: Name) async throws(RBDError) -> Claim? {
+    /// Reads the `rbd_id` entry for this name. Nil if there is no entry. Also nil if a rename has not yet given the
+    /// image this name, or has already taken it away.
+    package func claim(_ name: Name) async throws(RBDError) -> NameClaim? {
         guard let claim = try await storedClaim(name) else { return nil }
         guard claim.isRenaming else { return claim }
         return try await self.name(of: claim.id) == name ? claim : nil

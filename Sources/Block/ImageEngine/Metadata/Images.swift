@@ -167,7 +167,7 @@ public struct Images: Sendable {
     public func info(_ name: Name) async throws(RBDError) -> ImageInfo {
         try ImageSpec.checkName(name)
         guard let claim = try await claim(name) else { throw .notFound(displayName(name)) }
-        if claim.isCreating, actor != .creator(id: claim.id) { try require(.lookUp, on: name, in: .incomplete) }
+        if claim.isCreating, actor != .creator(id: claim.id) { try requireAllowed(.lookUp, on: name, in: .incomplete) }
         guard let header = try await header(of: claim.id, name) else { throw .incomplete(displayName(name)) }
         let info = ImageInfo(name: name, id: claim.id, header: header)
         try require(.lookUp, on: info)
@@ -214,7 +214,7 @@ public struct Images: Sendable {
     }
 
     /// The contents of `rbd_id.NAME`.
-    package struct Claim {
+    package struct NameClaim {
         package var id: String
         package var isCreating: Bool
         /// A rename has marked this name, so the directory decides whether it is valid.
@@ -225,7 +225,7 @@ public struct Images: Sendable {
         }
     }
 
-    package func storedClaim(_ name: Name) async throws(RBDError) -> Claim? {
+    package func storedClaim(_ name: Name) async throws(RBDError) -> NameClaim? {
         let outputs: [Bytes]
         do {
             outputs = try await pool.perform(
@@ -242,7 +242,7 @@ public struct Images: Sendable {
                 throw WireError("the id is missing")
             }
             guard !id.isEmpty, id.count <= 64 else { throw WireError("an id of \(id.count) bytes") }
-            return Claim(
+            return NameClaim(
                 id: String(id), isCreating: entries.contains { $0.key == ImageNaming.creating },
                 isRenaming: entries.contains { $0.key == ImageNaming.renaming })
         } catch {
@@ -293,7 +293,7 @@ public struct Images: Sendable {
         needsCapacity: Bool = false
     ) async throws(RBDError) {
         do {
-            try await pool.perform(Self.steps(steps, on: object, needsCapacity), on: object, in: scope)
+            try await pool.perform(Self.applyingFullPolicy(steps, on: object, needsCapacity), on: object, in: scope)
         } catch {
             throw RBDError(error, displayName(name))
         }
@@ -301,7 +301,7 @@ public struct Images: Sendable {
 
     /// Image metadata is small, and changing it often frees space, so it is written even when OSDs are full.
     /// `needsCapacity` turns that off for new images and snapshots, whose data would not fit.
-    private static func steps(
+    private static func applyingFullPolicy(
         _ steps: [ObjectOperation], on object: ObjectName, _ needsCapacity: Bool
     ) -> [ObjectOperation] {
         needsCapacity || ImageNaming.isOfData(object) ? steps : [.tryWhenFull] + steps
@@ -313,7 +313,7 @@ public struct Images: Sendable {
         in scope: SnapshotScope = .head, needsCapacity: Bool = false
     ) async throws(RBDError) -> Bool {
         do {
-            try await pool.perform(Self.steps(steps, on: object, needsCapacity), on: object, in: scope)
+            try await pool.perform(Self.applyingFullPolicy(steps, on: object, needsCapacity), on: object, in: scope)
             return true
         } catch {
             if error.isAnswer, error.errno == errno || error.errno == Errno.noEntry { return false }

@@ -8,7 +8,7 @@ extension Image {
     /// Handles a header that says that another image has replaced this one.
     func handOver(to place: ImagePlace) {
         guard tracker.handover == nil else { return }
-        tracker.handOver(to: place, waiting: takeWaiting())
+        tracker.handOver(to: place, waiting: takeUnstartedRequests())
         startNewGeneration()
         continueHandover()
     }

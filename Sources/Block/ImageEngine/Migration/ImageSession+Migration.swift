@@ -6,9 +6,11 @@ import Wire
 /// Switches an open image to its migration target while it is in use.
 extension ImageSession {
     /// The image that this name resolves to, and its pool.
-    static func leading(to name: Name, in pool: RADOSPool, as actor: ImageActor = .user) async throws(RBDError) -> (
-        RADOSPool, ImageInfo
-    ) {
+    static func resolveImage(to name: Name, in pool: RADOSPool, as actor: ImageActor = .user) async throws(RBDError)
+        -> (
+            RADOSPool, ImageInfo
+        )
+    {
         let (images, info) = try await Images(pool: pool).acting(as: actor).leading(to: name)
         guard images.pool.id != pool.id || images.pool.namespace != pool.namespace else { return (pool, info) }
         do { return (try await pool.sibling(images.pool.id, namespace: images.pool.namespace), info) } catch {
@@ -33,7 +35,7 @@ extension ImageSession {
                     guard let name = try await Images(pool: pool).name(of: place.id) else {
                         throw .notFound(place.id)
                     }
-                    let next = try await Self.find(
+                    let next = try await Self.resolveAndWatch(
                         name, at: opened.snapshot?.name, in: pool, cookie: cookie, as: handleRecord, by: .migration)
                     guard next.info.id == place.id else {
                         await Images(pool: next.pool).unwatch(

@@ -39,8 +39,8 @@ extension Image {
 
     /// Handles the answer to `ImageObjects.askVoters`.
     package func voted(_ vote: Vote) {
-        guard permit.applyVote(vote) else { return permitChanged() }
-        if vote != .unanswered { permitChanged() }
+        guard permit.applyVote(vote) else { return recheckWaitingWrites() }
+        if vote != .unanswered { recheckWaitingWrites() }
     }
 
     /// Requests the next vote. Fails the queued changes whose clients have gone, so that the image can be closed.
@@ -59,7 +59,7 @@ extension Image {
     }
 
     /// Rechecks all queued changes and withheld acknowledgements against the permit.
-    func permitChanged() {
+    func recheckWaitingWrites() {
         guard !tracker.isReopening else { return }
         let (changes, replies) = permit.takeWaiting()
         for change in changes {

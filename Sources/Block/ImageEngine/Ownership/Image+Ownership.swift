@@ -128,8 +128,8 @@ extension Image {
     }
 
     /// Resumes or fails the waiting changes, according to the current state.
-    func releaseHeld() {
-        for change in tracker.takeHeld() {
+    func resumeOrFailHeldChanges() {
+        for change in tracker.takeQueuedChanges() {
             guard change.reply.isAwaited else {
                 change.reply.finish(.failed(errno: Errno.notPermitted))
                 continue
@@ -141,7 +141,7 @@ extension Image {
     }
 
     private func failHeld(_ errno: Int32) {
-        for change in tracker.takeHeld() {
+        for change in tracker.takeQueuedChanges() {
             guard change.kind.isChange else {
                 begin(change.kind, change.offset, change.length, change.reply, beyondEnd: change.beyondEnd)
                 continue
@@ -155,7 +155,7 @@ extension Image {
     func handleOwnerChange(_ event: Ownership.Change?) {
         switch event {
         case nil: break
-        case .isOwn: releaseHeld()
+        case .isOwn: resumeOrFailHeldChanges()
         case .lost(let owner):
             failHeld(Errno.notPermitted)
             objects.ownership(.lost(to: owner))
@@ -170,12 +170,12 @@ extension Image {
     }
 
     /// Gives the image up as closing would, for a session whose remaining users have only read.
-    func release(recording handleRecord: OpenHandleRecord) {
+    func releaseOwnership(recording handleRecord: OpenHandleRecord) {
         let ownEntry = tracker.ownership.ownEntry
         guard tracker.ownership.state == .owner, !ownEntry.isShared, tracker.handover == nil, !tracker.watch.isClosing,
             !requests.contains(where: { $0.reply != nil && $0.kind.isChange }), !permit.isAwaited
         else { return }
-        changeOwnership { $0.release() }
+        changeOwnership { $0.releaseOwnership() }
         submit(
             .release,
             [

@@ -31,7 +31,7 @@ extension Image {
                 beyondEnd: Errno.invalid, since: request.start))
     }
 
-    /// No other instance may continue: all operations fail from now on.
+    /// Called when the image cannot be reopened as a new client instance. All operations fail from now on.
     package func failReopening() {
         mayReopen = false
         let waiting = tracker.cancelReopening()

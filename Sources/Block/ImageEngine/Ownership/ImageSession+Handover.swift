@@ -18,18 +18,21 @@ extension ImageSession {
         guard let command = DelegatedCommand(payload), onCommand != nil else {
             return image.acknowledge(notification, ImageNaming.headerChanged)
         }
-        guard image.tracker.ownership.ownEntry.isShared else { return agree(to: command, notification: notification) }
+        guard image.tracker.ownership.ownEntry.isShared else {
+            return acceptCommand(to: command, notification: notification)
+        }
         let (images, info, cookie, loop) = (images, info, cookie, loop)
         Task { [weak self] in
             let isSpeaker = (try? await images.repliesForSharedWriters(cookie, of: info)) ?? false
             loop.execute { [weak self] in
                 guard let self, closing == nil else { return }
-                isSpeaker ? agree(to: command, notification: notification) : image.acknowledge(notification, .empty)
+                isSpeaker
+                    ? acceptCommand(to: command, notification: notification) : image.acknowledge(notification, .empty)
             }
         }
     }
 
-    private func agree(to command: DelegatedCommand, notification: UInt64) {
+    private func acceptCommand(to command: DelegatedCommand, notification: UInt64) {
         image.acknowledge(notification, CephNotice.answer(errno: 0))
         onCommand?(command)
     }
@@ -37,6 +40,7 @@ extension ImageSession {
     /// Gives the image up, because all users that have changed it have left. The next change takes it over again. Must
     /// be called on the loop.
     package func release() {
-        image.release(recording: OpenHandleRecord(client: cookie, mayHaveWritten: false, peers: users.listedInHeader))
+        image.releaseOwnership(
+            recording: OpenHandleRecord(client: cookie, mayHaveWritten: false, peers: users.listedInHeader))
     }
 }

@@ -7,7 +7,7 @@ import Wire
 extension ImageSession {
     public func reopen() {
         let (old, cookie, loop) = (backing, ClientLimits.randomNumber(), loop)
-        let entry = owner(as: cookie)
+        let entry = ownerEntry(as: cookie)
         Task { [weak self] in
             while self != nil {
                 do throws(RBDError) {
@@ -30,7 +30,7 @@ extension ImageSession {
             let name = try await images.name(of: old.info.id)
         else { throw refusal }
         (handleRecord.client, handleRecord.mayReopen) = (cookie, false)
-        var next = try await find(name, at: nil, in: old.connection, cookie: cookie, as: handleRecord)
+        var next = try await resolveAndWatch(name, at: nil, in: old.connection, cookie: cookie, as: handleRecord)
         let own = Images(pool: next.pool)
         do throws(RBDError) {
             guard next.info.id == old.info.id, next.info.header.lastRollback == old.info.header.lastRollback else {

@@ -7,13 +7,13 @@ import Wire
 extension Images {
     /// The clients of the image and of its snapshots. Gateways that do not answer within a second are left out.
     package func servedClients(of info: ImageInfo) async throws(RBDError) -> [ServedClients] {
-        try await watchers(of: info).isEmpty ? [] : ask(.list, about: info).map(\.served)
+        try await watchers(of: info).isEmpty ? [] : sendClientRequest(.list, about: info).map(\.served)
     }
 
     /// Makes gateways close the connections of clients whose machines no longer answer. The watch `own` is the caller's.
     package func dropDeadClients(of info: ImageInfo, but own: UInt64? = nil) async throws(RBDError) {
         guard try await watchers(of: info).contains(where: { $0.cookie != own && !$0.isOfCeph }) else { return }
-        _ = try await drop(.dropDead, of: info)
+        _ = try await dropClientsAndWait(.dropDead, of: info)
     }
 
     /// Makes gateways close the connections of one client to an image or its snapshots. `client` is a name that
@@ -24,7 +24,7 @@ extension Images {
         guard (1...OwnershipLimits.maxPeerOrSeatBytes).contains(client.utf8.count) else {
             throw .invalid("'\(ImageSpec.displayName(client))' is not a client: give one as 'rbd status' names it")
         }
-        let dropped = try await drop(.drop(client), of: try await info(name))
+        let dropped = try await dropClientsAndWait(.drop(client), of: try await info(name))
         guard !dropped.isEmpty else {
             throw RBDError(
                 errno: Errno.noEntry,
@@ -34,9 +34,9 @@ extension Images {
         return dropped
     }
 
-    /// Waits briefly for the sessions that have no clients left to end.
-    private func drop(_ request: ClientRequest, of info: ImageInfo) async throws(RBDError) -> [String] {
-        let answers = try await ask(request, about: info)
+    /// Asks the gateways to drop clients. Then waits briefly until the sessions without remaining clients have ended.
+    private func dropClientsAndWait(_ request: ClientRequest, of info: ImageInfo) async throws(RBDError) -> [String] {
+        let answers = try await sendClientRequest(request, about: info)
         let ending = answers.filter(\.served.isEnding).map(\.cookie)
         for _ in 0..<ImageLimits.commandPolls where !ending.isEmpty {
             guard try await watchers(of: info).contains(where: { ending.contains($0.cookie) }) else { break }
@@ -45,7 +45,7 @@ extension Images {
         return answers.flatMap { $0.served.clients.map(\.name) }
     }
 
-    private func ask(
+    private func sendClientRequest(
         _ request: ClientRequest, about info: ImageInfo
     ) async throws(RBDError) -> [(cookie: UInt64, served: ServedClients)] {
         let result = try await notify(

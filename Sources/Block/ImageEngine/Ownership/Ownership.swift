@@ -87,7 +87,7 @@ package struct Ownership {
     package mutating func release() { if state == .owner { state = .none } }
 
     /// Decides what happens to a change that arrives while `mayChange` is false.
-    package mutating func changeWanted() -> Verdict {
+    package mutating func requestChange() -> Verdict {
         switch state {
         case .free, .owner: preconditionFailure("a change that may go on asks")
         case .none:
@@ -109,7 +109,7 @@ package struct Ownership {
         if state == .taking { state = owner.map { .refused(by: $0) } ?? .none }
     }
 
-    /// The takeover has found that this client may never write again.
+    /// Records that the takeover found this client permanently barred from writing.
     package mutating func takeoverForbidden() { if state == .taking { state = .lost } }
 
     /// Handles header read number `readNumber`, which found `owner`.

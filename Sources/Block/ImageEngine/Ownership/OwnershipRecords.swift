@@ -69,7 +69,7 @@ struct OwnershipRecords {
     private let marks: [(key: Bytes, leftAt: UInt64)]
 
     /// The request whose outputs `init` decodes. It fails while the image is being removed or rolled back.
-    static func request(for seat: String) -> [ObjectOperation] {
+    static func readOperations(for seat: String) -> [ObjectOperation] {
         guards + [
             .getOmap(keys: keys + [ImageNaming.displacedKey(seat)]),
             .listOmap(after: .empty, prefix: ImageNaming.displacedPrefix, limit: ImageLimits.listing), .listWatchers,
@@ -152,7 +152,8 @@ struct OwnershipRecords {
 
     // MARK: The claim
 
-    /// The owner that a claim displaces; nil if its clients are the claimant's, or are not expected back.
+    /// The owner that a claim displaces. Nil if the owner serves the same clients as the claimant, or if the owner's
+    /// clients are not expected to reconnect.
     func displacedOwner(by claimant: Claimant) -> ImageOwner? {
         guard let owner, !owner.seat.isEmpty, owner.seat != claimant.entry.seat else { return nil }
         return Seat.isDevice(owner.seat) || Self.mayReturn(owner.leftAt, now: claimant.now) ? owner : nil

@@ -73,7 +73,7 @@ package struct Takeover: Sendable {
         record = OpenHandleRecord(client: cookie, mayHaveWritten: true, peers: peers, attachment: claimant.attachment)
     }
 
-    package func begin() -> Step { .request(OwnershipRecords.request(for: claimant.entry.seat)) }
+    package func begin() -> Step { .request(OwnershipRecords.readOperations(for: claimant.entry.seat)) }
 
     package mutating func answered(errno: Int32, _ outputs: [Bytes]) -> Step {
         do throws(WireError) {
@@ -81,7 +81,7 @@ package struct Takeover: Sendable {
             case .looking:
                 // While our watch is valid, no command can remove the image or roll it back.
                 if errno == Errno.canceled { return .end(.failed(errno: Errno.noEntry)) }
-                return errno == 0 ? try claim(outputs) : .end(.failed(errno: errno))
+                return errno == 0 ? try claimIfAllowed(outputs) : .end(.failed(errno: errno))
             case .asking:
                 guard errno == 0 else { return .end(.failed(errno: errno)) }
                 try request?.handleReply(outputs.first ?? .empty)
@@ -120,7 +120,7 @@ package struct Takeover: Sendable {
 
     // MARK: Claiming the image
 
-    private mutating func claim(_ outputs: [Bytes]) throws(WireError) -> Step {
+    private mutating func claimIfAllowed(_ outputs: [Bytes]) throws(WireError) -> Step {
         let records = try OwnershipRecords(decoding: outputs)
         // This is a retry after a lost reply. A client that shares the image must still record that it may write.
         if records.owner == claimant.entry, !claimant.entry.isShared { return findOpenClients() }
@@ -144,8 +144,8 @@ package struct Takeover: Sendable {
             records.claim(for: claimant, handleRecord: KeyValue(ImageNaming.openHandleKey(cookie), record.encoded)))
     }
 
-    /// Our client was displaced. But if that was a Ceph command, such as `rbd snap create` while our gateway restarted,
-    /// the image is free again soon.
+    /// Handles the displacement of our client by another writer. If that writer is a Ceph command, the image will soon
+    /// be free again. An example is an `rbd snap create` that ran while our gateway restarted.
     private mutating func handleDisplacement(by displacer: ImageOwner) -> Step {
         guard displacer.isOfCeph, polls < ImageLimits.commandPolls else { return .end(.refused(by: displacer)) }
         polls += 1

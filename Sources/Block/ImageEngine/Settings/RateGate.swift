@@ -12,7 +12,7 @@ public struct RateGate<Request> {
         var capacity: Double
         var level: Double
 
-        mutating func fill(_ seconds: Double) { level = min(capacity, level + rate * seconds) }
+        mutating func refill(_ seconds: Double) { level = min(capacity, level + rate * seconds) }
         /// Seconds until the bucket is out of debt.
         var wait: Double { level >= 0 ? 0 : -level / rate }
     }
@@ -61,10 +61,10 @@ public struct RateGate<Request> {
     /// Submits a request. True if it may pass immediately, false if it must wait.
     public mutating func admit(_ request: @autoclosure () -> Request, isRead: Bool, length: UInt64, now: UInt64) -> Bool
     {
-        fill(now)
+        refill(now)
         let queue = isRead ? 1 : 0
         if heads[queue] == queues[queue].count, delay(isRead, length) == 0 {
-            spend(isRead, length)
+            consumeTokens(isRead, length)
             return true
         }
         queues[queue].append(Waiting(request: request(), length: length))
@@ -73,11 +73,11 @@ public struct RateGate<Request> {
 
     /// Removes and returns the next request that may pass by now, if there is one.
     public mutating func next(now: UInt64) -> Request? {
-        fill(now)
+        refill(now)
         for queue in [0, 1] where heads[queue] < queues[queue].count {
             let length = queues[queue][heads[queue]].length
             guard delay(queue == 1, length) == 0 else { continue }
-            spend(queue == 1, length)
+            consumeTokens(queue == 1, length)
             let request = queues[queue][heads[queue]].request.take()
             heads[queue] += 1
             if heads[queue] == queues[queue].count || heads[queue] > 256 {
@@ -97,18 +97,18 @@ public struct RateGate<Request> {
         return delays.min().map { time &+ UInt64(min($0, 3600) * 1e9) &+ 1 }
     }
 
-    private mutating func fill(_ now: UInt64) {
+    private mutating func refill(_ now: UInt64) {
         guard now > time else { return }
         let seconds = Double(now - time) / 1e9
         time = now
-        for index in buckets.indices { buckets[index].fill(seconds) }
+        for index in buckets.indices { buckets[index].refill(seconds) }
     }
 
     private func delay(_ isRead: Bool, _ length: UInt64) -> Double {
         buckets.reduce(0) { $1.meter.cost(ofRead: isRead, length) == 0 ? $0 : max($0, $1.wait) }
     }
 
-    private mutating func spend(_ isRead: Bool, _ length: UInt64) {
+    private mutating func consumeTokens(_ isRead: Bool, _ length: UInt64) {
         for index in buckets.indices {
             buckets[index].level -= Double(buckets[index].meter.cost(ofRead: isRead, length))
         }

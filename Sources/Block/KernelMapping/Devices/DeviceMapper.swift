@@ -170,7 +170,7 @@ package struct DeviceMapper {
         // If a process is probing the device, the device and its names remain for a moment longer.
         let table = DeviceTable()
         let poller = Poller(every: .milliseconds(20), timeout: .seconds(1))
-        while table.isInUse(device.number), poller.nextBlocking() {}
+        while table.isInUse(device.number), poller.blockUntilNextAttempt() {}
         table.announce(device.number)
     }
 

@@ -99,7 +99,8 @@ package final class GatewayConnection {
         }
     }
 
-    /// After a refusal, further requests are possible.
+    /// Sends one export query and waits for the reply. After a refusal, the connection remains usable for further
+    /// queries.
     private func runQuery(
         _ purpose: ExportQuery.Purpose, _ name: String
     ) throws(MappingError) -> Result<ExportProperties, ExportRefusal> {

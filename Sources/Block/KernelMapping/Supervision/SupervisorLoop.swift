@@ -48,7 +48,8 @@ package final class SupervisorLoop: Sendable {
         }
     }
 
-    /// Each device has its own thread, so that one that waits for its cluster does not delay the others.
+    /// Starts a thread for the device. With a thread per device, a device that waits for its cluster does not delay
+    /// other devices.
     private func startSupervising(_ device: MappedDevice) {
         let bell: Wakeup? = wakeups.withLock { bells in
             guard bells[device.number] == nil else { return nil }

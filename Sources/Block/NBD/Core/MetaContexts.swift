@@ -9,7 +9,7 @@ struct MetaContextRequest {
     /// Throws the text of an NBD_REP_ERR_INVALID when the payload does not have exactly this form.
     init(_ payload: ByteBuffer) throws(OpenFailure) {
         var payload = payload
-        name = try exportName(Self.readString(from: &payload, "name"))
+        name = try parseExportName(Self.readString(from: &payload, "name"))
         guard let count = payload.readInteger(as: UInt32.self) else {
             throw OpenFailure(.invalid, "option payload is too short")
         }

@@ -26,7 +26,7 @@ extension NegotiatedOptions.ReplyFormat {
     /// A client with simple replies may address only sectors of 512 bytes. The kernel would ignore a partial last
     /// sector, and QEMU would wait forever for the rest of it. So these clients see a whole last sector: the part
     /// beyond the disk reads as zeros, and accepts nothing else.
-    func size(of size: UInt64) -> UInt64 {
+    func reportedSize(of size: UInt64) -> UInt64 {
         self == .simple ? size &+ (0 &- size) % Self.sector : size
     }
 

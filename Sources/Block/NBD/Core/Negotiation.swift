@@ -1,13 +1,13 @@
 import NIOCore
 
 /// The fixed newstyle handshake of one connection ("Newstyle negotiation"). It does no I/O: it consumes bytes, and
-/// produces bytes and an action for the shell.
+/// produces bytes and an action for the connection handler.
 ///
 /// Call `receive` until it returns `.wait`. After `.open`, `.describe` or `.list`, first deliver the result with
 /// `opened`, `replyWithInfo`, `replyWithList` or `refused`. Until then, buffer the client's input, and do not call
 /// `receive`.
 package struct Negotiation {
-    /// What the shell must do next. It sends the output first.
+    /// The next action for the connection handler, which must send the pending output first.
     package enum Action: Hashable {
         /// More bytes from the client are needed.
         case wait
@@ -315,7 +315,7 @@ package struct Negotiation {
     {
         switch header.code {
         case OptionCode.exportName:
-            let name = try exportName(payload)
+            let name = try parseExportName(payload)
             state = .awaitingDirectory(ExportOption(option: header.code, name: name))
             return .open(name: name)
         case OptionCode.list:

@@ -25,7 +25,7 @@ extension ByteBuffer {
     ) {
         writeOptionReply(.info, to: option) {
             $0.writeMultipleIntegers(
-                InfoType.export, format.size(of: export.size),
+                InfoType.export, format.reportedSize(of: export.size),
                 TransmissionFlags(for: export, format).rawValue)
         }
         if asked.contains(InfoType.name) {
@@ -51,7 +51,7 @@ extension ByteBuffer {
     mutating func writeOldStyleExport(
         _ export: ExportDescription, _ format: NegotiatedOptions.ReplyFormat, zeroes: Bool
     ) {
-        writeMultipleIntegers(format.size(of: export.size), TransmissionFlags(for: export, format).rawValue)
+        writeMultipleIntegers(format.reportedSize(of: export.size), TransmissionFlags(for: export, format).rawValue)
         if zeroes { writeRepeatingByte(0, count: 124) }
     }
 

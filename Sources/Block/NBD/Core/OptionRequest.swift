@@ -39,7 +39,7 @@ struct InfoRequest {
         guard Int(length) <= payload.readableBytes - 2 else {
             throw OpenFailure(.invalid, "name length \(length) does not fit into the option")
         }
-        name = try exportName(payload.readSlice(length: Int(length))!)
+        name = try parseExportName(payload.readSlice(length: Int(length))!)
         let count = Int(payload.readInteger(as: UInt16.self)!)
         guard payload.readableBytes == 2 * count else {
             throw OpenFailure(.invalid, "\(count) information requests do not fill the option")
@@ -49,7 +49,7 @@ struct InfoRequest {
 }
 
 /// A name that is valid for an export directory: bounded UTF-8 without NUL. Throws the reason if it is not.
-func exportName(_ bytes: ByteBuffer) throws(OpenFailure) -> String {
+func parseExportName(_ bytes: ByteBuffer) throws(OpenFailure) -> String {
     guard bytes.readableBytes <= Limits.stringBytes else {
         throw OpenFailure(.invalid, "export name of \(bytes.readableBytes) bytes, the limit is \(Limits.stringBytes)")
     }

@@ -15,7 +15,7 @@ extension Transmission: Requester {
             slot.isRead && data.count == slot.heldBytes,
             "\(connection): \(data.count) bytes answer a request for \(slot.heldBytes)")
         if !isDisconnected {
-            if slot.padding > 0 { return finish([.data(data)], of: slot) }
+            if slot.padding > 0 { return finishRead([.data(data)], of: slot) }
             replies.append(data, to: slot.address)
             countUnsentBytes(data.count)
         }
@@ -28,16 +28,16 @@ extension Transmission: Requester {
         precondition(
             slot.isRead && count == slot.heldBytes && parts.allSatisfy { $0.count > 0 },
             "\(connection): parts of \(count) bytes answer a request for \(slot.heldBytes)")
-        finish(parts, of: slot)
+        finishRead(parts, of: slot)
     }
 
     package func completeWithZeroes(_ reply: PendingReply) {
         let slot = releaseSlot(reply)
         precondition(slot.isRead, "\(connection): only a read is answered with zeroes")
-        finish([.zeroes(Int(slot.heldBytes))], of: slot)
+        finishRead([.zeroes(Int(slot.heldBytes))], of: slot)
     }
 
-    private func finish(_ parts: [ReadPart], of slot: Slot) {
+    private func finishRead(_ parts: [ReadPart], of slot: Slot) {
         if !isDisconnected {
             let all = slot.padding > 0 ? parts + [.zeroes(Int(slot.padding))] : parts
             countUnsentBytes(replies.append(all, to: slot.address, isWhole: slot.isWhole))

@@ -28,11 +28,12 @@ extension Transmission {
 
     private func handle(_ header: RequestHeader, _ input: inout ByteBuffer, for export: some Export) {
         guard header.magic == (isExtended ? Magic.extendedRequest : Magic.request) else {
-            return finish(.violation("request with magic 0x\(String(header.magic, radix: 16))"))
+            return stopAcceptingRequests(.violation("request with magic 0x\(String(header.magic, radix: 16))"))
         }
-        if header.type == Command.disconnect { return finish(.disconnected) }
+        if header.type == Command.disconnect { return stopAcceptingRequests(.disconnected) }
         if header.payloadBytes > Limits.payloadBytes {
-            return finish(.violation("payload of \(header.payloadBytes) bytes, the limit is \(Limits.payloadBytes)"))
+            return stopAcceptingRequests(
+                .violation("payload of \(header.payloadBytes) bytes, the limit is \(Limits.payloadBytes)"))
         }
         var header = header
         if let refusal = refusal(of: &header, size: export.size) {
@@ -63,7 +64,7 @@ extension Transmission {
     @inline(__always)
     private func refusal(of header: inout RequestHeader, size: UInt64) -> IOFailure? {
         guard let refusal = header.refusal(size: size, under: offer) else { return nil }
-        let whole = negotiated.format.size(of: size)
+        let whole = negotiated.format.reportedSize(of: size)
         guard whole > size, header.refusal(size: whole, under: offer) == nil else { return refusal }
         header.bytesPastEnd = min(header.length, header.offset + header.length - size)
         return nil
@@ -94,11 +95,11 @@ extension Transmission {
 
     /// Gives a checked request to the export, or answers it here if the export has nothing to do.
     private func submit(_ header: RequestHeader, _ data: Bytes, to export: some Export) {
-        if header.type == Command.flush { return export.flush(reply: admit(header)) }
+        if header.type == Command.flush { return export.flush(reply: allocateSlot(header)) }
         if header.bytesPastEnd > 0 { return submitLastSector(header, data, to: export) }
         if header.length == 0 || header.type == Command.cache { return respond(header, nil) }
         if header.type == Command.blockStatus { return submitStatus(header, to: export) }
-        let reply = admit(header)
+        let reply = allocateSlot(header)
         let isDurable = header.flags.contains(.fua)
         if !isWriter, header.type != Command.read {
             isWriter = true
@@ -129,7 +130,7 @@ extension Transmission {
         inside.bytesPastEnd = 0
         switch header.type {
         case Command.read where inside.length > 0:
-            let reply = admit(inside)
+            let reply = allocateSlot(inside)
             slots[Int(reply.slot)].padding = UInt16(header.bytesPastEnd)
             export.read(offset: inside.offset, length: Int(inside.length), reply: reply)
         case Command.read:
@@ -148,7 +149,7 @@ extension Transmission {
         replies.append(failure, to: header.address, isRead: header.type == Command.read)
     }
 
-    func admit(_ header: RequestHeader) -> PendingReply {
+    func allocateSlot(_ header: RequestHeader) -> PendingReply {
         let index: UInt32
         if let last = free.popLast() {
             index = last
@@ -189,7 +190,7 @@ extension Transmission {
         held = isShort ? ByteBuffer(bytes: input.readableBytesView) : input
     }
 
-    func finish(_ reason: End) {
+    func stopAcceptingRequests(_ reason: End) {
         end = reason
         payload = nil
         held = ByteBuffer()

@@ -11,7 +11,7 @@ struct StatusRequest {
 
 extension Transmission {
     func submitStatus(_ header: RequestHeader, to export: some Export) {
-        let reply = admit(header)
+        let reply = allocateSlot(header)
         let isOne = header.flags.contains(.requestOne)
         statuses[reply.slot] = StatusRequest(length: header.length, isOne: isOne, left: negotiated.contexts.count)
         for (number, context) in negotiated.contexts.enumerated() {

@@ -30,7 +30,7 @@ package final class Transmission {
     }
 
     /// What the next byte of input belongs to.
-    enum Incoming {
+    enum InputState {
         case header
         case payload(RequestHeader)
         /// The payload of a refused request, which is answered once the payload has been skipped.
@@ -75,7 +75,7 @@ package final class Transmission {
     /// Set when a turn ends without capacity, which stalls the client. Cleared once the client has received more reply
     /// bytes than this, which proves that it is alive.
     private(set) var replyBytesAtStall: Int?
-    var incoming = Incoming.header
+    var incoming = InputState.header
     var payload: ByteWriter?
     /// Input that is not processed yet: part of a header, or what arrived after the limit was reached.
     var held = ByteBuffer()
@@ -203,7 +203,7 @@ package final class Transmission {
 
     /// The server is stopping: accepts no more requests. An incomplete payload is dropped; its write never began.
     package func stop() {
-        if end == nil { finish(.stopped) }
+        if end == nil { stopAcceptingRequests(.stopped) }
     }
 
     /// The connection has ended, for whatever reason.
@@ -211,7 +211,7 @@ package final class Transmission {
         precondition(!isDisconnected, "\(connection) closed twice")
         isDisconnected = true
         let isClean = end == .disconnected || (end == .stopped && outstanding == 0)
-        if end == nil { finish(.lost) }
+        if end == nil { stopAcceptingRequests(.lost) }
         replies = ReplyQueue(negotiated.format)
         releaseReplyBudget()
         if !isClean { export.connectionLost(connection, hasAsked: !slots.isEmpty) }

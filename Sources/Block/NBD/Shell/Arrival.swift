@@ -16,7 +16,7 @@ struct MigratingConnection<Disk: Export>: @unchecked Sendable {
     let encryption: ClientEncryption?
 
     /// Duplicates a channel's socket descriptor; nil if the process has too many open files.
-    static func duplicate(of channel: any Channel) -> CInt? {
+    static func duplicateSocket(of channel: any Channel) -> CInt? {
         let copy = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
             fcntl($0, F_DUPFD_CLOEXEC, 0)
         }

@@ -142,13 +142,13 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         if case .leaving(let negotiated, let socket?) = phase { return handOverSocket(negotiated, socket) }
         server.markAbandoned(of: self)
         switch phase {
-        case .leaving, .arriving: finish()
+        case .leaving, .arriving: finishClosing()
         case .transmitting(let transmission, let disk):
             transmission.connectionClosed(for: disk)
-            if transmission.isFinished { finish() }
+            if transmission.isFinished { finishClosing() }
         case .negotiating, .closing:
             // If an export is still being opened, the callback of `queryDirectory` releases it later.
-            if !negotiation.isWaitingForExport { finish() } else { phase = .closed }
+            if !negotiation.isWaitingForExport { finishClosing() } else { phase = .closed }
         case .closed:
             break
         }
@@ -216,7 +216,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         guard let context else {
             // The connection closed while replies were being sent, and deferred its cleanup to the directory's
             // callback. That callback will never run, so clean up here.
-            if negotiation.isWaitingForExport { finish() }
+            if negotiation.isWaitingForExport { finishClosing() }
             return
         }
         switch action {
@@ -227,8 +227,8 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
             try? context.channel.syncOptions?.setOption(.tcpOption(.init(rawValue: TCP_QUICKACK)), value: 1)
             context.read()
         case .open(let name): open(name)
-        case .describe(let name): describe(name)
-        case .list: list()
+        case .describe(let name): describeExport(name)
+        case .list: listExports()
         case .beginEncryption: beginEncryption(context)
         case .beginTransmission(let negotiated): beginTransmission(negotiated)
         case .close(let end):
@@ -269,7 +269,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: sent)
         sent.futureResult.assumeIsolated().whenSuccess { [self] in
             guard let context = self.context else { return }
-            let copy = MigratingConnection<Directory.Disk>.duplicate(of: context.channel)
+            let copy = MigratingConnection<Directory.Disk>.duplicateSocket(of: context.channel)
             if copy == nil {
                 server.report(.ended(connection, reason: "the process is out of file descriptors for connections"))
             }
@@ -287,13 +287,13 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         server.move(arrival, to: loop).whenComplete { [self] result in
             // The export's event loop will close the export.
             if case .success(true) = result { self.disk = nil }
-            finish()
+            finishClosing()
         }
     }
 
     /// The socket could not be used on this event loop.
     func handleFailedAdoption() {
-        if case .arriving = phase { finish() }
+        if case .arriving = phase { finishClosing() }
     }
 
     /// Handles a reply from the export that arrived outside a channel event.
@@ -301,7 +301,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         guard case .transmitting(let transmission, let disk) = phase else { return }
         if context != nil { return runTurn() }
         server.dataPath.resume(transmission, disk, true)
-        if transmission.isFinished { finish() }
+        if transmission.isFinished { finishClosing() }
     }
 
     private func transmit(_ transmission: Transmission, _ disk: Directory.Disk) {
@@ -361,7 +361,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         }
     }
 
-    private func describe(_ name: String) {
+    private func describeExport(_ name: String) {
         let directory = server.parts.directory
         let refusal = refusal(of: name)
         queryDirectory { () async throws(OpenFailure) in
@@ -372,7 +372,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         }
     }
 
-    private func list() {
+    private func listExports() {
         let directory = server.parts.directory
         let (access, user) = (server.parts.options.access, encryption?.user)
         queryDirectory { () async throws(OpenFailure) in
@@ -402,7 +402,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
             case .success(let value): action = reply(self, value)
             case .failure(let failure): action = negotiation.refused(failure, &output)
             }
-            guard context != nil else { return finish() }
+            guard context != nil else { return finishClosing() }
             if server.isStopping, action.keepsConnection {
                 action = .close(.refused("the server is stopping"))
                 output.clear()
@@ -442,7 +442,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         timer = context.eventLoop.assumeIsolated().scheduleTask(in: .seconds(Int64(Limits.lingerSeconds))) { [self] in
             closeImmediately()
         }
-        encryption?.end()
+        encryption?.endStream()
         sendEncrypted(context)
         let sent = context.eventLoop.makePromise(of: Void.self)
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: sent)
@@ -454,7 +454,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
     }
 
     /// Cleans up once nothing is pending on this connection.
-    private func finish() {
+    private func finishClosing() {
         phase = .closed
         releaseExport()
         server.connectionDidEnd(connection)
@@ -489,7 +489,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
             let plaintext = try encryption.decrypt(bytes)
             sendEncrypted(context)
             if encryption.isEnded, plaintext.readableBytes == 0 {
-                encryption.end()
+                encryption.endStream()
                 sendEncrypted(context)
                 context.close(promise: nil)
             }

@@ -129,7 +129,7 @@ public final class MemoryDisk: Export, @unchecked Sendable {
     }
 }
 
-/// Zeros, which take memory only when they are written to.
+/// A zero-filled memory mapping. Its pages take memory only once they are written.
 private final class Mapping {
     private let start: UnsafeMutableRawPointer
     private let count: Int

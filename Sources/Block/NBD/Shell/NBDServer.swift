@@ -42,13 +42,13 @@ public final class NBDServer<Directory: ExportDirectory>: Sendable {
             case .unix(let path): channel = try await bootstrap(for: address).bind(unixDomainSocketPath: path).get()
             }
         } catch {
-            throw ListenFailure(address, Self.reason(error, address))
+            throw ListenFailure(address, Self.describeListenError(error, address))
         }
         var bound = address
         if case .tcp(let host, 0) = address { bound = .tcp(host: host, port: UInt16(channel.localAddress?.port ?? 0)) }
         var file: UnixSocketFile.BoundFile?
         if case .unix(let path) = address { file = UnixSocketFile.BoundFile(path) }
-        try await add(channel, file, at: address)
+        try await addListener(channel, file, at: address)
         return bound
     }
 
@@ -58,13 +58,13 @@ public final class NBDServer<Directory: ExportDirectory>: Sendable {
     public func listen(on socket: InheritedSocket) async throws(ListenFailure) -> ListenAddress {
         let channel: any Channel
         do { channel = try await bootstrap(for: socket.address).withBoundSocket(socket.descriptor).get() } catch {
-            throw ListenFailure(socket.address, Self.reason(error, socket.address))
+            throw ListenFailure(socket.address, Self.describeListenError(error, socket.address))
         }
-        try await add(channel, nil, at: socket.address)
+        try await addListener(channel, nil, at: socket.address)
         return socket.address
     }
 
-    private func add(
+    private func addListener(
         _ channel: any Channel, _ file: UnixSocketFile.BoundFile?, at address: ListenAddress
     ) async throws(ListenFailure) {
         let state = state
@@ -119,7 +119,7 @@ public final class NBDServer<Directory: ExportDirectory>: Sendable {
             .childChannelOption(.tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: Limits.keptSilenceSeconds * 1000)
     }
 
-    private static func reason(_ error: any Error, _ address: ListenAddress) -> String {
+    private static func describeListenError(_ error: any Error, _ address: ListenAddress) -> String {
         guard let system = error as? IOError else { return "\(error)" }
         switch system.errnoCode {
         case EADDRINUSE: return "another program listens there: stop it or choose another port"

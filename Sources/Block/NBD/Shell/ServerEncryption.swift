@@ -40,7 +40,7 @@ public struct ServerEncryption: Sendable {
     }
 
     /// These settings with the current contents of their files. The error names a file that cannot be used.
-    public func readAgain() throws -> ServerEncryption {
+    public func reloaded() throws -> ServerEncryption {
         var new = try reload()
         new.isRequired = isRequired
         return new
@@ -95,7 +95,7 @@ final class ClientEncryption {
     }
 
     /// Ends the stream to the client.
-    func end() { session.end() }
+    func endStream() { session.end() }
 
     /// Passes output for the socket to `send`, if there is any.
     func takeOutput(_ send: (UnsafeRawBufferPointer) -> Void) { session.takeOutput(send) }

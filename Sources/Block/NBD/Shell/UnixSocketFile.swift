@@ -23,7 +23,7 @@ package struct UnixSocketFile {
         guard status.st_mode & S_IFMT == S_IFSOCK else {
             throw failure("a file that is not a socket is there: remove it or choose another path")
         }
-        switch connectOnce() {
+        switch probeForServer() {
         case 0, EAGAIN, EINPROGRESS:
             throw failure("another server is listening there: stop it or choose another path")
         case ECONNREFUSED:
@@ -45,16 +45,16 @@ package struct UnixSocketFile {
         /// The file that exists now.
         package init(_ path: String) {
             self.path = path
-            number = Self.number(at: path)
+            number = Self.inodeNumber(at: path)
         }
 
         /// Whether clients that open the path reach this server.
-        var exists: Bool { number != nil && Self.number(at: path) == number }
+        var exists: Bool { number != nil && Self.inodeNumber(at: path) == number }
 
         /// Removes the file, unless another server has replaced it.
         package func remove() { if exists { _ = unlink(path) } }
 
-        private static func number(at path: String) -> ino_t? {
+        private static func inodeNumber(at path: String) -> ino_t? {
             var status = stat()
             return lstat(path, &status) == 0 ? status.st_ino : nil
         }
@@ -90,7 +90,7 @@ package struct UnixSocketFile {
 
     /// The error of a connection attempt, 0 when it succeeds. It never waits: a full backlog also shows that a server
     /// is there.
-    private func connectOnce() -> Int32 {
+    private func probeForServer() -> Int32 {
         let descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue | UInt32(SOCK_NONBLOCK.rawValue)), 0)
         guard descriptor >= 0 else { return errno }
         defer { close(descriptor) }

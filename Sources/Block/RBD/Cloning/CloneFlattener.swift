@@ -238,7 +238,7 @@ struct CloneFlattener: Sendable {
         let object = ImageNaming.dataObject(prefix: Array(info.header.objectPrefix.utf8), number: number)
         let end = layout.bytes(of: number, before: overlap)
         if info.header.hasWholeObjects {
-            return try await copyWhole(number, object, end, from: reader, info, lease)
+            return try await copyUpWholeObject(number, object, end, from: reader, info, lease)
         }
         let own = try await ownBlocks(object, info.name)
         for run in own.segments(in: 0..<end) where !run.isOwn {
@@ -267,7 +267,7 @@ struct CloneFlattener: Sendable {
 
     /// Copies up an object of a whole-object clone. One request writes all of the parent's data, unless another client
     /// was faster.
-    private func copyWhole(
+    private func copyUpWholeObject(
         _ number: UInt64, _ object: ObjectName, _ end: UInt64, from reader: LayerReader, _ info: ImageInfo,
         _ lease: ChangeLease
     ) async throws(RBDError) {

@@ -5,9 +5,9 @@ import Wire
 
 /// A data object of an image, as an OSD sees it before it executes a request of a Ceph client.
 ///
-/// These clients assume that a snapshot has an object wherever the image has one, and wherever the image no longer
-/// shows the parent. That holds with `deep-flatten`. Images without it may have been written, flattened or made smaller
-/// by a release that left its snapshots to read the parent.
+/// Ceph clients assume that an object exists in a snapshot if it exists in the image, or if the image no longer
+/// inherits that range from the parent. That holds with `deep-flatten`. Without that feature, an earlier release might
+/// have written, flattened or shrunk the image while its snapshots continued to read from the parent.
 package struct ImageObject: Sendable {
     private let images: Images
     private let id: String
@@ -32,10 +32,12 @@ package struct ImageObject: Sendable {
 
     // MARK: Rollback
 
-    /// Gives the image the parent of a snapshot, if this object would otherwise read differently after its rollback.
-    /// Nacre clients that have the image open then fail, as after any rollback.
+    /// Sets the image's parent to the snapshot's parent, if this object would otherwise have the wrong contents after a
+    /// rollback. Nacre clients that have the image open then fail, as after any rollback.
     package func restoreParent(of snap: SnapID) async throws(RBDError) {
-        guard let snapshot = header.snapshots.first(where: { $0.id == snap }), try await differs(at: snapshot) else {
+        guard let snapshot = header.snapshots.first(where: { $0.id == snap }),
+            try await inheritsDifferently(at: snapshot)
+        else {
             return
         }
         let steps: [ObjectOperation] = [
@@ -53,7 +55,7 @@ package struct ImageObject: Sendable {
 
     /// True if the snapshot lacks the object, and either the snapshot or the image, but not both, inherits parent data
     /// there.
-    private func differs(at snapshot: ImageSnapshot) async throws(RBDError) -> Bool {
+    private func inheritsDifferently(at snapshot: ImageSnapshot) async throws(RBDError) -> Bool {
         let (then, now) = (overlap(of: snapshot.parent), overlap(of: header.parent))
         guard then != now else { return false }
         let isThere = try await images.usingDataPool(header, name).performGuarded(
@@ -90,7 +92,7 @@ package struct ImageObject: Sendable {
 
     /// True if the object exists in some version, but is absent in the image or a snapshot, which reads parent data
     /// instead.
-    package func hasGap() async throws(RBDError) -> Bool {
+    package func isInheritedInSomeVersions() async throws(RBDError) -> Bool {
         guard let versions = try await versions() else { return false }
         let kept = Set(versions.clones.lazy.flatMap(\.snaps))
         let missing = header.snapshots.filter { snapshot in

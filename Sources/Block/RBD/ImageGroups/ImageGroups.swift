@@ -44,23 +44,24 @@ public struct ImageGroups: Sendable {
 
     /// Makes a group. Throws EEXIST when there is one of this name.
     public func create(_ name: Name) async throws(RBDError) {
-        try Self.check(name)
+        try Self.validateName(name)
         let id = ImageNaming.hexadecimal(images.randomID())
         let steps: [ObjectOperation] =
-            [.create(exclusive: false), .compareOmap(key: ImageNaming.nameKey(name), expected: nil)] + enter(name, id)
+            [.create(exclusive: false), .compareOmap(key: ImageNaming.nameKey(name), expected: nil)]
+            + addEntryOperations(name, id)
         guard try await images.performGuarded(steps, on: Self.directory, name) else { throw groupExistsError(name) }
     }
 
     /// Gives a group another name. Throws EEXIST when that is taken.
     public func rename(_ name: Name, to other: Name) async throws(RBDError) {
-        try Self.check(other)
+        try Self.validateName(other)
         let id = try await id(of: name)
         let steps: [ObjectOperation] =
             [
                 .compareOmap(key: ImageNaming.nameKey(name), expected: ImageNaming.string(id)),
                 .compareOmap(key: ImageNaming.nameKey(other), expected: nil),
                 .removeOmap(keys: [ImageNaming.nameKey(name)]),
-            ] + enter(other, id)
+            ] + addEntryOperations(other, id)
         guard try await images.performGuarded(steps, on: Self.directory, name) else { throw groupExistsError(other) }
     }
 
@@ -77,7 +78,7 @@ public struct ImageGroups: Sendable {
             ], on: Self.directory, name)
     }
 
-    private func enter(_ name: Name, _ id: String) -> [ObjectOperation] {
+    private func addEntryOperations(_ name: Name, _ id: String) -> [ObjectOperation] {
         [
             .setOmap(entries: [
                 KeyValue(ImageNaming.nameKey(name), ImageNaming.string(id)),
@@ -90,7 +91,7 @@ public struct ImageGroups: Sendable {
         RBDError(errno: Errno.exists, "group '\(displayName(name))' already exists: choose another name")
     }
 
-    static func check(_ name: Name) throws(RBDError) {
+    static func validateName(_ name: Name) throws(RBDError) {
         try ImageSpec.check(name, "group")
         guard name.utf8.count <= ImageLimits.nameBytes else {
             throw .invalid(
@@ -114,7 +115,7 @@ public struct ImageGroups: Sendable {
     }
 
     /// The entry in an image's header that names its group.
-    private func membership(_ id: String) -> Bytes {
+    private func encodeMembership(_ id: String) -> Bytes {
         .encoding { writer in
             writer.versioned(1) { w in
                 w.writeString(id)
@@ -148,21 +149,21 @@ public struct ImageGroups: Sendable {
         let (group, info) = (try await id(of: name), try await images.info(image))
         try images.require(.addToGroup, on: info)
         if info.header.isInGroup { _ = try await detachFromRemovedGroup(info) }
-        func enter(_ state: UInt8) -> [ObjectOperation] {
+        func addEntryOperations(_ state: UInt8) -> [ObjectOperation] {
             [.create(exclusive: false), .setOmap(entries: [KeyValue(memberKey(info.id), Bytes([state]))])]
         }
         guard try await !members(ofID: group).contains(Member(id: info.id, isAttached: true)) else {
             throw RBDError(
                 errno: Errno.exists, "image '\(displayName(image))' is in group '\(displayName(name))' already")
         }
-        try await images.perform(enter(1), on: Self.header(group), name)
-        for expected in [nil, membership(group)] as [Bytes?] {
+        try await images.perform(addEntryOperations(1), on: Self.header(group), name)
+        for expected in [nil, encodeMembership(group)] as [Bytes?] {
             let steps: [ObjectOperation] = [
                 .assertExists, .compareOmap(key: ImageNaming.removing, expected: nil),
                 info.header.trashGuard,
                 .compareOmap(key: ImageNaming.move, expected: nil),
                 .compareOmap(key: ImageNaming.group, expected: expected),
-                .setOmap(entries: [KeyValue(ImageNaming.group, membership(group))]),
+                .setOmap(entries: [KeyValue(ImageNaming.group, encodeMembership(group))]),
             ]
             guard try await images.performGuarded(steps, on: ImageNaming.header(info.id), image) else { continue }
             if await images.pool.level.supports(.groupsInTrash) {
@@ -170,7 +171,7 @@ public struct ImageGroups: Sendable {
                 try await images.perform(
                     [.create(exclusive: false), .setOmap(entries: [mark])], on: ImageNaming.trash, name)
             }
-            return try await images.perform(enter(0), on: Self.header(group), name)
+            return try await images.perform(addEntryOperations(0), on: Self.header(group), name)
         }
         try await images.perform([.removeOmap(keys: [memberKey(info.id)])], on: Self.header(group), name)
         throw RBDError(
@@ -236,7 +237,8 @@ public struct ImageGroups: Sendable {
 
     func detachMember(_ member: Member, from group: String) async throws(RBDError) {
         let steps: [ObjectOperation] = [
-            .compareOmap(key: ImageNaming.group, expected: membership(group)), .removeOmap(keys: [ImageNaming.group]),
+            .compareOmap(key: ImageNaming.group, expected: encodeMembership(group)),
+            .removeOmap(keys: [ImageNaming.group]),
         ]
         // An incomplete member may belong to another group, which then needs the mark.
         let wasMember = try await images.performGuarded(steps, on: ImageNaming.header(member.id), Name(member.id))

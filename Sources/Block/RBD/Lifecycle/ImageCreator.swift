@@ -56,9 +56,9 @@ struct ImageCreator: Sendable {
                 "object size of 2^\(options.order) bytes is not possible: give a power of two from 4K to 32M")
         }
         let data = try await dataPool(options)
-        let features = try await FeatureEditor(images).storedFeatures(options, isClone: parent != nil)
+        let features = try await FeatureEditor(images).initialFeatureBits(options, isClone: parent != nil)
         let id = ImageNaming.hexadecimal(images.randomID())
-        let replaced = try await reserve(name, for: id)
+        let replaced = try await reserveName(name, for: id)
         try await addToDirectory(name, id, replacing: replaced)
         var header = ImageHeader(
             size: size, layout: options.layout,
@@ -85,7 +85,7 @@ struct ImageCreator: Sendable {
         guard isOwn else {
             // A command that has resumed this creation may have finished it. The image may even have another name by now.
             let isFinished = try await images.annotation(Images.completedAnnotation, ofID: id, name) != nil
-            if !isFinished { try await discard(id, name) }
+            if !isFinished { try await discardSupersededImage(id, name) }
             throw .exists(images.displayName(name))
         }
     }
@@ -101,8 +101,9 @@ struct ImageCreator: Sendable {
         } catch { throw RBDError(errno: error.errno, error.description) }
     }
 
-    /// Step 1. Returns the previous id, which belongs to an image that does not exist.
-    private func reserve(_ name: Name, for id: String) async throws(RBDError) -> String? {
+    /// Step 1: reserves the name. If an interrupted creation or removal has left an id under this name, returns that
+    /// id.
+    private func reserveName(_ name: Name, for id: String) async throws(RBDError) -> String? {
         let entries = [
             KeyValue(ImageNaming.claimedID, Bytes(id)), KeyValue(ImageNaming.creating, Bytes("1")),
         ]
@@ -158,7 +159,7 @@ struct ImageCreator: Sendable {
 
     /// Removes everything that this call has created, after another creator has taken over the name. The name's
     /// directory entry stays. Either creator may have written it, but the other creator sets it in any case.
-    private func discard(_ id: String, _ name: Name) async throws(RBDError) {
+    private func discardSupersededImage(_ id: String, _ name: Name) async throws(RBDError) {
         try await ImageRemover(images).removeIncompleteContent(of: id, name)
         guard let claim = try await images.claim(name) else { return }
         try await images.perform(

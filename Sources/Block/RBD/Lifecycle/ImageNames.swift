@@ -27,7 +27,7 @@ struct ImageNames: Sendable {
         try ImageSpec.checkName(other)
         guard name != other else { throw .exists(images.displayName(other)) }
         guard try await images.claim(name) != nil else {
-            if try await completeRename(name, to: other) { return }
+            if try await finishRenameIfCommitted(name, to: other) { return }
             throw .notFound(images.displayName(name))
         }
         let info = try await images.info(name)
@@ -39,7 +39,7 @@ struct ImageNames: Sendable {
             // Reserve the new name before marking the old name, because Ceph clients cannot find an image by a marked
             // name.
             try await reserveName(other, for: info.id)
-            try await markName(name, of: info.id)
+            try await setRenameMark(name, of: info.id)
             let reserved = try await images.reservation(of: name, for: now, in: images, but: lease.cookie)
             if let reserved {
                 let steps = [lease.guardStep, .setOmap(entries: [reserved])]
@@ -49,7 +49,7 @@ struct ImageNames: Sendable {
             }
             try await images.renewIfDue(lease, name)
             try await renameInDirectory(other, of: info.id, instead: name)
-            try await unmarkName(other, of: info.id)
+            try await clearRenameMark(other, of: info.id)
             if reserved == nil { try await images.removeName(name, of: info.id) }
             let former = FormerName(pool: images.pool.id, namespace: images.pool.namespace, name: other)
             try await images.release(lease, name, after: [.removeOmap(keys: [former.key])])
@@ -59,14 +59,15 @@ struct ImageNames: Sendable {
         }
     }
 
-    /// True if the image that had this name has already been renamed to `other`.
-    private func completeRename(_ name: Name, to other: Name) async throws(RBDError) -> Bool {
+    /// Cleans up after an interrupted rename that had already been committed. Returns false, and changes nothing,
+    /// unless the image has been renamed to `other`.
+    private func finishRenameIfCommitted(_ name: Name, to other: Name) async throws(RBDError) -> Bool {
         guard let left = try await images.storedClaim(name), let found = try await images.claim(other),
             left.id == found.id
         else {
             return false
         }
-        try await unmarkName(other, of: left.id)
+        try await clearRenameMark(other, of: left.id)
         if try await images.image(formerlyCalled: name) == nil { try await images.removeName(name, of: left.id) }
         return true
     }
@@ -80,8 +81,8 @@ struct ImageNames: Sendable {
 
     // MARK: Names
 
-    /// Marks a name that the image is about to lose.
-    func markName(_ name: Name, of id: String) async throws(RBDError) {
+    /// Sets the rename mark on the image's old name.
+    func setRenameMark(_ name: Name, of id: String) async throws(RBDError) {
         let steps: [ObjectOperation] = [
             .compareOmap(key: ImageNaming.claimedID, expected: Bytes(id)),
             .compareOmap(key: ImageNaming.creating, expected: nil),
@@ -138,8 +139,8 @@ struct ImageNames: Sendable {
         guard try await changeDirectory(steps, name) else { throw .contended(images.displayName(name)) }
     }
 
-    /// Removes the mark from a name that the image has now.
-    func unmarkName(_ name: Name, of id: String) async throws(RBDError) {
+    /// Clears the rename mark from the image's current name.
+    func clearRenameMark(_ name: Name, of id: String) async throws(RBDError) {
         _ = try await images.performGuarded(
             [.compareOmap(key: ImageNaming.claimedID, expected: Bytes(id)), .removeOmap(keys: [ImageNaming.renaming])],
             on: ImageNaming.idObject(name), name)
@@ -171,10 +172,12 @@ struct ImageNames: Sendable {
         return false
     }
 
-    /// The id that the directory has for this name. If there is no `rbd_id.NAME`, the entry was left by a creator that
-    /// was superseded and then died. The entry is read before `rbd_id.NAME`, so a creator that comes in between has
-    /// changed the entry and is not disturbed.
-    func listedID(_ name: Name) async throws(RBDError) -> String? {
+    /// The id that the directory stores for this name. If `rbd_id.NAME` is missing, the entry is stale: its creator was
+    /// superseded and then died.
+    ///
+    /// The entry is read before `rbd_id.NAME`. A new creator that starts between the two reads changes the entry, so
+    /// its work is not disturbed.
+    func readDirectoryID(_ name: Name) async throws(RBDError) -> String? {
         do {
             let outputs = try await images.pool.perform(
                 [.getOmap(keys: [ImageNaming.nameKey(name)])], on: ImageNaming.directory)

@@ -25,7 +25,7 @@ struct ImageRemover: Sendable {
     /// is already done.
     func remove(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
         try ImageSpec.checkName(name)
-        let listed = try await ImageNames(images).listedID(name)
+        let listed = try await ImageNames(images).readDirectoryID(name)
         guard let claim = try await images.claim(name) else {
             if let listed, try await ImageNames(images).removeFromDirectory(name, listed) { return }
             throw .notFound(images.displayName(name))
@@ -37,7 +37,7 @@ struct ImageRemover: Sendable {
 
     /// Steps 1 to 3. `confirm` runs after step 1. If it throws, the image is left as it was.
     func removeContent(
-        of claim: Images.Claim, _ name: Name, _ progress: Progress?, confirm: () async throws(RBDError) -> Void = {}
+        of claim: Images.NameClaim, _ name: Name, _ progress: Progress?, confirm: () async throws(RBDError) -> Void = {}
     ) async throws(RBDError) {
         if let header = try await images.header(of: claim.id, name) {
             let info = ImageInfo(name: name, id: claim.id, header: header)
@@ -74,7 +74,7 @@ struct ImageRemover: Sendable {
     }
 
     /// Step 4: removes the directory entries and `rbd_id.NAME`.
-    private func removeNames(of claim: Images.Claim, _ name: Name) async throws(RBDError) {
+    private func removeNames(of claim: Images.NameClaim, _ name: Name) async throws(RBDError) {
         _ = try await ImageNames(images).removeFromDirectory(name, claim.id)
         _ = try await images.performGuarded(
             [.compareOmap(key: ImageNaming.claimedID, expected: Bytes(claim.id)), .remove],
@@ -139,7 +139,7 @@ struct ImageRemover: Sendable {
             "image '\(images.displayName(info.name))' has \(left.count) snapshots: remove them first with \(advice)")
     }
 
-    /// Removes an image that was never complete, and its name if that still refers to it.
+    /// Removes an image whose creation never finished. Also removes the name, if the name still refers to this image.
     func removeIncomplete(_ id: String, _ name: Name) async throws(RBDError) {
         try await removeIncompleteContent(of: id, name)
         _ = try await ImageNames(images).removeFromDirectory(name, id)
@@ -156,8 +156,8 @@ struct ImageRemover: Sendable {
         try await removeHeader(id, name)
     }
 
-    /// Removes the header of an image that cannot be opened any more. Before that, it is removed from its parents'
-    /// lists of children.
+    /// Removes the header of an image that can no longer be opened. First removes the image from its parents' lists of
+    /// children.
     func removeHeader(_ id: String, _ name: Name) async throws(RBDError) {
         for parent in try await images.header(of: id, name)?.parents ?? [] {
             try await ImageClones(images).detachFromParent(parent, id, name)

@@ -82,7 +82,7 @@ struct ImageResize: Sendable {
             }
             throw error
         }
-        try await trim(info, lease)
+        try await discardBeyondEnd(info, lease)
         if size > old {
             try await setSize(size, isShrinking: false, &info, lease)
             _ = try await images.notifyWriters(
@@ -115,7 +115,7 @@ struct ImageResize: Sendable {
     }
 
     /// Makes everything beyond the end read as zeros and frees it.
-    private func trim(_ info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
+    private func discardBeyondEnd(_ info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
         let (header, layout) = (info.header, info.header.layout)
         let end = header.size.rawValue
         let prefix = Array(header.objectPrefix.utf8)

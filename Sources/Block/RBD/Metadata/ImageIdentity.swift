@@ -2,8 +2,8 @@ import Protocol
 import RADOS
 import Wire
 
-/// Identifies an image or a snapshot independently of its name. So a client that reconnects can distinguish it from
-/// another one that has taken the name since. An image that was moved is still the same, but its snapshots are not.
+/// Identifies an image or a snapshot independently of its name. A reconnecting client uses this to detect that the name
+/// now belongs to another image or snapshot. A migrated image keeps its identity, but its snapshots do not.
 public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
     private let cluster: String
     private let pool: PoolID
@@ -50,7 +50,9 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
         for _ in 0...ImageLimits.maxMigrationHops {
             guard let pool = map.pools[at.pool]?.name else {
                 // The pool's records of migrated images were deleted with it, so search the other pools.
-                guard let place = try await find(in: map.pools.values.map(\.name), of: cluster) else { throw gone }
+                guard let place = try await findMovedImage(in: map.pools.values.map(\.name), of: cluster) else {
+                    throw gone
+                }
                 at = place
                 continue
             }
@@ -63,8 +65,8 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
         throw gone
     }
 
-    /// The location of an image that was moved, according to the directory there.
-    private func find(in pools: [Name], of cluster: Cluster) async throws -> ImagePlace? {
+    /// Searches the directories of these pools for the new location of a migrated image.
+    private func findMovedImage(in pools: [Name], of cluster: Cluster) async throws -> ImagePlace? {
         for pool in pools {
             do {
                 let whole = try await cluster.pool(named: pool)

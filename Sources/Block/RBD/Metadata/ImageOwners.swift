@@ -26,7 +26,9 @@ package enum ImageOwners {
                 let namespace = Name(parts.count > 1 ? String(decoding: parts[0], as: UTF8.self) : "")
                 let place = ImagePlace(pool: found.pool ?? object.pool, namespace: namespace, id: found.id)
                 let prefix = Array(object.name.bytes.dropLast(16))
-                if images[prefix] == nil { images[prefix] = .some(try? await image(at: place, in: cluster)) }
+                if images[prefix] == nil {
+                    images[prefix] = .some(try? await readNameAndLayout(at: place, in: cluster))
+                }
                 guard case let image?? = images[prefix] else { continue }
                 results.yield((object, Owner(name: image.name, layout: image.layout, number: found.number)))
             }
@@ -40,7 +42,7 @@ package enum ImageOwners {
         return await stream.reduce(into: [:]) { $0[$1.0] = $1.1 }
     }
 
-    private static func image(at place: ImagePlace, in cluster: Cluster) async throws -> (
+    private static func readNameAndLayout(at place: ImagePlace, in cluster: Cluster) async throws -> (
         name: String, layout: ImageLayout
     )? {
         guard let pool = try await cluster.map().pools[place.pool]?.name else { return nil }

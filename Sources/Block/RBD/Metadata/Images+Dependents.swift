@@ -6,7 +6,7 @@ import Wire
 extension Images {
     /// All images of this pool and namespace with their headers, including those in the trash. Images that are being
     /// made or removed may be missing.
-    private func all() async throws(RBDError) -> [ImageInfo] {
+    private func listImagesIncludingTrash() async throws(RBDError) -> [ImageInfo] {
         let named = try await identities().map { (name: $0.name, id: $0.id) }
         let trashed = try await trash().map { (name: $0.entry.name, id: $0.id) }
         return try await (named + trashed).concurrentMap { image async throws(RBDError) -> ImageInfo? in
@@ -14,10 +14,10 @@ extension Images {
         }.compactMap(\.self)
     }
 
-    /// Lines that name the users of the images in this pool and namespace, and their clones and migrations in other
-    /// pools.
+    /// Describes the dependents of the images in this pool and namespace, as lines of text: their clients, and their
+    /// clones and migrations in other pools.
     public func usesElsewhere() async throws(RBDError) -> [String] {
-        try await all().concurrentMap { image async throws(RBDError) -> [String] in
+        try await listImagesIncludingTrash().concurrentMap { image async throws(RBDError) -> [String] in
             var lines: [String] = []
             let watchers = try await liveWatchers(try await watchers(of: image), ofHeader: image.id, image.name)
             if let move = image.header.move, move.other.pool != pool.id {
@@ -38,9 +38,11 @@ extension Images {
         }.flatMap(\.self)
     }
 
-    /// Lines that name the images of this pool and namespace that have their data in another pool.
+    /// Lists the images of this pool and namespace whose data pool is `other`, as lines of text.
     public func images(withDataIn other: PoolID) async throws(RBDError) -> [String] {
-        try await all().filter { $0.header.dataPool == other }.map { "'\(displayName($0.name))' keeps its data there" }
+        try await listImagesIncludingTrash().filter { $0.header.dataPool == other }.map {
+            "'\(displayName($0.name))' keeps its data there"
+        }
     }
 }
 

@@ -2,8 +2,9 @@ import Protocol
 import RADOS
 import Wire
 
-/// Finds cheaply where an image can have data. A query about one object costs the OSD one lookup. A listing reads
-/// through all objects of a PG, including those of other images, at a hundredth of that cost for each.
+/// Finds the ranges of an image that can have data, in the cheaper of two ways. Querying one object costs the OSD one
+/// lookup. A listing costs a hundredth of that per object, but reads all objects of a PG, including those of other
+/// images.
 extension Images {
     /// For images with at most this many objects, a listing is never worthwhile.
     static let listingThreshold: UInt64 = 4096
@@ -21,7 +22,7 @@ extension Images {
         let (layout, size) = (info.header.layout, largestSize(of: info))
         var ranges: [Range<UInt64>] = []
         // The objects of a stripe set belong to one contiguous range of the image, which begins with the first of them.
-        for objects in try await objects(of: info, at: snaps, ownOnly: false) {
+        for objects in try await occupiedObjectRanges(of: info, at: snaps, ownOnly: false) {
             let (first, last) = (objects.lowerBound / layout.stripeCount, (objects.upperBound - 1) / layout.stripeCount)
             let range = first * layout.setSize..<min(size, (last + 1) * layout.setSize)
             if let before = ranges.last, before.upperBound >= range.lowerBound {
@@ -39,7 +40,7 @@ extension Images {
     }
 
     /// The occupied ranges as object numbers. With `ownOnly`, only objects that the image has itself.
-    func objects(
+    func occupiedObjectRanges(
         of info: ImageInfo, at snaps: [SnapID] = [.head], ownOnly: Bool
     ) async throws(RBDError) -> [Range<UInt64>] {
         let header = info.header
@@ -55,7 +56,7 @@ extension Images {
         }
         var numbers: [UInt64] = []
         for snap in snaps { numbers += try await images.listObjectNumbers(of: info, at: snap) }
-        return Self.ranges(of: numbers, below: count)
+        return Self.contiguousRanges(of: numbers, below: count)
     }
 
     /// The numbers of the objects that an image has now; nil if discarding all possible ones is less work than listing them.
@@ -70,7 +71,7 @@ extension Images {
     /// The maximum number of objects of an image, now or at any snapshot.
     func maxObjectCount(of info: ImageInfo) -> UInt64 { info.header.layout.objectCount(largestSize(of: info)) }
 
-    static func ranges(of numbers: [UInt64], below count: UInt64) -> [Range<UInt64>] {
+    static func contiguousRanges(of numbers: [UInt64], below count: UInt64) -> [Range<UInt64>] {
         var ranges: [Range<UInt64>] = []
         for number in numbers.sorted() where number < count {
             if let last = ranges.last, last.upperBound >= number {

@@ -16,20 +16,20 @@ extension Images {
         _ name: Name, size: ByteCount, options: ImageOptions, from source: String,
         fill: (ImportProgress) async throws(RBDError) -> Void
     ) async throws(RBDError) {
-        if let claim = try await claim(name), claim.isCreating, try await isFilled(from: source, id: claim.id, name),
+        if let claim = try await claim(name), claim.isCreating, try await isImported(from: source, id: claim.id, name),
             try await header(of: claim.id, name)?.isBeingRemoved == false
         {
             try await requireNoWatchers(claim.id, name)
-            try await resume(claim.id, name, fill)
+            try await resumeImport(claim.id, name, fill)
             return try await ImageCreator(self).finishCreation(claim.id, name)
         }
         _ = try await create(name, size: size, options: options, parent: nil) { id throws(RBDError) in
             _ = try await replaceAnnotation(Self.sourceAnnotation, nil, with: Bytes(source), ofID: id, name)
-            try await resume(id, name, fill)
+            try await resumeImport(id, name, fill)
         }
     }
 
-    private func resume(
+    private func resumeImport(
         _ id: String, _ name: Name, _ fill: (ImportProgress) async throws(RBDError) -> Void
     ) async throws(RBDError) {
         guard try await annotation(Self.completedAnnotation, ofID: id, name) == nil else { return }
@@ -41,7 +41,7 @@ extension Images {
     }
 
     /// Whether the image with this id is or was filled from this source.
-    package func isFilled(from source: String, id: String, _ name: Name) async throws(RBDError) -> Bool {
+    package func isImported(from source: String, id: String, _ name: Name) async throws(RBDError) -> Bool {
         try await annotation(Self.sourceAnnotation, ofID: id, name) == Bytes(source)
     }
 

@@ -12,7 +12,7 @@ extension Images {
         _ name: Name, grain: Int = ImageLimits.sparseBlock, progress: Progress? = nil
     ) async throws(RBDError) -> UInt64 {
         let info = try await info(name, at: nil).0
-        let objects = try await objects(of: info, ownOnly: true).flatMap { Array($0) }
+        let objects = try await occupiedObjectRanges(of: info, ownOnly: true).flatMap { Array($0) }
         let prefix = Array(info.header.objectPrefix.utf8)
         let images = try await usingDataPool(info.header, name)
         return try await objects.concurrentMap(progress: { progress?(UInt64($0), UInt64(objects.count)) }) {
@@ -23,7 +23,7 @@ extension Images {
 
     private func sparsify(_ object: ObjectName, _ info: ImageInfo, _ grain: Int) async throws(RBDError) -> UInt64 {
         var freed: UInt64 = 0
-        for extent in try await extents(object, info, at: .head) {
+        for extent in try await readDataExtents(object, info, at: .head) {
             let length = UInt32(extent.upperBound - extent.lowerBound)
             let data: Bytes
             do {

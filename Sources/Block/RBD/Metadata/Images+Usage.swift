@@ -25,8 +25,8 @@ extension Images {
         let snaps = pointsInTime.map { $0?.id ?? .head }
         let all = snaps + (since.map { [$0.id] } ?? [])
         var known: [Range<UInt64>]?
-        if let census { known = try await objects(of: info, at: all, by: census) }
-        let numbers = if let known { known } else { try await objects(of: info, at: all, ownOnly: true) }
+        if let census { known = try await occupiedObjectRanges(of: info, at: all, by: census) }
+        let numbers = if let known { known } else { try await occupiedObjectRanges(of: info, at: all, ownOnly: true) }
         let total = numbers.reduce(UInt64(0)) { $0 + $1.upperBound - $1.lowerBound }
         // Split the work into just enough pieces to run in parallel.
         let piece = min(max(total / 64, 1), 256)
@@ -57,16 +57,18 @@ extension Images {
     ) async throws(RBDError) -> [UInt64] {
         let object = ImageNaming.dataObject(prefix: Array(info.header.objectPrefix.utf8), number: number)
         if snaps.count == 1, since == nil {
-            return [try await extents(object, info, at: snaps[0]).reduce(0) { $0 + $1.upperBound - $1.lowerBound }]
+            return [
+                try await readDataExtents(object, info, at: snaps[0]).reduce(0) { $0 + $1.upperBound - $1.lowerBound }
+            ]
         }
         // The version list shows which points in time share a version, so each version is read only once.
-        guard let versions = try await versions(object, info) else { return snaps.map { _ in 0 } }
+        guard let versions = try await listObjectVersions(object, info) else { return snaps.map { _ in 0 } }
         var used: [UInt64] = []
         var last = since
         for snap in snaps {
             let changed = last.map { versions.changes(since: $0, until: snap) } ?? [0..<info.header.objectSize]
             var sum: UInt64 = 0
-            let held = try await changed.isEmpty ? [] : extents(object, info, at: snap)
+            let held = try await changed.isEmpty ? [] : readDataExtents(object, info, at: snap)
             for extent in held {
                 for range in changed where range.overlaps(extent) {
                     let both = range.clamped(to: extent)
@@ -80,7 +82,9 @@ extension Images {
     }
 
     /// The ranges of an object that have data at a snapshot.
-    func extents(_ object: ObjectName, _ info: ImageInfo, at snap: SnapID) async throws(RBDError) -> [Range<UInt64>] {
+    func readDataExtents(_ object: ObjectName, _ info: ImageInfo, at snap: SnapID) async throws(RBDError) -> [Range<
+        UInt64
+    >] {
         do {
             let step = ObjectExtents.get(offset: 0, length: info.header.objectSize)
             return try ObjectExtents.decode(
@@ -94,7 +98,8 @@ extension Images {
         }
     }
 
-    private func versions(_ object: ObjectName, _ info: ImageInfo) async throws(RBDError) -> ObjectSnapshots? {
+    private func listObjectVersions(_ object: ObjectName, _ info: ImageInfo) async throws(RBDError) -> ObjectSnapshots?
+    {
         do {
             var reader = ByteReader(try await pool.perform([.listSnaps], on: object).first ?? .empty)
             return try ObjectSnapshots(from: &reader)

@@ -15,7 +15,7 @@ public struct ObjectCensus: Sendable {
     fileprivate var hasAllVersions = false
     private var cost: UInt64 = 0
 
-    fileprivate mutating func record(_ names: [ObjectName]) {
+    fileprivate mutating func recordListingPage(_ names: [ObjectName]) {
         cost += 1 + UInt64(names.count) * Images.listingCost / UInt64(OperationLimits.listing)
         for name in names {
             guard name.bytes.count > 17 else { continue }
@@ -31,7 +31,7 @@ public struct ObjectCensus: Sendable {
     }
 
     /// The objects that an image has now.
-    fileprivate func numbers(of header: ImageHeader) -> [UInt64] { numbers[header.objectPrefix] ?? [] }
+    fileprivate func objectNumbers(of header: ImageHeader) -> [UInt64] { numbers[header.objectPrefix] ?? [] }
 }
 
 extension Images {
@@ -57,17 +57,19 @@ extension Images {
         do { parts = try await pool.parts() } catch { throw RBDError(error, displayName(name)) }
         return try await parts.concurrentMap { part async throws(RBDError) -> ObjectCensus in
             var census = ObjectCensus()
-            try await forEachListing(prefix: ImageNaming.dataMark, in: part, name, at: snap) { census.record($0) }
+            try await forEachListing(prefix: ImageNaming.dataMark, in: part, name, at: snap) {
+                census.recordListingPage($0)
+            }
             return census
         }
     }
 
     /// The objects that an image itself has at these moments, according to the census; nil if its pool was not listed.
-    func objects(
+    func occupiedObjectRanges(
         of info: ImageInfo, at snaps: [SnapID], by census: ObjectCensus
     ) async throws(RBDError) -> [Range<UInt64>]? {
         guard let cost = census.costs[info.header.dataPool] else { return nil }
-        var numbers = census.numbers(of: info.header)
+        var numbers = census.objectNumbers(of: info.header)
         let older = snaps.filter { $0 != .head }
         // Objects that existed at a snapshot and do not exist any more.
         if !older.isEmpty, !census.hasAllVersions {
@@ -76,6 +78,6 @@ extension Images {
             let images = try await usingDataPool(info.header, info.name)
             for snap in older { numbers += try await images.listObjectNumbers(of: info, at: snap) }
         }
-        return Self.ranges(of: numbers, below: maxObjectCount(of: info))
+        return Self.contiguousRanges(of: numbers, below: maxObjectCount(of: info))
     }
 }

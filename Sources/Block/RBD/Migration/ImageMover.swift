@@ -20,7 +20,7 @@ import Wire
 public struct ImageMover: Sendable {
     /// The source and the target of a migration. Either image can be missing, because it was removed or is not created
     /// yet.
-    struct Pair: Sendable {
+    struct MigrationPair: Sendable {
         var old: (images: Images, info: ImageInfo)?
         var new: (images: Images, info: ImageInfo)?
     }
@@ -51,10 +51,12 @@ public struct ImageMover: Sendable {
     }
 
     /// The two images, by the name of either. Throws EINVAL when the image is not being migrated.
-    private func findPair(_ name: Name) async throws(RBDError) -> Pair {
+    private func findMigrationPair(_ name: Name) async throws(RBDError) -> MigrationPair {
         let info: ImageInfo
         do { info = try await images.info(name) } catch {
-            guard error.errno == Errno.noEntry, let migrated = try await successor(to: name) else { throw error }
+            guard error.errno == Errno.noEntry, let migrated = try await findReplacementImage(to: name) else {
+                throw error
+            }
             info = migrated
         }
         guard let move = info.header.move else {
@@ -63,11 +65,12 @@ public struct ImageMover: Sendable {
             )
         }
         let other = try await images.image(at: move.other)
-        return move.isOld ? Pair(old: (images, info), new: other) : Pair(old: other, new: (images, info))
+        return move.isOld
+            ? MigrationPair(old: (images, info), new: other) : MigrationPair(old: other, new: (images, info))
     }
 
-    /// The image that will get this name, if the old one is already gone.
-    private func successor(to name: Name) async throws(RBDError) -> ImageInfo? {
+    /// Finds the migration target that will take over this name, when the source image has already been removed.
+    private func findReplacementImage(to name: Name) async throws(RBDError) -> ImageInfo? {
         for other in try await images.list() where other.utf8.starts(with: ImageSnapshot.migrationPrefix.utf8) {
             if let info = try? await images.info(other), let move = info.header.move, move.takesName,
                 move.otherName == name
@@ -88,12 +91,12 @@ public struct ImageMover: Sendable {
         var seen = try await images.info(name)
         if let move = seen.header.move {
             // If an interrupted command has left an incomplete image, that does not count.
-            guard move.isOld, move.state == .prepared, try await !isComplete(move.other) else {
+            guard move.isOld, move.state == .prepared, try await !isFullyCreated(move.other) else {
                 throw RBDError(
                     errno: Errno.busy,
                     "image '\(images.displayName(name))' is being moved already: see 'rbd status'")
             }
-            try await undo((images, seen), move.other, move.otherName)
+            try await rollBackMigration((images, seen), move.other, move.otherName)
             seen = try await images.info(name)
         }
         let lease = try await images.takeLease(on: seen)
@@ -106,7 +109,7 @@ public struct ImageMover: Sendable {
         }
     }
 
-    private func isComplete(_ location: ImagePlace) async throws(RBDError) -> Bool {
+    private func isFullyCreated(_ location: ImagePlace) async throws(RBDError) -> Bool {
         guard let (there, info) = try await images.image(at: location), let claim = try await there.claim(info.name)
         else {
             return false
@@ -157,7 +160,7 @@ public struct ImageMover: Sendable {
                 let new = ImagePlace(pool: target.pool.id, namespace: target.pool.namespace, id: id)
                 made = new
                 let features = try await target.header(of: id, other)?.features ?? 0
-                let entries = Self.entries(
+                let entries = Self.migrationHeaderEntries(
                     ImageMove(
                         isOld: false, other: old, otherName: info.name, state: .prepared, takesName: final == nil),
                     features)
@@ -169,7 +172,7 @@ public struct ImageMover: Sendable {
                     .compareOmap(key: ImageNaming.childrenChanged, expected: clones.mark),
                     .compareOmap(key: ImageNaming.move, expected: nil),
                     .setOmap(
-                        entries: Self.entries(
+                        entries: Self.migrationHeaderEntries(
                             ImageMove(isOld: true, other: new, otherName: other, state: .prepared), info.header.features
                         )),
                 ]
@@ -181,12 +184,12 @@ public struct ImageMover: Sendable {
             _ = try await images.notifyWriters(
                 of: info, for: lease, nil, undone: "image '\(images.displayName(info.name))' is not moved")
         } catch {
-            if let made { try? await undo((images, info), made, other) }
+            if let made { try? await rollBackMigration((images, info), made, other) }
             throw error
         }
     }
 
-    private static func entries(_ move: ImageMove, _ features: UInt64) -> [KeyValue] {
+    private static func migrationHeaderEntries(_ move: ImageMove, _ features: UInt64) -> [KeyValue] {
         [
             KeyValue(ImageNaming.move, move.encoded),
             KeyValue(ImageNaming.features, ImageNaming.number(features | ImageFeature.migrating.rawValue)),
@@ -197,12 +200,12 @@ public struct ImageMover: Sendable {
 
     /// Copies the image while it is in use. Repeated, this copies what has changed since.
     public func execute(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
-        let (old, new) = try await bothImages(name, in: [.prepared, .executing, .executed])
+        let (old, new) = try await loadSourceAndTarget(name, in: [.prepared, .executing, .executed])
         try await setState(.executing, of: old)
         var last = UInt64.max
         for round in 0..<ImageLimits.moveRounds {
-            try await old.images.createSnapshot(hiddenName(old), of: old.info.name)
-            let copied = try await catchUp(old, new, round == 0 ? progress : nil)
+            try await old.images.createSnapshot(makeTemporaryName(old), of: old.info.name)
+            let copied = try await copyMissingSnapshots(old, new, round == 0 ? progress : nil)
             try await removeMigrationSnapshots(old, new)
             // Stop when the difference is small, or no longer shrinks.
             if copied <= ImageLimits.movedAtOnce || copied > last / 2 { break }
@@ -214,14 +217,15 @@ public struct ImageMover: Sendable {
 
     private typealias Side = (images: Images, info: ImageInfo)
 
-    private func hiddenName(_ old: Side) -> Name {
+    private func makeTemporaryName(_ old: Side) -> Name {
         Name(ImageSnapshot.migrationPrefix + ImageNaming.hexadecimal(old.images.randomID()))
     }
 
-    /// The current state of both images, if the header of the old one has one of these states.
-    private func bothImages(_ name: Name, in states: [ImageMove.State]) async throws(RBDError) -> (old: Side, new: Side)
-    {
-        let pair = try await findPair(name)
+    /// Reads the source and the target of a migration. Throws unless the source's header has one of these states.
+    private func loadSourceAndTarget(_ name: Name, in states: [ImageMove.State]) async throws(RBDError) -> (
+        old: Side, new: Side
+    ) {
+        let pair = try await findMigrationPair(name)
         guard let old = pair.old, let new = pair.new, let state = old.info.header.move?.state, states.contains(state)
         else {
             let state = pair.old?.info.header.move?.state
@@ -254,8 +258,10 @@ public struct ImageMover: Sendable {
 
     /// Copies the snapshots that the new image does not have, each as the difference from the previous one.
     @discardableResult
-    private func catchUp(_ old: Side, _ new: Side, _ progress: Progress? = nil) async throws(RBDError) -> UInt64 {
-        let (old, new) = (try await reload(old), try await reload(new))
+    private func copyMissingSnapshots(_ old: Side, _ new: Side, _ progress: Progress? = nil) async throws(RBDError)
+        -> UInt64
+    {
+        let (old, new) = (try await reloadHeader(old), try await reloadHeader(new))
         let there = Set(new.info.header.snapshots.filter { !$0.isBeingRemoved }.map(\.name))
         let snapshots = old.info.header.snapshots.filter {
             !$0.isBeingRemoved && !$0.isHidden && !$0.isOfCopy && $0.service == nil
@@ -271,7 +277,7 @@ public struct ImageMover: Sendable {
         return copied
     }
 
-    private func reload(_ image: Side) async throws(RBDError) -> Side {
+    private func reloadHeader(_ image: Side) async throws(RBDError) -> Side {
         guard let header = try await image.images.header(of: image.info.id, image.info.name) else {
             throw .notFound(image.images.displayName(image.info.name))
         }
@@ -280,8 +286,8 @@ public struct ImageMover: Sendable {
 
     /// Removes the snapshots that were made for copying, except for the latest one that both images have.
     private func removeMigrationSnapshots(_ old: Side, _ new: Side?, all: Bool = false) async throws(RBDError) {
-        var images = [try await reload(old)]
-        if let new { images.append(try await reload(new)) }
+        var images = [try await reloadHeader(old)]
+        if let new { images.append(try await reloadHeader(new)) }
         let last = images[0].info.header.snapshots.last { $0.isOfMove }?.name
         for image in images {
             for snapshot in image.info.header.snapshots where snapshot.isOfMove && (all || snapshot.name != last) {
@@ -295,20 +301,20 @@ public struct ImageMover: Sendable {
     /// Replaces the old image with the new one, and removes the old one. Throws EINVAL unless the migration was
     /// executed. Throws EBUSY, and leaves the image as it was, if it changes faster than it can be copied.
     public func commit(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
-        let pair = try await findPair(name)
+        let pair = try await findMigrationPair(name)
         if let new = pair.new {
-            guard let old = pair.old else { return try await finish(nil, new) }
+            guard let old = pair.old else { return try await cleanUpAfterCutover(nil, new) }
             let move = old.info.header.move
-            if move?.state == .moved, move?.other.id == new.info.id { return try await finish(old, new) }
+            if move?.state == .moved, move?.other.id == new.info.id { return try await cleanUpAfterCutover(old, new) }
         }
-        let (old, new) = try await bothImages(name, in: [.executed])
+        let (old, new) = try await loadSourceAndTarget(name, in: [.executed])
         for _ in 0..<ImageLimits.moveRounds {
-            try await old.images.createSnapshot(hiddenName(old), of: old.info.name)
-            try await catchUp(old, new)
+            try await old.images.createSnapshot(makeTemporaryName(old), of: old.info.name)
+            try await copyMissingSnapshots(old, new)
             try await removeMigrationSnapshots(old, new)
-            guard try await handOver(old, new) else { continue }
+            guard try await attemptCutover(old, new) else { continue }
             progress?(1, 2)
-            try await finish(try await reload(old), new)
+            try await cleanUpAfterCutover(try await reloadHeader(old), new)
             progress?(1, 1)
             return
         }
@@ -321,21 +327,22 @@ public struct ImageMover: Sendable {
         )
     }
 
-    /// Copies the last difference while the image is held, and switches to the new image. False if that took too long.
-    private func handOver(_ old: Side, _ new: Side) async throws(RBDError) -> Bool {
+    /// Copies the last changes while clients delay their requests, and switches to the new image. Returns false if the
+    /// copy took too long.
+    private func attemptCutover(_ old: Side, _ new: Side) async throws(RBDError) -> Bool {
         let (images, name) = (old.images, old.info.name)
-        let seen = try await reload(old)
+        let seen = try await reloadHeader(old)
         let lease = try await images.takeLease(on: seen.info)
         do throws(RBDError) {
             let hold = KeyValue(ImageNaming.hold, lease.value)
             _ = try await ImageSnapshots(images).addSnapshotToHeader(
-                hiddenName(old), seen.info, lease, with: [.setOmap(entries: [hold])])
+                makeTemporaryName(old), seen.info, lease, with: [.setOmap(entries: [hold])])
             let silent = try await images.notifyWriters(
                 of: seen.info, for: lease, nil, undone: "image '\(images.displayName(name))' was not moved")
             try await images.blocklist(silent, of: seen.info, for: lease)
-            try await catchUp(old, new)
-            let last = try await reload(old)
-            try await copyHeader(last, to: try await reload(new))
+            try await copyMissingSnapshots(old, new)
+            let last = try await reloadHeader(old)
+            try await copyHeader(last, to: try await reloadHeader(new))
             guard var move = last.info.header.move else { throw .contended(images.displayName(name)) }
             let before = move.encoded
             move.state = .moved
@@ -404,7 +411,7 @@ public struct ImageMover: Sendable {
     }
 
     /// Removes the old image when no client watches it any more, and then the new image's references to it.
-    private func finish(_ old: Side?, _ new: Side) async throws(RBDError) {
+    private func cleanUpAfterCutover(_ old: Side?, _ new: Side) async throws(RBDError) {
         if let old {
             var waited = 0
             while true {
@@ -424,10 +431,10 @@ public struct ImageMover: Sendable {
                 await old.images.pause(.milliseconds(ImageLimits.noticePauseMilliseconds))
                 waited += ImageLimits.noticePauseMilliseconds
             }
-            try await SnapshotSchedules.transfer(old, to: new)
+            try await SnapshotSchedules.transferSchedule(old, to: new)
             try await recordLocation(of: new, as: old.info.id, in: old.images)
         }
-        var now = try await reload(new)
+        var now = try await reloadHeader(new)
         if let move = now.info.header.move {
             // This is also recorded at the new location, because the pool of the old image may be removed.
             if let first = now.info.header.origin?.split(separator: ".").last {
@@ -462,7 +469,7 @@ public struct ImageMover: Sendable {
         }
     }
 
-    /// Records in a directory the location of an image that clients know by this id.
+    /// Records the image's location in a directory, under the id by which clients know the image.
     private func recordLocation(of image: Side, as id: String, in images: Images) async throws(RBDError) {
         let location = ImagePlace(pool: image.images.pool.id, namespace: image.images.pool.namespace, id: image.info.id)
         let entry = KeyValue(ImageNaming.migratedKey(id), .encoding { location.encode(into: &$0) })
@@ -483,12 +490,12 @@ public struct ImageMover: Sendable {
 
     /// Removes the new image. The old one is as it was before. Throws EINVAL when it was moved already.
     public func abort(_ name: Name, progress: Progress? = nil) async throws(RBDError) {
-        let pair = try await findPair(name)
+        let pair = try await findMigrationPair(name)
         guard let old = pair.old, let state = old.info.header.move?.state, state != .moved else {
             throw .invalid("image '\(images.displayName(name))' was moved already: repeat 'rbd migration commit'")
         }
         if let new = pair.new { try await new.images.requireNoWatchers(new.info.id, new.info.name) }
-        if let move = old.info.header.move { try await undo(old, move.other, move.otherName) }
+        if let move = old.info.header.move { try await rollBackMigration(old, move.other, move.otherName) }
         progress?(1, 1)
     }
 
@@ -503,8 +510,8 @@ public struct ImageMover: Sendable {
         try await ImageRemover(there).removeIncomplete(location.id, name)
     }
 
-    private func undo(_ seen: Side, _ new: ImagePlace, _ name: Name) async throws(RBDError) {
-        let old = try await reload(seen)
+    private func rollBackMigration(_ seen: Side, _ new: ImagePlace, _ name: Name) async throws(RBDError) {
+        let old = try await reloadHeader(seen)
         // An interrupted migration might not have written its record yet.
         if old.info.header.move != nil { try await setState(.aborting, of: old) }
         try await removeImageRemains(new, name)

@@ -29,7 +29,8 @@ struct AttachmentRegistry: Sendable {
             guard let header = try await images.header(of: seen.id, name) else {
                 throw .notFound(images.displayName(name))
             }
-            try await store(areRequired, in: ImageInfo(name: name, id: seen.id, header: header), lease)
+            try await storeAttachmentRequirement(
+                areRequired, in: ImageInfo(name: name, id: seen.id, header: header), lease)
             try await images.release(lease, name)
         } catch {
             try? await images.release(lease, name)
@@ -37,7 +38,9 @@ struct AttachmentRegistry: Sendable {
         }
     }
 
-    private func store(_ areRequired: Bool, in info: ImageInfo, _ lease: ChangeLease) async throws(RBDError) {
+    private func storeAttachmentRequirement(_ areRequired: Bool, in info: ImageInfo, _ lease: ChangeLease)
+        async throws(RBDError)
+    {
         var attachments = info.header.attachments
         guard attachments.areRequired != areRequired else { return }
         guard attachments.all.isEmpty else {
@@ -64,12 +67,12 @@ struct AttachmentRegistry: Sendable {
             throw .contended(images.displayName(info.name))
         }
         // A client may have joined those that share the image meanwhile.
-        try await endWrites(under: nil, to: info)
+        try await stopRevokedWriters(under: nil, to: info)
     }
 
     // MARK: Adding
 
-    /// Adds an attachment, or returns the one that the holder has.
+    /// Adds an attachment. If the holder already has an attachment, returns it instead.
     func addAttachment(
         for holder: Name, isReadOnly: Bool = false, to name: Name
     ) async throws(RBDError) -> ImageAttachment {
@@ -158,7 +161,9 @@ struct AttachmentRegistry: Sendable {
                 _ = try await AttachmentRegistry(active).replaceAttachments(of: info, by: attachments)
                 continue
             }
-            if !attachment.isReadOnly { try await AttachmentRegistry(active).endWrites(under: number, to: info) }
+            if !attachment.isReadOnly {
+                try await AttachmentRegistry(active).stopRevokedWriters(under: number, to: info)
+            }
             attachments.remove(number)
             let owner = try await active.header(of: info.id, info.name)?.owner
             let release: [ObjectOperation] = [
@@ -176,7 +181,7 @@ struct AttachmentRegistry: Sendable {
 
     /// Stops the writes of sessions that the header no longer allows to write. These are the sessions with
     /// `attachment`, or the sessions without an attachment if it is nil.
-    private func endWrites(under attachment: UInt64?, to info: ImageInfo) async throws(RBDError) {
+    private func stopRevokedWriters(under attachment: UInt64?, to info: ImageInfo) async throws(RBDError) {
         var confirmed: Set<Bytes> = []
         var left: [Images.OpenHandle] = []
         for _ in 0..<ImageLimits.fencingNotices {
@@ -210,7 +215,8 @@ struct AttachmentRegistry: Sendable {
 }
 
 extension ImageAttachments {
-    /// The entries of a header with these attachments, and otherwise these features.
+    /// The header entries that store these attachments and `features`. The `attached` feature bit is set only if
+    /// attachments are required.
     func headerEntries(features: UInt64) -> [KeyValue] {
         let bits = features & ~ImageFeature.attached | (areRequired ? ImageFeature.attached : 0)
         return [KeyValue(ImageNaming.features, ImageNaming.number(bits))]

@@ -3,7 +3,7 @@ import RADOS
 import Synchronization
 import Wire
 
-/// Carries out the commands that librbd gives the owner of an image, such as `rbd snap create` and `rbd resize`.
+/// Executes the commands that librbd forwards to the owner of an image, such as `rbd snap create` and `rbd resize`.
 private final class DelegatedCommands: Sendable {
     private enum Progress { case running, ended(errno: Int32) }
 
@@ -15,7 +15,7 @@ private final class DelegatedCommands: Sendable {
 
     /// Starts a command on the image with this id, unless it was started before. Notifies the watchers when it has
     /// ended.
-    func begin(_ command: DelegatedCommand, on id: String, in images: Images) {
+    func startIfNew(_ command: DelegatedCommand, on id: String, in images: Images) {
         let before = known.withLock { known -> Progress? in
             if let entry = known.first(where: { $0.id == command.id }) { return entry.progress }
             known.append((command.id, .running))
@@ -69,6 +69,6 @@ extension ImageSession {
     /// From now on, this session carries out librbd's commands while it owns the image. Must be called on the loop.
     package func enableDelegatedCommands() {
         let commands = DelegatedCommands()
-        onCommand = { [unowned self] command in commands.begin(command, on: info.id, in: images) }
+        onCommand = { [unowned self] command in commands.startIfNew(command, on: info.id, in: images) }
     }
 }

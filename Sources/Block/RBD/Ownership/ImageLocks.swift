@@ -11,7 +11,7 @@ struct ImageLocks: Sendable {
     /// The name of RBD's locks on images.
     private static let lockName: Name = "rbd_lock"
 
-    private static func id(of owner: ImageOwner) -> String { "auto \(owner.client)" }
+    private static func lockID(of owner: ImageOwner) -> String { "auto \(owner.client)" }
 
     /// The locks of an image.
     func locks(of name: Name) async throws(RBDError) -> [ImageLock] {
@@ -20,7 +20,7 @@ struct ImageLocks: Sendable {
         if let owner = info.header.owner, info.header.hasExclusiveLock {
             locks.append(
                 ImageLock(
-                    id: Self.id(of: owner), client: owner.client, address: owner.name,
+                    id: Self.lockID(of: owner), client: owner.client, address: owner.name,
                     tag: owner.isShared ? "auto" : nil))
         }
         do {
@@ -80,7 +80,7 @@ struct ImageLocks: Sendable {
     func removeLock(_ id: Name, of client: UInt64, on name: Name) async throws(RBDError) {
         let info = try await images.info(name)
         let header = ImageNaming.header(info.id)
-        if let owner = info.header.owner, Self.id(of: owner) == id.text, owner.client == client {
+        if let owner = info.header.owner, Self.lockID(of: owner) == id.text, owner.client == client {
             let steps: [ObjectOperation] = [
                 .assertExists, .compareOmap(key: ImageNaming.owner, expected: owner.encoded),
                 .removeOmap(keys: [ImageNaming.owner, ImageNaming.lock, ImageNaming.lastDevice]),
@@ -109,7 +109,7 @@ struct ImageLocks: Sendable {
     }
 }
 
-/// A lock on an image: that of the owning session, or an advisory lock taken by a command.
+/// A lock on an image: either the owner's exclusive lock, or an advisory lock taken by a command.
 public struct ImageLock: Hashable, Sendable {
     /// The lock id: `auto NUMBER` for the owning session.
     public var id: String

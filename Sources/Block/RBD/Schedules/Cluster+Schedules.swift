@@ -42,9 +42,9 @@ extension Cluster {
     package func reportSchedules(of pool: Name) async throws {
         var states: [ScheduleReport.State] = []
         for images in try await poolAndNamespaces(in: pool) {
-            states += try await SnapshotSchedules(images).states()
+            states += try await SnapshotSchedules(images).readProgressStates()
             states += try await PurgeSchedules(images).storedPurgeSchedules().map {
-                $0.state(.purge, of: images.poolSpecText)
+                $0.reportedState(.purge, of: images.poolSpecText)
             }
         }
         // Monitors of earlier releases refuse this.

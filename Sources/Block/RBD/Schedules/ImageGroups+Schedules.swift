@@ -30,7 +30,7 @@ extension ImageGroups {
                 if error.errno == Errno.quota {
                     // An image's snapshot limit may equal the number of snapshots that the schedule keeps. In that
                     // case, the oldest snapshot must be pruned first.
-                    try await prune(ofID: id, run, beforeNext: true)
+                    try await pruneExpiredSnapshots(ofID: id, run, beforeNext: true)
                     do throws(RBDError) { try await createSnapshot(own, of: name, for: scheduledTime) } catch {
                         failure = error
                     }
@@ -39,11 +39,13 @@ extension ImageGroups {
                 }
             }
         }
-        try await prune(ofID: id, run)
+        try await pruneExpiredSnapshots(ofID: id, run)
         if let failure { throw failure }
     }
 
-    private func prune(ofID id: String, _ run: ScheduledJob, beforeNext: Bool = false) async throws(RBDError) {
+    private func pruneExpiredSnapshots(ofID id: String, _ run: ScheduledJob, beforeNext: Bool = false)
+        async throws(RBDError)
+    {
         let scheduledTime = run.mark.scheduledTime
         let expired = try await expiredSnapshots(ofID: id, run.keep, at: scheduledTime, beforeNext: beforeNext)
         for snapshot in expired where snapshot.name != ImageSnapshot.name(for: scheduledTime) {

@@ -29,10 +29,10 @@ extension Images {
 
     /// True if a schedule of this site prunes the image's snapshots.
     package func hasSnapshotSchedule(_ info: ImageInfo) async throws(RBDError) -> Bool {
-        if try await SnapshotSchedules(self).applies(toID: info.id) { return true }
+        if try await SnapshotSchedules(self).hasScheduleApplying(toID: info.id) { return true }
         guard !namespace.isEmpty else { return false }
         let whole: Images
         do { whole = try await images(in: poolID, "") } catch { throw RBDError(error, displayName(info.name)) }
-        return try await SnapshotSchedules(whole).applies(toID: info.id)
+        return try await SnapshotSchedules(whole).hasScheduleApplying(toID: info.id)
     }
 }

@@ -15,7 +15,7 @@ public struct Retention: Hashable, Sendable, CustomStringConvertible {
         fileprivate var letter: String { ["", "h", "d", "w", "m", "y"][Int(rawValue)] }
 
         /// The number of the period that contains a time. Weeks begin on Monday.
-        fileprivate func number(_ scheduledTime: UInt64, _ index: Int) -> UInt64 {
+        fileprivate func periodNumber(_ scheduledTime: UInt64, _ index: Int) -> UInt64 {
             switch self {
             case .snapshot: return UInt64(index)
             case .hour: return scheduledTime / 3600
@@ -48,7 +48,7 @@ public struct Retention: Hashable, Sendable, CustomStringConvertible {
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
             let token = part.lowercased().filter { !$0.isWhitespace }
             let period = Period.allCases.last { token.hasSuffix($0.letter) } ?? .snapshot
-            guard let count = Schedule.number(token.dropLast(period.letter.count)), count > 0,
+            guard let count = Schedule.parseNumber(token.dropLast(period.letter.count)), count > 0,
                 !rules.contains(where: { $0.period == period })
             else {
                 throw .invalid(
@@ -94,7 +94,7 @@ public struct Retention: Hashable, Sendable, CustomStringConvertible {
         for rule in rules {
             var periods: Set<UInt64> = []
             for index in newestFirst where periods.count < rule.count {
-                if periods.insert(rule.period.number(pointsInTime[index], index)).inserted { kept.insert(index) }
+                if periods.insert(rule.period.periodNumber(pointsInTime[index], index)).inserted { kept.insert(index) }
             }
         }
         return past.filter { !kept.contains($0) }

@@ -14,7 +14,7 @@ public struct Schedule: Hashable, Sendable {
     /// `14:00:00-05:00`. Throws EINVAL.
     public init(interval text: String, start time: String? = nil) throws(RBDError) {
         let unit = (Self.units + [("w", 7 * Self.day)]).first { $0.letter == text.last }
-        guard let count = Self.number(unit == nil ? text[...] : text.dropLast()),
+        guard let count = Self.parseNumber(unit == nil ? text[...] : text.dropLast()),
             (1...ImageLimits.maxScheduleIntervalSeconds / (unit?.seconds ?? 60)).contains(count)
         else {
             throw .invalid(
@@ -26,7 +26,7 @@ public struct Schedule: Hashable, Sendable {
         }
         interval = count * (unit?.seconds ?? 60)
         start = try time.map { time throws(RBDError) in
-            guard let seconds = Self.time(time) else {
+            guard let seconds = Self.parseTimeOfDay(time) else {
                 throw .invalid(
                     "'\(ImageSpec.displayName(time))' is not a time of day: give one such as 14:00 or 14:00:00-05:00")
             }
@@ -42,12 +42,12 @@ public struct Schedule: Hashable, Sendable {
         (self.interval, self.start) = (interval, start)
     }
 
-    static func number(_ text: Substring) -> UInt64? {
+    static func parseNumber(_ text: Substring) -> UInt64? {
         text.utf8.allSatisfy { (48...57).contains($0) } ? UInt64(text) : nil
     }
 
     /// Parses a time of day, with or without a time zone, into seconds after midnight UTC.
-    private static func time(_ text: String) -> UInt64? {
+    private static func parseTimeOfDay(_ text: String) -> UInt64? {
         var clock = text[...]
         var shift: UInt64 = 0
         if clock.last == "Z" {
@@ -57,20 +57,20 @@ public struct Schedule: Hashable, Sendable {
             if !offset.contains(":") {
                 offset = offset.count == 4 ? "\(offset.prefix(2)):\(offset.suffix(2))" : "\(offset):00"
             }
-            guard let zone = seconds(offset) else { return nil }
+            guard let zone = parseClockTime(offset) else { return nil }
             shift = clock[sign] == "+" ? day - zone : zone
             clock = clock[..<sign]
         }
-        return seconds(clock).map { ($0 + shift) % day }
+        return parseClockTime(clock).map { ($0 + shift) % day }
     }
 
     /// `2:00`, `14:00` or `14:00:00`.
-    private static func seconds(_ text: Substring) -> UInt64? {
+    private static func parseClockTime(_ text: Substring) -> UInt64? {
         let parts = text.split(separator: ":", omittingEmptySubsequences: false)
         guard (2...3).contains(parts.count) else { return nil }
         var sum: UInt64 = 0
         for (part, (most, unit)) in zip(parts, [(24, 3600), (60, 60), (60, 1)] as [(UInt64, UInt64)]) {
-            guard part.count == 2 || part.count == 1 && unit == 3600, let value = number(part), value < most else {
+            guard part.count == 2 || part.count == 1 && unit == 3600, let value = parseNumber(part), value < most else {
                 return nil
             }
             sum += value * unit

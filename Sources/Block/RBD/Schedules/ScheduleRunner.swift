@@ -30,7 +30,7 @@ struct ScheduleRunner: Sendable {
         var stored = stored
         var record = stored.record
         record.work(on: scheduledTime, by: worker, at: UInt64(images.now().seconds))
-        guard try await replace(&stored, with: record) else { return [] }
+        guard try await compareAndSwapProgress(&stored, with: record) else { return [] }
         let result = await withTaskGroup(of: JobResult?.self) { tasks in
             tasks.addTask { await work(scheduledTime, began) }
             tasks.addTask { await Self.waitForHeartbeat() }
@@ -42,7 +42,7 @@ struct ScheduleRunner: Sendable {
                 guard !Task.isCancelled else { continue }
                 record.work(on: scheduledTime, by: worker, at: UInt64(images.now().seconds))
                 // If another client has taken over the run, both produce the same result.
-                _ = try? await replace(&stored, with: record)
+                _ = try? await compareAndSwapProgress(&stored, with: record)
                 tasks.addTask { await Self.waitForHeartbeat() }
             }
             return JobResult()
@@ -52,7 +52,7 @@ struct ScheduleRunner: Sendable {
         record.end(
             at: UInt64(images.now().seconds),
             failing: result.isRepeated ? result.failures.first?.description ?? "" : nil)
-        _ = try await replace(&stored, with: record)
+        _ = try await compareAndSwapProgress(&stored, with: record)
         return result.failures
     }
 
@@ -61,9 +61,12 @@ struct ScheduleRunner: Sendable {
         return nil
     }
 
-    /// False when the schedule was removed, or another client has started the run.
-    private func replace(_ stored: inout StoredSchedule, with record: ScheduleProgress) async throws(RBDError) -> Bool {
-        let value = stored.value(with: record)
+    /// Stores the new progress record. Returns false if the schedule was removed, or another client has started the
+    /// run.
+    private func compareAndSwapProgress(_ stored: inout StoredSchedule, with record: ScheduleProgress)
+        async throws(RBDError) -> Bool
+    {
+        let value = stored.encodedValue(with: record)
         let steps: [ObjectOperation] = [
             .compareOmap(key: stored.key, expected: stored.value), .setOmap(entries: [KeyValue(stored.key, value)]),
         ]

@@ -95,7 +95,7 @@ public struct SnapshotSchedules: Sendable {
         }
     }
 
-    private static func definition(_ schedule: Schedule, _ keep: Retention) -> Bytes {
+    private static func encodeDefinition(_ schedule: Schedule, _ keep: Retention) -> Bytes {
         .encoding { writer in
             writer.versioned(1) { w in
                 w.writeU64(schedule.interval)
@@ -105,15 +105,15 @@ public struct SnapshotSchedules: Sendable {
         }
     }
 
-    private func entries() async throws(RBDError) -> [Entry] {
+    private func readEntries() async throws(RBDError) -> [Entry] {
         try await images.entries(of: ImageNaming.schedules, prefix: .empty, "the schedules of '\(images.pool.name)'") {
             entry throws(WireError) in try Entry(entry)
         }
     }
 
     /// True if there is a schedule for this image, or for all.
-    func applies(toID id: String) async throws(RBDError) -> Bool {
-        try await entries().contains { $0.target == .allImages || $0.target == .image(id: id) }
+    func hasScheduleApplying(toID id: String) async throws(RBDError) -> Bool {
+        try await readEntries().contains { $0.target == .allImages || $0.target == .image(id: id) }
     }
 
     // MARK: Commands
@@ -122,7 +122,7 @@ public struct SnapshotSchedules: Sendable {
     public func list() async throws(RBDError) -> [SnapshotSchedule] {
         let now = UInt64(images.now().seconds)
         var found: [SnapshotSchedule] = []
-        for entry in try await entries() {
+        for entry in try await readEntries() {
             guard let subject = try await subject(of: entry.target) else { continue }
             let (schedule, record) = (entry.stored.schedule, entry.stored.record)
             let (isRun, due) = (schedule.last(until: record.done) == record.done, schedule.last(until: now))
@@ -135,9 +135,9 @@ public struct SnapshotSchedules: Sendable {
     }
 
     /// The progress of the schedules, for the monitors.
-    func states() async throws(RBDError) -> [ScheduleReport.State] {
+    func readProgressStates() async throws(RBDError) -> [ScheduleReport.State] {
         var states: [ScheduleReport.State] = []
-        for entry in try await entries() {
+        for entry in try await readEntries() {
             let name: String
             switch try await subject(of: entry.target) {
             case nil: continue
@@ -145,7 +145,7 @@ public struct SnapshotSchedules: Sendable {
             case .image(let image)?: name = "\(images.poolSpecText)/\(image)"
             case .group(let group)?: name = "group \(images.poolSpecText)/\(group)"
             }
-            states.append(entry.stored.state(.snapshots, of: name))
+            states.append(entry.stored.reportedState(.snapshots, of: name))
         }
         return states
     }
@@ -163,7 +163,7 @@ public struct SnapshotSchedules: Sendable {
         }
     }
 
-    private func target(_ subject: SnapshotSchedule.Subject) async throws(RBDError) -> Target {
+    private func resolveTarget(_ subject: SnapshotSchedule.Subject) async throws(RBDError) -> Target {
         switch subject {
         case .place: .allImages
         case .image(let name): .image(id: try await images.info(name).id)
@@ -186,7 +186,7 @@ public struct SnapshotSchedules: Sendable {
         if keep.keepsMonthsOrYears, let refusal = await images.pool.level.refusal(of: .longRetention) {
             throw RBDError(errno: Errno.notSupported, refusal)
         }
-        let (key, definition) = (try await target(subject).key, Self.definition(schedule, keep))
+        let (key, definition) = (try await resolveTarget(subject).key, Self.encodeDefinition(schedule, keep))
         let value = Bytes.encoding {
             $0.writeRaw(definition)
             $0.writeRaw(ScheduleProgress(done: UInt64(images.now().seconds)).encoded)
@@ -195,7 +195,7 @@ public struct SnapshotSchedules: Sendable {
             .create(exclusive: false), .compareOmap(key: key, expected: nil), .setOmap(entries: [KeyValue(key, value)]),
         ]
         guard try await !images.performGuarded(steps, on: ImageNaming.schedules, "") else { return }
-        guard let old = try await entries().first(where: { $0.stored.key == key }) else {
+        guard let old = try await readEntries().first(where: { $0.stored.key == key }) else {
             throw .contended(displayName(subject))
         }
         guard old.stored.definition != definition else { return }
@@ -207,8 +207,8 @@ public struct SnapshotSchedules: Sendable {
 
     /// Removes a schedule, but not its snapshots. Throws ENOENT when there is none.
     public func remove(for subject: SnapshotSchedule.Subject) async throws(RBDError) {
-        let key = try await target(subject).key
-        guard try await entries().contains(where: { $0.stored.key == key }) else {
+        let key = try await resolveTarget(subject).key
+        guard try await readEntries().contains(where: { $0.stored.key == key }) else {
             throw RBDError(
                 errno: Errno.noEntry, "'\(displayName(subject))' has no schedule of its own: see 'snap schedule ls'")
         }
@@ -257,7 +257,7 @@ public struct SnapshotSchedules: Sendable {
     /// Takes the due snapshots and prunes old ones, unless another client is doing so. Returns the failures.
     public func workOff() async throws(RBDError) -> [RBDError] {
         var failures: [RBDError] = []
-        for entry in try await entries() {
+        for entry in try await readEntries() {
             failures += try await images.workOff(entry.stored) { scheduledTime, _ in
                 await run(entry, for: scheduledTime)
             }
@@ -270,7 +270,7 @@ public struct SnapshotSchedules: Sendable {
         let run = ScheduledJob(
             mark: ScheduledMark(scheduledTime: scheduledTime, scheduleTag: scheduleTag(entry.target)), keep: keep
         ) {
-            let now = try? await entries().first { $0.stored.key == entry.stored.key }
+            let now = try? await readEntries().first { $0.stored.key == entry.stored.key }
             return now?.stored.definition == entry.stored.definition
         }
         do throws(RBDError) {
@@ -314,7 +314,7 @@ public struct SnapshotSchedules: Sendable {
             do { inner = SnapshotSchedules(try await images.images(in: images.poolID, namespace)) } catch {
                 throw RBDError(errno: error.errno, error.description)
             }
-            if try await !inner.entries().contains(where: { $0.target == .allImages }) { places.append(inner) }
+            if try await !inner.readEntries().contains(where: { $0.target == .allImages }) { places.append(inner) }
         }
         return places
     }
@@ -322,7 +322,7 @@ public struct SnapshotSchedules: Sendable {
     /// The images here that have no more specific schedule.
     private func coveredImages() async throws(RBDError) -> [Name] {
         var others: Set<String> = []
-        for entry in try await entries() {
+        for entry in try await readEntries() {
             switch entry.target {
             case .allImages: break
             case .image(let id): others.insert(id)
@@ -333,7 +333,7 @@ public struct SnapshotSchedules: Sendable {
     }
 
     /// Transfers the schedule of a migrated image to the new image, which may be in another pool.
-    static func transfer(
+    static func transferSchedule(
         _ old: (images: Images, info: ImageInfo), to new: (images: Images, info: ImageInfo)
     ) async throws(RBDError) {
         let key = Target.image(id: old.info.id).key

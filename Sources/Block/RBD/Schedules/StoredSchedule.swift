@@ -15,7 +15,7 @@ package struct StoredSchedule: Sendable {
     var value: Bytes
 
     /// The schedule's progress, for the monitors.
-    func state(_ kind: ScheduleReport.Kind, of name: String) -> ScheduleReport.State {
+    func reportedState(_ kind: ScheduleReport.Kind, of name: String) -> ScheduleReport.State {
         let isRun = schedule.last(until: record.done) == record.done
         // Emptying the trash may take hours.
         let due = max(
@@ -24,7 +24,7 @@ package struct StoredSchedule: Sendable {
     }
 
     /// The stored value with `record` as its run record.
-    func value(with record: ScheduleProgress) -> Bytes {
+    func encodedValue(with record: ScheduleProgress) -> Bytes {
         .encoding {
             $0.writeRaw(definition)
             $0.writeRaw(record.encoded)

@@ -11,7 +11,7 @@ struct FeatureEditor: Sendable {
     init(_ images: Images) { self.images = images }
 
     /// The bits in the header of a new image, apart from those of its layout and its data pool.
-    func storedFeatures(_ options: ImageOptions, isClone: Bool) async throws(RBDError) -> UInt64 {
+    func initialFeatureBits(_ options: ImageOptions, isClone: Bool) async throws(RBDError) -> UInt64 {
         var wanted = ImageFeature.bits(of: options.features ?? [.exclusiveLock, .deepFlatten])
         if options.isShared { wanted &= ~ImageFeature.exclusiveLock.rawValue }
         let stored = ImageFeature.stored(for: wanted, at: await images.pool.level)
@@ -32,12 +32,12 @@ struct FeatureEditor: Sendable {
     /// Enables or disables features.
     func setFeatures(_ features: Set<ImageFeature>, _ isOn: Bool, of name: Name) async throws(RBDError) {
         let seen = try await images.info(name)
-        guard try await !changes(features, isOn, of: seen).isEmpty else { return }
+        guard try await !featuresToChange(features, isOn, of: seen).isEmpty else { return }
         let lease = try await images.takeLease(on: seen)
         do throws(RBDError) {
             let info = try await images.info(name)
             guard info.id == seen.id else { throw .contended(images.displayName(name)) }
-            let changed = try await changes(features, isOn, of: info)
+            let changed = try await featuresToChange(features, isOn, of: info)
             var bits = info.header.features
             var steps: [ObjectOperation] = [
                 lease.guardStep, .compareOmap(key: ImageNaming.features, expected: ImageNaming.number(bits)),
@@ -72,7 +72,7 @@ struct FeatureEditor: Sendable {
     }
 
     /// The features whose state differs from the requested one.
-    private func changes(
+    private func featuresToChange(
         _ features: Set<ImageFeature>, _ isOn: Bool, of info: ImageInfo
     ) async throws(RBDError) -> [ImageFeature] {
         let bits = ImageFeature.reported(for: info.header.features)

@@ -112,7 +112,7 @@ extension Images {
     public static func withConsistentView<Result>(
         _ name: Name, in pool: RADOSPool, report: (String) -> Void, _ body: (Name?) async throws -> Result
     ) async throws -> Result {
-        try await ConsistentView(Images(pool: pool)).read(name, in: pool, report: report, body)
+        try await ConsistentView(Images(pool: pool)).withTemporarySnapshot(name, in: pool, report: report, body)
     }
 }
 

@@ -9,7 +9,7 @@ struct ConsistentView: Sendable {
     init(_ images: Images) { self.images = images }
 
     /// Calls `body` with the name of a temporary snapshot, or with nil if none can be taken.
-    func read<Result>(
+    func withTemporarySnapshot<Result>(
         _ name: Name, in radosPool: RADOSPool, report: (String) -> Void, _ body: (Name?) async throws -> Result
     ) async throws -> Result {
         let info = try await images.info(name)

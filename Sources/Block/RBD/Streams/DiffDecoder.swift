@@ -46,7 +46,7 @@ public struct DiffDecoder: Sendable {
                 phase = left > UInt64(bytes.count) ? .unknown(left - UInt64(bytes.count)) : .records
             case .records:
                 guard let tag = input.peek(1)?[0] else { return nil }
-                if let record = try record(tag, &input) { return record }
+                if let record = try decodeRecord(tag, &input) { return record }
                 // Only unknown records are skipped.
                 guard case .unknown = phase else { return nil }
             }
@@ -60,7 +60,7 @@ public struct DiffDecoder: Sendable {
         return left
     }
 
-    private mutating func record(_ tag: UInt8, _ input: inout StreamInput) throws(WireError) -> DiffRecord? {
+    private mutating func decodeRecord(_ tag: UInt8, _ input: inout StreamInput) throws(WireError) -> DiffRecord? {
         if tag == DiffTag.end {
             guard size != nil else { throw formatError(input, "the size of the image is missing") }
             input.drop(1)
@@ -77,19 +77,19 @@ public struct DiffDecoder: Sendable {
         }
         switch tag {
         case DiffTag.from, DiffTag.to:
-            guard let name = try name(at: head, length, input) else { return nil }
+            guard let name = try decodeName(at: head, length, input) else { return nil }
             try requireNoDataRecordsYet(input)
             input.drop(head + 4 + name.utf8.count)
             return tag == DiffTag.from ? .from(name) : .to(name)
         case DiffTag.isProtected where form == .inExport:
             // Ceph writes a length of 8 bytes, and then only one byte.
-            guard var fields = try fields(at: head, 1, length == 8 ? 1 : length, input) else { return nil }
+            guard var fields = try peekFields(at: head, 1, length == 8 ? 1 : length, input) else { return nil }
             try requireNoDataRecordsYet(input)
             let isProtected = try fields.readU8() != 0
             input.drop(head + 1)
             return .isProtected(isProtected)
         case DiffTag.size:
-            guard var fields = try fields(at: head, 8, length, input) else { return nil }
+            guard var fields = try peekFields(at: head, 8, length, input) else { return nil }
             try requireNoDataRecordsYet(input)
             let size = try fields.readU64()
             guard size <= ImageLimits.size.upperBound.rawValue else {
@@ -98,7 +98,7 @@ public struct DiffDecoder: Sendable {
             self.size = size
             input.drop(head + 8)
             return .size(size)
-        case DiffTag.data, DiffTag.zeros: return try change(tag == DiffTag.data, head, length, &input)
+        case DiffTag.data, DiffTag.zeros: return try decodeChange(tag == DiffTag.data, head, length, &input)
         default:
             guard let length, length <= StreamLimits.maxUnknownRecordBytes else {
                 throw formatError(input, "unknown record \(tag)")
@@ -109,7 +109,7 @@ public struct DiffDecoder: Sendable {
         }
     }
 
-    private mutating func change(
+    private mutating func decodeChange(
         _ isData: Bool, _ head: Int, _ length: UInt64?, _ input: inout StreamInput
     ) throws(WireError) -> DiffRecord? {
         guard let bytes = input.peek(head + 16) else { return nil }
@@ -130,7 +130,7 @@ public struct DiffDecoder: Sendable {
     }
 
     /// The bytes after a tag; nil until they have arrived.
-    private func fields(
+    private func peekFields(
         at head: Int, _ count: Int, _ length: UInt64?, _ input: StreamInput
     ) throws(WireError) -> ByteReader? {
         if let length, length != UInt64(count) {
@@ -139,7 +139,7 @@ public struct DiffDecoder: Sendable {
         return input.peek(head + count).map { ByteReader($0[head..<head + count]) }
     }
 
-    private func name(at head: Int, _ length: UInt64?, _ input: StreamInput) throws(WireError) -> Name? {
+    private func decodeName(at head: Int, _ length: UInt64?, _ input: StreamInput) throws(WireError) -> Name? {
         guard let bytes = input.peek(head + 4) else { return nil }
         var reader = ByteReader(bytes[head..<head + 4])
         let count = Int(try reader.readU32())

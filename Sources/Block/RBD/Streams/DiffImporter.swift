@@ -63,7 +63,7 @@ public final class DiffImporter {
         case .size(let bytes):
             if isNew, isFirst { return try await images.setSizeOfImport(ByteCount(bytes), name) }
             // Open the image before any change, because it may be in use.
-            _ = try await open()
+            _ = try await openWriterIfNeeded()
             if let report { try await warnIfImageDiffers(report) }
             guard try await images.info(name).header.size != ByteCount(bytes) else { return }
             hasChanged = true
@@ -71,14 +71,15 @@ public final class DiffImporter {
         case .data(let offset, _): position = offset
         case .bytes(let bytes):
             hasChanged = true
-            try await open().write(offset: position, bytes, withoutZerosOf: grain, isNew: isNew && isFirst)
+            try await openWriterIfNeeded().write(
+                offset: position, bytes, withoutZerosOf: grain, isNew: isNew && isFirst)
             position += UInt64(bytes.count)
         case .zeros(let offset, let length):
             position = offset + length
             guard !isNew || !isFirst else { return }
             hasChanged = true
-            try await open().zero(offset: offset, length)
-        case .end: try await complete()
+            try await openWriterIfNeeded().zero(offset: offset, length)
+        case .end: try await finishDiff()
         }
     }
 
@@ -118,7 +119,7 @@ public final class DiffImporter {
         report("image '\(displayName)' \(before): it will differ from the source wherever only the copy was written")
     }
 
-    private func open() async throws(RBDError) -> ImageWriter {
+    private func openWriterIfNeeded() async throws(RBDError) -> ImageWriter {
         if let writer { return writer }
         let image = try await AsyncImage.open(name, in: pool, toWrite: true, as: images.actor)
         let writer = ImageWriter(image)
@@ -126,7 +127,7 @@ public final class DiffImporter {
         return writer
     }
 
-    private func complete() async throws(RBDError) {
+    private func finishDiff() async throws(RBDError) {
         try await writer?.finish()
         // No other client writes to the image before this.
         if let to {

@@ -25,7 +25,7 @@ public struct DiffMerger: Sendable {
         var last: UInt64 = 0
 
         /// Reads up to the next change. False when more must arrive first.
-        mutating func advance(_ name: String) throws(WireError) -> Bool {
+        mutating func readToNextChange(_ name: String) throws(WireError) -> Bool {
             while change == nil, !isEnded {
                 guard let record = try decoder.next(from: &input) else { return false }
                 switch record {
@@ -89,8 +89,8 @@ public struct DiffMerger: Sendable {
                 guard let bytes = try nextData(isFirst, end) else { return isFirst ? .needsFirst : .needsSecond }
                 if isPassedOn { return .record(.bytes(bytes)) }
             case .beginning, .changes:
-                guard try first.advance("first") else { return .needsFirst }
-                guard try second.advance("second") else { return .needsSecond }
+                guard try first.readToNextChange("first") else { return .needsFirst }
+                guard try second.readToNextChange("second") else { return .needsSecond }
                 if case .beginning = phase { try begin() } else { chooseNextRange() }
             }
         }
@@ -135,11 +135,11 @@ public struct DiffMerger: Sendable {
         }
         if let (range, isData) = first.change, range.lowerBound < covered || range.lowerBound >= size {
             let end = range.lowerBound >= size ? range.upperBound : min(range.upperBound, covered)
-            return skip(to: end, isData)
+            return skipFirstDiff(to: end, isData)
         }
         if let (range, isData) = second.change, range.lowerBound <= first.change?.range.lowerBound ?? .max {
             covered = range.upperBound
-            return emit(range, isData, isFirst: false)
+            return emitChange(range, isData, isFirst: false)
         }
         guard let (range, isData) = first.change else {
             waiting.append(.end)
@@ -147,10 +147,10 @@ public struct DiffMerger: Sendable {
             return
         }
         let end = min(range.upperBound, second.change?.range.lowerBound ?? .max, size)
-        emit(range.lowerBound..<end, isData, isFirst: true)
+        emitChange(range.lowerBound..<end, isData, isFirst: true)
     }
 
-    private mutating func emit(_ range: Range<UInt64>, _ isData: Bool, isFirst: Bool) {
+    private mutating func emitChange(_ range: Range<UInt64>, _ isData: Bool, isFirst: Bool) {
         let length = range.upperBound - range.lowerBound
         if isData {
             waiting.append(.data(offset: range.lowerBound, length: length))
@@ -161,7 +161,7 @@ public struct DiffMerger: Sendable {
         }
     }
 
-    private mutating func skip(to end: UInt64, _ isData: Bool) {
+    private mutating func skipFirstDiff(to end: UInt64, _ isData: Bool) {
         if isData { phase = .data(isFirst: true, end: end, isPassedOn: false) } else { first.consumeChange(to: end) }
     }
 }

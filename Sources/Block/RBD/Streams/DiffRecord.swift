@@ -64,21 +64,21 @@ extension DiffRecord {
         if case .bytes(let bytes) = self { return bytes }
         return .encoding(capacity: 32) { writer in
             switch self {
-            case .from(let name): Self.write(name, DiffTag.from, form, &writer)
-            case .to(let name): Self.write(name, DiffTag.to, form, &writer)
+            case .from(let name): Self.writeNameRecord(name, DiffTag.from, form, &writer)
+            case .to(let name): Self.writeNameRecord(name, DiffTag.to, form, &writer)
             case .isProtected(let isProtected):
                 guard form == .inExport else { return }
-                Self.begin(DiffTag.isProtected, 1, form, &writer)
+                Self.writeRecordHeader(DiffTag.isProtected, 1, form, &writer)
                 writer.writeBool(isProtected)
             case .size(let size):
-                Self.begin(DiffTag.size, 8, form, &writer)
+                Self.writeRecordHeader(DiffTag.size, 8, form, &writer)
                 writer.writeU64(size)
             case .data(let offset, let length):
-                Self.begin(DiffTag.data, 16 + length, form, &writer)
+                Self.writeRecordHeader(DiffTag.data, 16 + length, form, &writer)
                 writer.writeU64(offset)
                 writer.writeU64(length)
             case .zeros(let offset, let length):
-                Self.begin(DiffTag.zeros, 16, form, &writer)
+                Self.writeRecordHeader(DiffTag.zeros, 16, form, &writer)
                 writer.writeU64(offset)
                 writer.writeU64(length)
             case .bytes: break
@@ -87,13 +87,14 @@ extension DiffRecord {
         }
     }
 
-    private static func begin(_ tag: UInt8, _ length: UInt64, _ form: DiffForm, _ writer: inout ByteWriter) {
+    private static func writeRecordHeader(_ tag: UInt8, _ length: UInt64, _ form: DiffForm, _ writer: inout ByteWriter)
+    {
         writer.writeU8(tag)
         if form == .inExport { writer.writeU64(length) }
     }
 
-    private static func write(_ name: Name, _ tag: UInt8, _ form: DiffForm, _ writer: inout ByteWriter) {
-        begin(tag, UInt64(name.utf8.count) + 4, form, &writer)
+    private static func writeNameRecord(_ name: Name, _ tag: UInt8, _ form: DiffForm, _ writer: inout ByteWriter) {
+        writeRecordHeader(tag, UInt64(name.utf8.count) + 4, form, &writer)
         writer.writeName(name)
     }
 }

@@ -39,10 +39,10 @@ extension ExportRecord {
     /// The encoded record.
     public var encoded: Bytes {
         switch self {
-        case .order(let value): Self.number(ExportTag.order, value)
-        case .features(let value): Self.number(ExportTag.features, value)
-        case .stripeUnit(let value): Self.number(ExportTag.stripeUnit, value)
-        case .stripeCount(let value): Self.number(ExportTag.stripeCount, value)
+        case .order(let value): Self.encodeNumberRecord(ExportTag.order, value)
+        case .features(let value): Self.encodeNumberRecord(ExportTag.features, value)
+        case .stripeUnit(let value): Self.encodeNumberRecord(ExportTag.stripeUnit, value)
+        case .stripeCount(let value): Self.encodeNumberRecord(ExportTag.stripeCount, value)
         case .metadata(let key, let value):
             .encoding { writer in
                 writer.writeU8(ExportTag.metadata)
@@ -61,7 +61,7 @@ extension ExportRecord {
         }
     }
 
-    private static func number(_ tag: UInt8, _ value: UInt64) -> Bytes {
+    private static func encodeNumberRecord(_ tag: UInt8, _ value: UInt64) -> Bytes {
         .encoding(capacity: 17) { writer in
             writer.writeU8(tag)
             writer.writeU64(8)
@@ -97,7 +97,7 @@ public struct ExportDecoder: Sendable {
                 input.drop(seen.count)
                 phase = .image
             case .image:
-                guard let record = try imageRecord(&input) else {
+                guard let record = try decodeImageRecord(&input) else {
                     guard case .diffs = phase else { return nil }
                     continue
                 }
@@ -129,7 +129,7 @@ public struct ExportDecoder: Sendable {
     }
 
     /// Nil when more must arrive, or when the image's records have ended.
-    private mutating func imageRecord(_ input: inout StreamInput) throws(WireError) -> ExportRecord? {
+    private mutating func decodeImageRecord(_ input: inout StreamInput) throws(WireError) -> ExportRecord? {
         while true {
             guard let tag = input.peek(1)?[0] else { return nil }
             if tag == ExportTag.end {

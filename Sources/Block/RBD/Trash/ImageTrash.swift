@@ -42,7 +42,7 @@ struct ImageTrash: Sendable {
         let name = info.name
         try await markTrashed(info, lease)
         try await ImageNames(images).requireSameName(info.id, name, ImageNaming.trashed)
-        try await ImageNames(images).markName(name, of: info.id)
+        try await ImageNames(images).setRenameMark(name, of: info.id)
         let entry = TrashEntry(name: name, deleted: images.now(), keptUntil: keptUntil)
         try await images.perform(
             [
@@ -71,7 +71,7 @@ struct ImageTrash: Sendable {
     }
 
     /// The images in the trash, by id.
-    func trash() async throws(RBDError) -> [(id: String, entry: TrashEntry)] {
+    func listEntries() async throws(RBDError) -> [(id: String, entry: TrashEntry)] {
         let prefix = ImageNaming.idKey("")
         return try await images.entries(of: ImageNaming.trash, prefix: prefix, "the trash") { entry throws(WireError) in
             (String(entry.key[prefix.count..<entry.key.count]), try TrashEntry(decoding: entry.value))
@@ -80,7 +80,7 @@ struct ImageTrash: Sendable {
 
     /// The entry of an image in the trash.
     func trashEntry(_ id: String) async throws(RBDError) -> TrashEntry {
-        guard let found = try await trash().first(where: { $0.id == id }) else {
+        guard let found = try await listEntries().first(where: { $0.id == id }) else {
             throw RBDError(
                 errno: Errno.noEntry,
                 "the trash of pool '\(images.pool.name)' has no image with the id '\(ImageSpec.displayName(id))': see 'trash ls'"
@@ -106,10 +106,10 @@ struct ImageTrash: Sendable {
             try await setTrashState(.restoring, of: id, entry)
             // A name that an interrupted command has given to the image.
             let old = try await images.name(of: id)
-            if let old, old != name { try await ImageNames(images).markName(old, of: id) }
+            if let old, old != name { try await ImageNames(images).setRenameMark(old, of: id) }
             try await ImageNames(images).reserveName(name, for: id)
             if old != name { try await ImageNames(images).renameInDirectory(name, of: id, instead: old) }
-            try await ImageNames(images).unmarkName(name, of: id)
+            try await ImageNames(images).clearRenameMark(name, of: id)
             if let old, old != name { try await images.removeName(old, of: id) }
             try await images.release(lease, name, after: [.removeOmap(keys: [ImageNaming.trashed])])
         } catch {
@@ -147,7 +147,7 @@ struct ImageTrash: Sendable {
         do throws(RBDError) {
             // A command that restores the image watches it, and changes the entry first.
             try await ImageRemover(images).removeContent(
-                of: Images.Claim(id: id, isCreating: false), entry.name, progress
+                of: Images.NameClaim(id: id, isCreating: false), entry.name, progress
             ) { () throws(RBDError) in
                 guard try await images.name(of: id) == nil else { throw .contended(images.displayName(entry.name)) }
                 try await setTrashState(.removing, of: id, entry)
@@ -182,7 +182,7 @@ struct ImageTrash: Sendable {
             [.assertExists, .removeOmap(keys: [ImageNaming.idKey(id)])], on: ImageNaming.trash, name)
     }
 
-    /// Removes these images from the trash, and returns why some cannot be removed.
+    /// Removes these images from the trash. Returns the errors for images that cannot be removed.
     func purge(
         _ selected: [(id: String, entry: TrashEntry)], isForced: Bool = true, progress: Progress? = nil
     ) async -> [RBDError] {

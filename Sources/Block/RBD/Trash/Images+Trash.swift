@@ -11,7 +11,7 @@ extension Images {
 
     /// The images in the trash, by id.
     public func trash() async throws(RBDError) -> [(id: String, entry: TrashEntry)] {
-        try await ImageTrash(self).trash()
+        try await ImageTrash(self).listEntries()
     }
 
     /// The entry of an image in the trash. Throws ENOENT when there is none with this id.
@@ -31,8 +31,8 @@ extension Images {
         try await ImageTrash(self).removeFromTrash(id, isForced: isForced, progress: progress)
     }
 
-    /// Removes these images from the trash, and returns why some cannot be removed. If forced, also removes those that
-    /// must be kept longer.
+    /// Removes these images from the trash. Returns the errors for images that cannot be removed. With `isForced`, also
+    /// removes images that have not expired yet.
     public func purge(
         _ selected: [(id: String, entry: TrashEntry)], isForced: Bool = true, progress: Progress? = nil
     ) async -> [RBDError] {
@@ -71,7 +71,7 @@ extension Images {
         return ImageInfo(name: try await trashEntry(id).name, id: id, header: header)
     }
 
-    /// The header of an image in the trash; nil when its removal is too far advanced.
+    /// The header of an image in the trash; nil if a removal has already deleted the header.
     public func trashedHeader(_ id: String) async throws(RBDError) -> ImageHeader? {
         try await header(of: id, Name(id))
     }

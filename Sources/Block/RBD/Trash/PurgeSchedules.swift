@@ -72,9 +72,9 @@ extension Schedule {
     fileprivate init(purgeKey key: Bytes) throws(WireError) {
         let parts = String(key).dropFirst(Self.purgePrefix.count).split(
             separator: "_", omittingEmptySubsequences: false)
-        guard parts.count == 2, let interval = Self.number(parts[0]) else {
+        guard parts.count == 2, let interval = Self.parseNumber(parts[0]) else {
             throw WireError("'\(String(key))' is not a schedule")
         }
-        try self.init(seconds: interval, start: parts[1].isEmpty ? nil : Self.number(parts[1]))
+        try self.init(seconds: interval, start: parts[1].isEmpty ? nil : Self.parseNumber(parts[1]))
     }
 }

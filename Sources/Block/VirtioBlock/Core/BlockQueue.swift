@@ -88,7 +88,7 @@ package final class BlockQueue: Requester {
     }
 
     /// Remaps the queue after the guest's memory has changed.
-    func move(_ addresses: RingAddresses, to memory: GuestMemory) {
+    func remap(_ addresses: RingAddresses, to memory: GuestMemory) {
         guard let taken = ring?.taken, var moved = SplitRing(addresses, in: memory) else { return }
         moved.taken = taken
         (ring, self.memory) = (moved, memory)
@@ -100,7 +100,7 @@ package final class BlockQueue: Requester {
         notifyIfIdle()
     }
 
-    /// Handles a front end that has gone. Replies that the export still owes are dropped.
+    /// Handles the disconnection of the front end. Outstanding replies from the export are dropped.
     package func abandon(_ ended: @escaping () -> Void) {
         isAbandoned = true
         (ring, memory, record, resubmitted) = (nil, nil, nil, [])
@@ -146,7 +146,7 @@ package final class BlockQueue: Requester {
     private func startRequests(_ waiting: UInt16, for disk: some Export) {
         guard let memory, let count = ring?.count, waiting <= count else { return isBroken = true }
         for _ in 0..<waiting where hasCapacity && !isBroken {
-            guard let head = ring?.take(), head < count else { return isBroken = true }
+            guard let head = ring?.popAvailable(), head < count else { return isBroken = true }
             record?.recordTaken(head, number: takenRequests)
             takenRequests += 1
             startRequest(head, in: memory, for: disk)
@@ -157,7 +157,8 @@ package final class BlockQueue: Requester {
     private func startRequest(_ head: UInt16, in memory: GuestMemory, for disk: some Export) {
         let index = Int(head)
         guard let ring, index < slots.count, !slots[index].isBusy,
-            slots[index].chain.collect(from: head, of: ring, in: memory), slots[index].chain.readableBytes >= 16,
+            slots[index].chain.readDescriptors(from: head, of: ring, in: memory),
+            slots[index].chain.readableBytes >= 16,
             slots[index].chain.writableBytes >= 1
         else { return isBroken = true }
         var (type, sector) = (0 as UInt32, 0 as UInt64)
@@ -177,7 +178,7 @@ package final class BlockQueue: Requester {
         let reply = PendingReply(requester: self, slot: UInt32(head), generation: slots[index].generation)
         switch type {
         case 0:
-            guard length <= Limits.payloadBytes, let (offset, inside) = range(sector, UInt64(length), of: disk.size)
+            guard length <= Limits.payloadBytes, let (offset, inside) = byteRange(sector, UInt64(length), of: disk.size)
             else {
                 return finishRequest(reply, .failed, written: 0)
             }
@@ -185,7 +186,7 @@ package final class BlockQueue: Requester {
             disk.read(offset: offset, length: inside, reply: reply)
         case 1:
             guard !properties.isReadOnly, length <= Limits.payloadBytes,
-                let (offset, inside) = range(sector, UInt64(length), of: disk.size)
+                let (offset, inside) = byteRange(sector, UInt64(length), of: disk.size)
             else { return finishRequest(reply, .failed, written: 0) }
             let data = Bytes(count: length) { slots[index].chain.copyReadable(from: 16, to: $0) }
             // Nothing can be stored beyond the end of the disk.
@@ -217,7 +218,7 @@ package final class BlockQueue: Requester {
         }
         guard flags & ~(isTrim ? 0 : 1) == 0 else { return finishRequest(reply, .unsupported, written: 0) }
         guard count <= Limits.maxDiscardSectors,
-            let (offset, inside) = range(sector, UInt64(count) * DiskProperties.sector, of: disk.size)
+            let (offset, inside) = byteRange(sector, UInt64(count) * DiskProperties.sector, of: disk.size)
         else { return finishRequest(reply, .failed, written: 0) }
         if isTrim {
             disk.trim(offset: offset, length: UInt64(inside), fua: false, reply: reply)
@@ -228,7 +229,7 @@ package final class BlockQueue: Requester {
 
     /// The offset of a range of sectors, and how many of its bytes are on the disk, whose last sector may be partial.
     /// Nil when the range ends beyond the last sector.
-    private func range(_ sector: UInt64, _ count: UInt64, of size: UInt64) -> (offset: UInt64, inside: Int)? {
+    private func byteRange(_ sector: UInt64, _ count: UInt64, of size: UInt64) -> (offset: UInt64, inside: Int)? {
         let sectors = (size + DiskProperties.sector - 1) / DiskProperties.sector
         guard count > 0, count % DiskProperties.sector == 0, sector <= sectors,
             count / DiskProperties.sector <= sectors - sector
@@ -246,19 +247,19 @@ package final class BlockQueue: Requester {
     }
 
     package func complete(_ reply: PendingReply, data: Bytes) {
-        fill(reply, with: CollectionOfOne(ReadPart.data(data)))
+        completeRead(reply, with: CollectionOfOne(ReadPart.data(data)))
     }
 
-    package func complete(_ reply: PendingReply, parts: [ReadPart]) { fill(reply, with: parts) }
+    package func complete(_ reply: PendingReply, parts: [ReadPart]) { completeRead(reply, with: parts) }
 
     package func completeWithZeroes(_ reply: PendingReply) {
-        fill(
+        completeRead(
             reply,
             with: CollectionOfOne(ReadPart.zeroes(slots[Int(reply.slot)].heldBytes - slots[Int(reply.slot)].padding)))
     }
 
     @inline(__always)
-    private func fill(_ reply: PendingReply, with parts: some Collection<ReadPart>) {
+    private func completeRead(_ reply: PendingReply, with parts: some Collection<ReadPart>) {
         let index = Int(reply.slot)
         var position = 0
         for part in parts {

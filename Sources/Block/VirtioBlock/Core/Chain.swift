@@ -8,7 +8,7 @@ struct Chain {
     private(set) var writableBytes = 0
 
     /// Follows the descriptors from `head` on; false when they do not form a request.
-    mutating func collect(from head: UInt16, of ring: SplitRing, in memory: GuestMemory) -> Bool {
+    mutating func readDescriptors(from head: UInt16, of ring: SplitRing, in memory: GuestMemory) -> Bool {
         readable.removeAll(keepingCapacity: true)
         writable.removeAll(keepingCapacity: true)
         (readableBytes, writableBytes) = (0, 0)

@@ -46,7 +46,7 @@ package final class GuestMemory: Sendable {
 
     deinit { Self.unmap(parts) }
 
-    /// Maps the first `length` bytes of a file, if it has them and can never shrink.
+    /// Maps the first `length` bytes of a file. Returns nil if the file is shorter, or could shrink later.
     static func map(_ file: CInt, _ length: UInt64) -> UnsafeMutableRawPointer? {
         var status = stat()
         guard fstat(file, &status) == 0, nacre_cannot_shrink(file) != 0, length <= UInt64(status.st_size),

@@ -19,13 +19,13 @@ package final class InflightMemory: Sendable {
     deinit { munmap(start, Int(count)) }
 
     /// The size of this memory.
-    package static func bytes(queues: Int, entries: UInt16) -> UInt64 { UInt64(queues * stride(entries)) }
+    package static func bytes(queues: Int, entries: UInt16) -> UInt64 { UInt64(queues * bytesPerQueue(entries)) }
 
-    private static func stride(_ entries: UInt16) -> Int { (16 + 16 * Int(entries) + 63) & ~63 }
+    private static func bytesPerQueue(_ entries: UInt16) -> Int { (16 + 16 * Int(entries) + 63) & ~63 }
 
     /// The record of a queue with `count` entries; nil when there is none for it.
     package func record(of queue: Int, count: UInt16) -> InflightRecord? {
-        let offset = queue * Self.stride(entries)
+        let offset = queue * Self.bytesPerQueue(entries)
         guard count <= entries, offset < Int(self.count) else { return nil }
         return InflightRecord(memory: self, start: start + offset, count: count)
     }
@@ -40,49 +40,50 @@ package struct InflightRecord {
     fileprivate let count: UInt16
 
     private func entry(_ head: UInt16) -> UnsafeMutableRawPointer { start + 16 + 16 * Int(head) }
-    private func flag(_ head: UInt16) -> UnsafeMutablePointer<Atomic<UInt8>> {
+    private func inflightFlag(_ head: UInt16) -> UnsafeMutablePointer<Atomic<UInt8>> {
         entry(head).assumingMemoryBound(to: Atomic<UInt8>.self)
     }
 
     /// Each of the following methods leaves a valid record if the process ends after any of its steps.
     func recordTaken(_ head: UInt16, number: UInt64) {
         entry(head).storeBytes(of: number, toByteOffset: 8, as: UInt64.self)
-        flag(head).pointee.store(1, ordering: .releasing)
+        inflightFlag(head).pointee.store(1, ordering: .releasing)
     }
 
     /// Records that this entry will be completed next.
     func willComplete(_ head: UInt16) {
-        entry(head).storeBytes(of: word(start + 12).pointee.load(ordering: .relaxed), toByteOffset: 6, as: UInt16.self)
-        word(start + 12).pointee.store(head, ordering: .releasing)
+        entry(head).storeBytes(
+            of: atomicUInt16(start + 12).pointee.load(ordering: .relaxed), toByteOffset: 6, as: UInt16.self)
+        atomicUInt16(start + 12).pointee.store(head, ordering: .releasing)
     }
 
     /// Records that the driver can see the entry's completion, and the new used index.
     func didComplete(_ head: UInt16, total: UInt16) {
-        flag(head).pointee.store(0, ordering: .releasing)
-        word(start + 14).pointee.store(total, ordering: .releasing)
+        inflightFlag(head).pointee.store(0, ordering: .releasing)
+        atomicUInt16(start + 14).pointee.store(total, ordering: .releasing)
     }
 
     /// The entries that were taken but not completed, oldest first. `usedCount` is the used index that the driver has
     /// seen.
     func recoverInflightRequests(usedCount: UInt16) -> [UInt16] {
-        if word(start + 8).pointee.load(ordering: .relaxed) == 0 {
-            word(start + 10).pointee.store(count, ordering: .relaxed)
-            word(start + 8).pointee.store(1, ordering: .relaxed)
+        if atomicUInt16(start + 8).pointee.load(ordering: .relaxed) == 0 {
+            atomicUInt16(start + 10).pointee.store(count, ordering: .relaxed)
+            atomicUInt16(start + 8).pointee.store(1, ordering: .relaxed)
         } else {
             // The previous process exited after it published completions to the driver, but before it recorded them
             // here.
             var (left, head) = (
-                usedCount &- word(start + 14).pointee.load(ordering: .relaxed),
-                word(start + 12).pointee.load(ordering: .relaxed)
+                usedCount &- atomicUInt16(start + 14).pointee.load(ordering: .relaxed),
+                atomicUInt16(start + 12).pointee.load(ordering: .relaxed)
             )
             while left > 0, left <= count, head < count {
-                flag(head).pointee.store(0, ordering: .relaxed)
+                inflightFlag(head).pointee.store(0, ordering: .relaxed)
                 head = entry(head).load(fromByteOffset: 6, as: UInt16.self)
                 left -= 1
             }
         }
-        word(start + 14).pointee.store(usedCount, ordering: .releasing)
-        let taken = (0..<count).filter { flag($0).pointee.load(ordering: .relaxed) != 0 }
+        atomicUInt16(start + 14).pointee.store(usedCount, ordering: .releasing)
+        let taken = (0..<count).filter { inflightFlag($0).pointee.load(ordering: .relaxed) != 0 }
         return taken.map { ($0, entry($0).load(fromByteOffset: 8, as: UInt64.self)) }.sorted { $0.1 < $1.1 }.map(\.0)
     }
 }

@@ -42,10 +42,10 @@ struct SplitRing {
     }
 
     /// Chains that wait to be taken. More than `count` if the driver is faulty.
-    var waiting: UInt16 { word(available + 2).pointee.load(ordering: .acquiring) &- taken }
+    var waiting: UInt16 { atomicUInt16(available + 2).pointee.load(ordering: .acquiring) &- taken }
 
-    /// The first descriptor of the next chain; only when one is waiting.
-    mutating func take() -> UInt16 {
+    /// Takes the next available chain, and returns its first descriptor. A chain must be waiting.
+    mutating func popAvailable() -> UInt16 {
         let head = (available + 4 + 2 * Int(taken & (count - 1))).load(as: UInt16.self)
         taken &+= 1
         return head
@@ -57,25 +57,25 @@ struct SplitRing {
         entry.storeBytes(of: UInt32(head), as: UInt32.self)
         (entry + 4).storeBytes(of: written, as: UInt32.self)
         usedCount &+= 1
-        word(used + 2).pointee.store(usedCount, ordering: .releasing)
+        atomicUInt16(used + 2).pointee.store(usedCount, ordering: .releasing)
     }
 
     /// Sets whether the driver should notify the device when it has made more chains available. After enabling this,
     /// check `waiting` again.
     func setKicksEnabled(_ wanted: Bool) {
-        word(used).pointee.store(wanted ? 0 : 1, ordering: .relaxed)
+        atomicUInt16(used).pointee.store(wanted ? 0 : 1, ordering: .relaxed)
         if wanted { atomicMemoryFence(ordering: .sequentiallyConsistent) }
     }
 
     /// Whether the driver wants to be notified of completed chains.
     var wantsCalls: Bool {
         atomicMemoryFence(ordering: .sequentiallyConsistent)
-        return word(available).pointee.load(ordering: .relaxed) & 1 == 0
+        return atomicUInt16(available).pointee.load(ordering: .relaxed) & 1 == 0
     }
 }
 
 /// A 16-bit number in shared memory; the address must be aligned.
-func word(_ address: UnsafeMutableRawPointer) -> UnsafeMutablePointer<Atomic<UInt16>> {
+func atomicUInt16(_ address: UnsafeMutableRawPointer) -> UnsafeMutablePointer<Atomic<UInt16>> {
     address.assumingMemoryBound(to: Atomic<UInt16>.self)
 }
 

@@ -87,7 +87,7 @@ final class FrontEnd {
                 }, call: { notifier.notifyDriver() })
             return QueueState(queue: queue, notifier: notifier)
         }
-        watchSize()
+        pollDiskSize()
     }
 
     // MARK: Messages
@@ -104,8 +104,8 @@ final class FrontEnd {
         case .getFeatures: return reply(FrontEndMessage.bytes([disk.properties.features]))
         case .getProtocolFeatures: return reply(FrontEndMessage.bytes([Self.protocolFeatures]))
         case .getQueueCount: return reply(FrontEndMessage.bytes([UInt64(Limits.maxQueues)]))
-        case .getConfiguration: return reply(configuration(message))
-        case .getInflight: return response(makeInflight(message))
+        case .getConfiguration: return reply(readConfigurationSpace(message))
+        case .getInflight: return response(allocateInflightMemory(message))
         case .setInflight:
             let (queues, entries) = Self.inflightSize(message)
             inflight = files.first.flatMap { InflightMemory($0, queues: queues, entries: entries) }
@@ -126,7 +126,7 @@ final class FrontEnd {
             // The notifications of earlier completions may have been lost.
             queueStates[index].notifier.notifyDriver()
         case .setKick where index < queueStates.count:
-            if let file = files.last, Self.prepareEventFile(file) { listen(to: files.removeLast(), index) }
+            if let file = files.last, Self.prepareEventFile(file) { attachKickHandler(to: files.removeLast(), index) }
             // A front end that does not negotiate the enabling of queues expects them to be enabled.
             if features & 1 << 30 == 0 { queueStates[index].isEnabled = true }
             startQueue(index)
@@ -148,7 +148,7 @@ final class FrontEnd {
         reply(FrontEndMessage.bytes([isDone ? 0 : 1]))
     }
 
-    private func configuration(_ message: FrontEndMessage) -> [UInt8] {
+    private func readConfigurationSpace(_ message: FrontEndMessage) -> [UInt8] {
         let bytes = disk.properties.configuration(size: disk.size())
         let (offset, count) = (Int(message.u32(0)), Int(message.u32(4)))
         guard offset + count <= bytes.count else { return [] }
@@ -171,7 +171,7 @@ final class FrontEnd {
             report("its memory cannot be used: the machine needs memory-backend-memfd with share=on")
             return false
         }
-        for line in queueStates where line.queue.isRunning { line.queue.move(line.addresses, to: memory) }
+        for line in queueStates where line.queue.isRunning { line.queue.remap(line.addresses, to: memory) }
         return true
     }
 
@@ -181,7 +181,7 @@ final class FrontEnd {
     }
 
     /// New memory for the inflight record. The front end keeps it, and gives it to the next back end of the disk.
-    private func makeInflight(_ message: FrontEndMessage) -> FrontEndMessage {
+    private func allocateInflightMemory(_ message: FrontEndMessage) -> FrontEndMessage {
         let (queues, entries) = Self.inflightSize(message)
         let count = InflightMemory.bytes(queues: queues, entries: entries)
         let file = count > 0 ? nacre_sealed_memory(Int(count)) : -1
@@ -209,10 +209,10 @@ final class FrontEnd {
         guard line.queue.start(line.addresses, in: memory, record: record) else {
             return report("queue \(index) is outside the shared memory")
         }
-        turn(line.queue)
+        processQueue(line.queue)
     }
 
-    private func turn(_ queue: BlockQueue) {
+    private func processQueue(_ queue: BlockQueue) {
         let wasBroken = queue.isBroken
         disk.turn(queue)
         if queue.isBroken, !wasBroken {
@@ -220,11 +220,11 @@ final class FrontEnd {
         }
     }
 
-    private func listen(to file: CInt, _ index: Int) {
+    private func attachKickHandler(to file: CInt, _ index: Int) {
         let queue = queueStates[index].queue
         queueStates[index].kick?.close(promise: nil)
         queueStates[index].kick = nil
-        let handler = NIOLoopBound(KickHandler { [self] in turn(queue) }, eventLoop: loop)
+        let handler = NIOLoopBound(KickHandler { [self] in processQueue(queue) }, eventLoop: loop)
         let opened = NIOPipeBootstrap(group: loop)
             .channelOption(.maxMessagesPerRead, value: 1)
             .channelOption(.recvAllocator, value: FixedSizeRecvByteBufferAllocator(capacity: 16))
@@ -243,8 +243,9 @@ final class FrontEnd {
         }
     }
 
-    /// When a front end learns that the size has changed, it requests the configuration, and tells the guest.
-    private func watchSize() {
+    /// Polls the disk's size, and notifies the front end of a change. The front end then requests the configuration,
+    /// and tells the guest.
+    private func pollDiskSize() {
         timer = loop.assumeIsolated().scheduleTask(in: .seconds(Limits.sizePollSeconds)) { [self] in
             let size = disk.size()
             if size != reportedSize, channel.file >= 0, queueStates.contains(where: { $0.queue.isRunning }) {
@@ -253,14 +254,14 @@ final class FrontEnd {
                     reportedSize = size
                 }
             }
-            watchSize()
+            pollDiskSize()
         }
     }
 
     // MARK: The end
 
     /// Takes no more requests; `stopped` is called when all that were taken have completed.
-    func stop(_ stopped: @escaping () -> Void) {
+    func stopQueues(_ stopped: @escaping () -> Void) {
         var left = queueStates.count
         for line in queueStates {
             line.queue.stop { _ in
@@ -271,7 +272,7 @@ final class FrontEnd {
     }
 
     /// The front end has gone; `ended` is called when the disk is not used any more.
-    func end(_ ended: @escaping () -> Void) {
+    func handleDisconnect(_ ended: @escaping () -> Void) {
         hasEnded = true
         timer?.cancel()
         // A front end that disconnects cleanly has stopped its queues.

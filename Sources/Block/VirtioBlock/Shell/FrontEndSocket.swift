@@ -12,7 +12,7 @@ package struct FrontEndSocket: Sendable {
     /// The next message; nil at the end, or when the input is not a message.
     package func receive() -> FrontEndMessage? {
         var (header, files) = ([UInt8](repeating: 0, count: FrontEndMessage.headerBytes), [CInt]())
-        guard fill(&header, files: &files) else { return nil }
+        guard receiveExactly(&header, files: &files) else { return nil }
         var message = header.withUnsafeBytes { bytes in
             FrontEndMessage(
                 request: bytes.load(as: UInt32.self), flags: bytes.load(fromByteOffset: 4, as: UInt32.self),
@@ -20,14 +20,14 @@ package struct FrontEndSocket: Sendable {
         }
         let count = header.withUnsafeBytes { $0.load(fromByteOffset: 8, as: UInt32.self) }
         message.payload = [UInt8](repeating: 0, count: Int(min(count, UInt32(Limits.messageBytes))))
-        guard count <= Limits.messageBytes, fill(&message.payload, files: &message.files) else {
+        guard count <= Limits.messageBytes, receiveExactly(&message.payload, files: &message.files) else {
             for file in message.files { close(file) }
             return nil
         }
         return message
     }
 
-    private func fill(_ bytes: inout [UInt8], files: inout [CInt]) -> Bool {
+    private func receiveExactly(_ bytes: inout [UInt8], files: inout [CInt]) -> Bool {
         var have = 0
         while have < bytes.count {
             let count = bytes.withUnsafeMutableBytes { target in

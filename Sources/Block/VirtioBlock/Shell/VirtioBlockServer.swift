@@ -102,7 +102,7 @@ public final class VirtioBlockServer: Sendable {
         use.withLock { ($0.frontEnd, $0.socket) = (nil, -1) }
         // Another machine may connect before all requests of this one have completed.
         loop.execute {
-            frontEnd.value.end {
+            frontEnd.value.handleDisconnect {
                 disk.writerLeft()
                 disk.left(by: client.value)
                 loop.makeFutureWithTask { await directory.close(disk) }.cascade(to: closed)
@@ -129,7 +129,7 @@ public final class VirtioBlockServer: Sendable {
             let cutOff = loop.scheduleTask(in: TimeAmount(bound)) { closed.succeed() }
             let stopped = loop.makePromise(of: Void.self)
             closed.futureResult.cascade(to: stopped)
-            if let frontEnd = last.frontEnd { loop.execute { frontEnd.value.stop { stopped.succeed() } } }
+            if let frontEnd = last.frontEnd { loop.execute { frontEnd.value.stopQueues { stopped.succeed() } } }
             try? await stopped.futureResult.get()
             use.withLock { if $0.socket >= 0 { _ = shutdown($0.socket, Int32(SHUT_RDWR)) } }
             try? await closed.futureResult.get()

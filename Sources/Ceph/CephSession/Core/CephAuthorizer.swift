@@ -46,7 +46,8 @@ struct CephAuthorizer {
     mutating func reply(to claim: Bytes, connectionSecret: Bytes) throws(WireError) -> Reply? {
         var reader = ByteReader(claim)
         let claim = try Claim(from: &reader)
-        guard let admission = authenticator.admission(for: claim.ticket), admission.permits(claim.number) else {
+        guard let admission = authenticator.admission(for: claim.ticket), admission.isValidForGlobalID(claim.number)
+        else {
             return nil
         }
         let seal = authenticator.seal(admission.secret)
@@ -77,7 +78,7 @@ extension Admission {
     /// Whether the ticket is for the client with this global ID. Below `FormatLevel` 3, the tickets of Ceph's clients
     /// have no global ID. The tickets of Nacre's clients never have one, and are rejected here because their secrets
     /// are longer.
-    fileprivate func permits(_ number: UInt64) -> Bool {
+    fileprivate func isValidForGlobalID(_ number: UInt64) -> Bool {
         clientNumber.map { $0 == number } ?? (secret.bytes.count == Secret.clientSize)
     }
 }

@@ -6,7 +6,7 @@ import Wire
 /// type selects the cipher.
 package struct CephxCipher {
     /// The key usage. With `aes256k` keys, decryption succeeds only with the same usage.
-    package enum Use: UInt32 {
+    package enum KeyUsage: UInt32 {
         case connectionSecret = 0x03
         /// The key that comes with a ticket.
         case ticketKey = 0x04
@@ -34,7 +34,7 @@ package struct CephxCipher {
     }
 
     /// Encrypts what `body` writes.
-    package func seal(_ use: Use, _ body: (inout ByteWriter) -> Void) -> Bytes {
+    package func seal(_ use: KeyUsage, _ body: (inout ByteWriter) -> Void) -> Bytes {
         let plain = Bytes.encoding { w in
             w.writeRaw(Self.magic)
             body(&w)
@@ -45,7 +45,7 @@ package struct CephxCipher {
     }
 
     /// Decrypts, and returns a reader positioned after the magic number. Throws if the key is wrong.
-    package func open(_ sealed: Bytes, _ use: Use) throws(WireError) -> ByteReader {
+    package func open(_ sealed: Bytes, _ use: KeyUsage) throws(WireError) -> ByteReader {
         let opened =
             switch cipher {
             case .aes: AESCBC.open(sealed, key: key, start: Self.initializationVector)
@@ -80,7 +80,7 @@ extension CephAuthenticator {
     package func seal(_ secret: Secret) -> CephxCipher { CephxCipher(secret) { self.unguessable($0) } }
 
     /// A new session key, of the same type as the client's own key.
-    func sessionKey(_ cipher: Secret.Cipher) -> Secret {
+    func makeSessionKey(_ cipher: Secret.Cipher) -> Secret {
         guard let secret = Secret(unguessable(cipher.keySize), cipher: cipher) else {
             preconditionFailure("\(cipher.keySize) bytes are a key")
         }

@@ -80,12 +80,12 @@ struct CephxHandshake {
         self.modes = modes.compactMap(CephConnectionMode.init)
         (login, authorizer) = (nil, nil)
         switch CephAuthMethod(rawValue: method) {
-        case CephAuthMethod.none? where allowsUnauthenticated: return try admit(claim)
+        case CephAuthMethod.none? where allowsUnauthenticated: return try admitUnauthenticated(claim)
         case .tickets?:
             guard mode != nil else { return refusal(.mode) }
             guard let monitor else {
                 authorizer = CephAuthorizer(authenticator)
-                return try respond(claim)
+                return try handleChallengeResponse(claim)
             }
             guard monitor.hasTickets else { return refusal(.method) }
             let (entity, number) = try Self.decodeIdentity(claim)
@@ -106,7 +106,7 @@ struct CephxHandshake {
         return (entity, try reader.readU64())
     }
 
-    private func admit(_ claim: Bytes) throws(WireError) -> Reply {
+    private func admitUnauthenticated(_ claim: Bytes) throws(WireError) -> Reply {
         let (entity, claimed) = try Self.decodeIdentity(claim)
         guard let number = claimed == 0 ? monitor?.newNumber() : claimed else {
             throw WireError("a client without a number")
@@ -115,7 +115,7 @@ struct CephxHandshake {
     }
 
     /// Handles the client's answer to a challenge.
-    mutating func respond(_ payload: Bytes) throws(WireError) -> Reply {
+    mutating func handleChallengeResponse(_ payload: Bytes) throws(WireError) -> Reply {
         let secret: Bytes = mode == .sealed ? authenticator.unguessable(Msgr2SecureFrames.secretSize) : .empty
         if login != nil {
             guard let reply = try login?.reply(to: payload, connectionSecret: secret), let login else {

@@ -12,7 +12,7 @@ import Wire
 /// new one.
 struct CephxServer {
     /// Bits by which clients name services.
-    private enum Target: UInt32, CaseIterable {
+    private enum ServiceBit: UInt32, CaseIterable {
         case monitor = 1
         case metadata = 2
         case osd = 4
@@ -68,14 +68,15 @@ struct CephxServer {
         let former = try reader.readBytes(atMost: CephLimits.maxCephxPayloadBytes)
         let wanted = try version >= 2 && reader.remaining >= 4 ? reader.readU32() : 0
         // As in Ceph, a key without any monitor caps cannot log in.
-        guard let admission = admission(claimed, own), admission.peer.capabilities.texts[.monitor] != nil else {
+        guard let admission = verifyChallengeResponse(claimed, own), admission.peer.capabilities.texts[.monitor] != nil
+        else {
             return nil
         }
         // Assign a new global ID, unless the session is already open or the client proves that it owns the old ID.
         if peer == nil, number == 0 || !authenticator.isOwner(admission.peer, of: number, showing: former) {
             (number, isNew) = (authenticator.newNumber(), true)
         }
-        let session = authenticator.sessionKey(admission.secret.cipher), seal = authenticator.seal(session)
+        let session = authenticator.makeSessionKey(admission.secret.cipher), seal = authenticator.seal(session)
         (peer, key) = (admission.peer, session)
         let label = authenticator.loginTicket(for: admission.peer, number: number)
         let login = encodeTicket(
@@ -91,8 +92,9 @@ struct CephxServer {
         }
     }
 
-    /// During a key rotation, the client may have either key.
-    private func admission(_ claimed: UInt64, _ own: Bytes) -> Admission? {
+    /// Verifies the client's response to the challenge. During a key rotation, both the old and the new key are
+    /// accepted.
+    private func verifyChallengeResponse(_ claimed: UInt64, _ own: Bytes) -> Admission? {
         for _ in 0..<2 {
             guard let admission = authenticator.admission(ofEntity: entity) else { return nil }
             if authenticator.seal(admission.secret).challengeResponse(challenge, own) == claimed { return admission }
@@ -130,8 +132,8 @@ struct CephxServer {
         -> Bytes
     {
         var tickets: [Bytes] = []
-        for target in Target.allCases where target != .login && wanted & target.rawValue != 0 {
-            let secret = authenticator.sessionKey(session.cipher)
+        for target in ServiceBit.allCases where target != .login && wanted & target.rawValue != 0 {
+            let secret = authenticator.makeSessionKey(session.cipher)
             // The ticket for monitors is never read.
             var label = Bytes.encoding { $0.writeU64(number) }
             if target != .monitor, let service = CephService(rawValue: UInt8(target.rawValue)) {
@@ -148,7 +150,7 @@ struct CephxServer {
 
     /// Encodes a ticket for a service, together with its key, which only the client can decrypt.
     private func encodeTicket(
-        _ target: Target, _ label: Bytes, _ secret: Secret, _ validitySeconds: UInt32, under seal: CephxCipher
+        _ target: ServiceBit, _ label: Bytes, _ secret: Secret, _ validitySeconds: UInt32, under seal: CephxCipher
     ) -> Bytes {
         .encoding { w in
             w.writeU32(target.rawValue)

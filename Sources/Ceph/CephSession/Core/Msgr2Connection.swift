@@ -126,12 +126,12 @@ public struct Msgr2Connection: ~Copyable {
             }
             let claim = try request.readBytes(atMost: CephLimits.maxCephxPayloadBytes)
             let response = try handshake.handleAuthRequest(method, modes, claim)
-            try reply(response, method)
+            try sendAuthReply(response, method)
             if case .refused(.mode, _, _) = response { return .refused(Self.modeAdvice) }
         case (.authentication, .authenticationReply):
             var payload = ByteReader(frame.first)
-            try reply(
-                try handshake.respond(try payload.readBytes(atMost: CephLimits.maxCephxPayloadBytes)),
+            try sendAuthReply(
+                try handshake.handleChallengeResponse(try payload.readBytes(atMost: CephLimits.maxCephxPayloadBytes)),
                 CephAuthMethod.tickets.rawValue)
         case (.signature, .signature):
             guard frame.first.isSameSecret(as: expectedSignature) else {
@@ -139,7 +139,8 @@ public struct Msgr2Connection: ~Copyable {
             }
             stage = .identity
         case (.identity, .clientIdentity): return .opened(try handleIdentity(ByteReader(frame.first)))
-        case (.identity, .reconnect) where isLossless: return try resume(ByteReader(frame.first)).map(Event.opened)
+        case (.identity, .reconnect) where isLossless:
+            return try resumeSession(ByteReader(frame.first)).map(Event.opened)
         default: throw WireError("a frame '\(frame.tag)' at the stage '\(stage)'")
         }
         return nil
@@ -166,10 +167,10 @@ public struct Msgr2Connection: ~Copyable {
         }
     }
 
-    private mutating func reply(_ response: CephxHandshake.Reply, _ method: UInt32) throws(WireError) {
+    private mutating func sendAuthReply(_ response: CephxHandshake.Reply, _ method: UInt32) throws(WireError) {
         switch response {
         case .challenge(let challenge): write(.authenticationMore) { $0.writeBytes(challenge) }
-        case .admitted(let admitted): try admit(admitted)
+        case .admitted(let admitted): try completeAuthentication(admitted)
         case .refused(let reason, let methods, let modes):
             refusals += 1
             guard refusals < Self.maxRefusals else { throw WireError("it does not authenticate") }
@@ -182,7 +183,7 @@ public struct Msgr2Connection: ~Copyable {
         }
     }
 
-    private mutating func admit(_ admitted: CephxHandshake.AdmittedClient) throws(WireError) {
+    private mutating func completeAuthentication(_ admitted: CephxHandshake.AdmittedClient) throws(WireError) {
         self.admitted = admitted
         let secret = admitted.connectionSecret
         write(.authenticationDone) { w in
@@ -223,11 +224,11 @@ public struct Msgr2Connection: ~Copyable {
             w.writeU64(cookie == 0 ? 1 : 0)
             w.writeU64(cookie)
         }
-        return open(to: address, dialed: dialed, cookie: cookie)
+        return enterOpenStage(to: address, dialed: dialed, cookie: cookie)
     }
 
     /// Continues a lossless connection. Returns nil if it is unknown: the client then identifies itself anew.
-    private mutating func resume(_ request: consuming ByteReader) throws(WireError) -> CephClient? {
+    private mutating func resumeSession(_ request: consuming ByteReader) throws(WireError) -> CephClient? {
         let address = try CephAddress.list(from: &request).first ?? .blank
         _ = try request.readU64()
         let cookie = try request.readU64()
@@ -238,12 +239,12 @@ public struct Msgr2Connection: ~Copyable {
             return nil
         }
         write(.reconnectDone) { $0.writeU64(last) }
-        var client = open(to: address, dialed: .blank, cookie: cookie)
+        var client = enterOpenStage(to: address, dialed: .blank, cookie: cookie)
         client.resumesAfter = received
         return client
     }
 
-    private mutating func open(to address: CephAddress, dialed: CephAddress, cookie: UInt64) -> CephClient {
+    private mutating func enterOpenStage(to address: CephAddress, dialed: CephAddress, cookie: UInt64) -> CephClient {
         stage = .open
         parser.limit = CephLimits.maxFrameBytes
         sealed?.limit = CephLimits.maxFrameBytes

@@ -52,7 +52,7 @@ package struct Msgr2SecureFrames: ~Copyable {
         receiving = Nonce(secret[28..<40])
     }
 
-    private static func padded(_ count: Int) -> Int {
+    private static func paddedLength(_ count: Int) -> Int {
         (count + cipherBlockBytes - 1) / cipherBlockBytes * cipherBlockBytes
     }
 
@@ -71,17 +71,18 @@ package struct Msgr2SecureFrames: ~Copyable {
         }
         let rest = first[beginning..<first.count]
         if !rest.isEmpty {
-            seal(Self.padded(rest.count), into: &writer) { w in
+            seal(Self.paddedLength(rest.count), into: &writer) { w in
                 w.writeRaw(rest)
-                w.writeZeros(Self.padded(rest.count) - rest.count)
+                w.writeZeros(Self.paddedLength(rest.count) - rest.count)
             }
         }
         guard hasMore else { return }
-        seal(Self.padded(front.count) + Self.padded(data.count) + Self.cipherBlockBytes, into: &writer) { w in
+        seal(Self.paddedLength(front.count) + Self.paddedLength(data.count) + Self.cipherBlockBytes, into: &writer) {
+            w in
             w.writeRaw(front)
-            w.writeZeros(Self.padded(front.count) - front.count)
+            w.writeZeros(Self.paddedLength(front.count) - front.count)
             w.writeRaw(data.joined)
-            w.writeZeros(Self.padded(data.count) - data.count)
+            w.writeZeros(Self.paddedLength(data.count) - data.count)
             w.writeU8(CephPreamble.whole)
             w.writeZeros(Self.cipherBlockBytes - 1)
         }
@@ -120,11 +121,11 @@ package struct Msgr2SecureFrames: ~Copyable {
             }
             let beginning = min(preamble.lengths.0, Self.inlineBytes)
             let first = plain[CephPreamble.byteCount..<CephPreamble.byteCount + beginning]
-            return try advance(preamble, first)
+            return try finishFrameOrAwaitPiece(preamble, first)
         }
         guard first.count == preamble.lengths.0 else {
             let rest = plain[0..<preamble.lengths.0 - first.count]
-            return try advance(
+            return try finishFrameOrAwaitPiece(
                 preamble,
                 .encoding(capacity: preamble.lengths.0) { w in
                     w.writeRaw(first)
@@ -133,33 +134,36 @@ package struct Msgr2SecureFrames: ~Copyable {
         }
         var reader = ByteReader(plain)
         func part(_ count: Int) throws(WireError) -> Bytes {
-            try reader.readRaw(Self.padded(count))[0..<count]
+            try reader.readRaw(Self.paddedLength(count))[0..<count]
         }
         let frame = CephFrame(
             tag: preamble.tag, first: first, front: try part(preamble.lengths.1), middle: try part(preamble.lengths.2),
             data: try part(preamble.lengths.3))
         guard try reader.readU8() & 0xf == CephPreamble.whole else { throw WireError("an aborted frame") }
-        expect(nil)
+        expectPiece(nil)
         return frame
     }
 
     /// Given the first segment so far, waits for the next piece or returns the complete frame.
-    private mutating func advance(_ preamble: CephPreamble, _ first: Bytes) throws(WireError) -> CephFrame? {
+    private mutating func finishFrameOrAwaitPiece(_ preamble: CephPreamble, _ first: Bytes) throws(WireError)
+        -> CephFrame?
+    {
         let (whole, front, middle, data) = preamble.lengths
         if first.count < whole {
-            expect((preamble, first), Self.padded(whole - first.count) + AESGCM.tagSize)
+            expectPiece((preamble, first), Self.paddedLength(whole - first.count) + AESGCM.tagSize)
             return nil
         }
         guard preamble.count > 1 else {
-            expect(nil)
+            expectPiece(nil)
             return CephFrame(tag: preamble.tag, first: first, front: .empty, middle: .empty, data: .empty)
         }
-        let rest = Self.padded(front) + Self.padded(middle) + Self.padded(data) + Self.cipherBlockBytes
-        expect((preamble, first), rest + AESGCM.tagSize)
+        let rest =
+            Self.paddedLength(front) + Self.paddedLength(middle) + Self.paddedLength(data) + Self.cipherBlockBytes
+        expectPiece((preamble, first), rest + AESGCM.tagSize)
         return nil
     }
 
-    private mutating func expect(_ head: (preamble: CephPreamble, first: Bytes)?, _ count: Int = headCount) {
+    private mutating func expectPiece(_ head: (preamble: CephPreamble, first: Bytes)?, _ count: Int = headCount) {
         (self.head, missingBytes) = (head, count)
         piece = ByteWriter(capacity: count)
     }

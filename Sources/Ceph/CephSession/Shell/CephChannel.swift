@@ -96,10 +96,10 @@ final class CephChannel: ChannelInboundHandler {
 
     func channelInactive(context: ChannelHandlerContext) {
         self.context = nil
-        end()
+        handleClosed()
     }
 
-    private func end() {
+    private func handleClosed() {
         guard !isClosed else { return }
         isClosed = true
         server.channelDidClose(self, wasOpen: isKnown)
@@ -134,7 +134,7 @@ final class CephChannel: ChannelInboundHandler {
     /// Closes the connection, and notifies the owner.
     func close() {
         let channel = context?.channel
-        end()
+        handleClosed()
         channel?.close(promise: nil)
     }
 

@@ -71,8 +71,8 @@ public final class CephListener {
         try channel.pipeline.syncOperations.addHandler(handler)
     }
 
-    /// Also listens at this address, until `stopListening`. Fails if the port is in use. Unless it
-    /// `accepts` at once, clients wait in the backlog until `startAccepting`.
+    /// Also listens at this address, until `stopListening`. Fails if the port is in use. If `accepts` is false, clients
+    /// wait in the backlog until `startAccepting`.
     public func listen(host: String, port: UInt16, accepts: Bool = true) -> EventLoopFuture<Void> {
         let bound = NIOLoopBound(self, eventLoop: loop)
         return ServerBootstrap(group: loop)

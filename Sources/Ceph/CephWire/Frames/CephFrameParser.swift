@@ -45,7 +45,7 @@ public struct CephFrameParser: ~Copyable {
     private mutating func readPreamble(_ input: inout UnsafeRawBufferPointer) throws(WireError) -> Bool {
         let size = CephPreamble.byteCount
         if partial.isEmpty, input.count >= size {
-            begin(try CephPreamble(decoding: input, limit: limit))
+            beginFrame(try CephPreamble(decoding: input, limit: limit))
             input = UnsafeRawBufferPointer(rebasing: input[size...])
             return true
         }
@@ -59,11 +59,11 @@ public struct CephFrameParser: ~Copyable {
             }
         }
         partial.removeAll(keepingCapacity: true)
-        begin(try decoded.get())
+        beginFrame(try decoded.get())
         return true
     }
 
-    private mutating func begin(_ head: CephPreamble) {
+    private mutating func beginFrame(_ head: CephPreamble) {
         preamble = head
         if head.bodyCount > 0 { body = ByteWriter(capacity: head.bodyCount) }
     }

@@ -32,16 +32,16 @@ public struct CephMaps: Sendable {
         moved = isNext ? [] : Set(next.pools.keys)
         let moves = placements.moves(from: before, to: next, by: isNext ? increment : nil)
         for pool in next.poolsInOrder where moves.pools.contains(pool.id) {
-            if !pool.placesGroups(as: before?.pools[pool.id]) { moved.insert(pool.id) }
-            for pg in pool.groups { place(pg, pool, next, after: before) }
+            if !pool.hasSamePlacementInputs(as: before?.pools[pool.id]) { moved.insert(pool.id) }
+            for pg in pool.groups { updatePlacement(pg, pool, next, after: before) }
         }
         for pg in moves.groups {
-            if let pool = next.pools[pg.pool] { place(pg, pool, next, after: before) }
+            if let pool = next.pools[pg.pool] { updatePlacement(pg, pool, next, after: before) }
         }
         if !moved.isEmpty { lastMove = next.epoch }
     }
 
-    private mutating func place(_ pg: PGID, _ pool: Pool, _ next: OSDMap, after before: OSDMap?) {
+    private mutating func updatePlacement(_ pg: PGID, _ pool: Pool, _ next: OSDMap, after before: OSDMap?) {
         var buffer = OSDMap.PlacementBuffer()
         placements.place(pg, in: pool, of: next, into: &buffer)
         if !moved.contains(pool.id), buffer.placement != before?.placement(of: pg) { moved.insert(pool.id) }

@@ -45,7 +45,7 @@ extension CephMonitorReply {
     /// Lines of the log. Clients skip a version that they have already seen.
     public static func log(_ lines: [CephLogLine], version: UInt64, of cluster: UniqueID) -> CephMessage {
         let front = Bytes.encoding { w in
-            w.writePaxos(version: version)
+            w.writePaxosHeader(version: version)
             w.writeCeph(cluster)
             w.writeArray(lines) { $1.encode(into: &$0) }
         }

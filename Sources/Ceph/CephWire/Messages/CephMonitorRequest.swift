@@ -66,17 +66,17 @@ public enum CephMonitorRequest: Sendable {
             let handle = try reader.readU64()
             self = .getVersion(of: try reader.readString(atMost: CephLimits.maxNameBytes), handle: handle)
         case .getSpace:
-            try reader.skipPaxos()
+            try reader.skipPaxosHeader()
             let pool = try reader.remaining > 0 ? reader.readOptional { r throws(WireError) in try r.readI64() } : nil
             self = .getSpace(of: pool.map { PoolID($0) })
         case .getPoolStatistics:
-            try reader.skipPaxos()
+            try reader.skipPaxosHeader()
             self = .getPoolStatistics(
                 of: try reader.readArray(atMost: CephLimits.maxListEntries) { r throws(WireError) in
                     try r.readName(atMost: CephLimits.maxNameBytes)
                 })
         case .poolChange:
-            try reader.skipPaxos()
+            try reader.skipPaxosHeader()
             let pool = PoolID(Int64(try reader.readU32()))
             let action = PoolChange.Action(rawValue: try reader.readU32())
             _ = try reader.readU64()
@@ -90,7 +90,7 @@ public enum CephMonitorRequest: Sendable {
             }
             self = .changePool(change)
         case .command:
-            try reader.skipPaxos()
+            try reader.skipPaxosHeader()
             let words = try reader.readArray(atMost: 64) { r throws(WireError) in
                 try r.readString(atMost: CephLimits.maxCommandBytes)
             }
@@ -104,7 +104,7 @@ public enum CephMonitorRequest: Sendable {
 
 extension ByteReader {
     /// Skips the prefix of monitor requests: legacy Paxos fields, and the cluster's ID.
-    fileprivate mutating func skipPaxos() throws(WireError) { _ = try readRaw(18 + 16) }
+    fileprivate mutating func skipPaxosHeader() throws(WireError) { _ = try readRaw(18 + 16) }
 }
 
 /// The messages from monitors to Ceph's clients.
@@ -159,7 +159,7 @@ public enum CephMonitorReply {
         _ errno: Int32, epoch: Epoch, snap: SnapID? = nil, of cluster: UniqueID, tid: UInt64
     ) -> CephMessage {
         let front = Bytes.encoding { w in
-            w.writePaxos()
+            w.writePaxosHeader()
             w.writeCeph(cluster)
             w.writeI32(-errno)
             w.writeU32(epoch.rawValue)
@@ -176,7 +176,7 @@ public enum CephMonitorReply {
         _ text: String, errno: Int32, message: String, output: Bytes, tid: UInt64
     ) -> CephMessage {
         let front = Bytes.encoding { w in
-            w.writePaxos()
+            w.writePaxosHeader()
             w.writeI32(-errno)
             w.writeString(message)
             w.writeArray([text]) { $0.writeString($1) }
@@ -198,7 +198,7 @@ public enum CephMonitorReply {
 
 extension ByteWriter {
     /// Writes the prefix of monitor replies: legacy Paxos fields.
-    mutating func writePaxos(version: UInt64 = 0) {
+    mutating func writePaxosHeader(version: UInt64 = 0) {
         writeU64(version)
         writeU16(.max)
         writeU64(0)

@@ -130,7 +130,7 @@ public struct CephObjectRequest: Sendable {
 /// The reply to a request. Clients accept it only if the tid, the attempt and the number of operations match.
 public struct CephObjectReply: Sendable {
     /// The request's fields that the reply repeats.
-    public var request: Echo
+    public var request: EchoedFields
     /// 0 or more, or a negative errno.
     public var result: Int32
     /// The output of each operation.
@@ -142,7 +142,7 @@ public struct CephObjectReply: Sendable {
     public var version: Version
 
     /// The request's fields that a reply repeats.
-    public struct Echo: Sendable {
+    public struct EchoedFields: Sendable {
         public var tid: UInt64
         public var attempt: Int32
         public var pg: PGID
@@ -159,7 +159,8 @@ public struct CephObjectReply: Sendable {
         }
     }
 
-    public init(to request: Echo, result: Int32, outputs: [Bytes] = [], epoch: Epoch, version: Version = .zero) {
+    public init(to request: EchoedFields, result: Int32, outputs: [Bytes] = [], epoch: Epoch, version: Version = .zero)
+    {
         (self.request, self.result, self.outputs) = (request, result, outputs)
         (self.epoch, self.version) = (epoch, version)
     }

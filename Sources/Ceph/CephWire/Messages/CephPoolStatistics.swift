@@ -23,7 +23,7 @@ public struct CephPoolStatistics: Sendable {
     /// The message to a client that has asked for some pools.
     public static func message(_ pools: [CephPoolStatistics], of cluster: UniqueID, tid: UInt64) -> CephMessage {
         let front = Bytes.encoding { w in
-            w.writePaxos()
+            w.writePaxosHeader()
             w.writeCeph(cluster)
             w.writeArray(pools.sorted { $0.name < $1.name }) { w, pool in
                 w.writeName(pool.name)

@@ -46,7 +46,7 @@ public struct BalancePlan: Hashable, Sendable {
     }
 
     /// A constraint that keeps the spread larger than the weights alone would allow.
-    public struct Binding: Hashable, Sendable {
+    public struct LimitingConstraint: Hashable, Sendable {
         public var pool: PoolID
         /// The bucket or OSD that causes the constraint.
         public var domain: String
@@ -69,7 +69,7 @@ public struct BalancePlan: Hashable, Sendable {
     /// The spread over all pools together after the moves.
     public var totalAfter = Spread([])
     /// The constraints that limit the result.
-    public var bindings: [Binding] = []
+    public var bindings: [LimitingConstraint] = []
     /// Pools that were not changed, with the reason.
     public var skipped: [PoolID: BalanceError] = [:]
     /// True when planning stopped at the limit on moves.

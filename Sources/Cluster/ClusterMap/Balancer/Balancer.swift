@@ -27,7 +27,7 @@ public struct Balancer {
     public static func plan(for map: OSDMap, pools ids: [PoolID]? = nil, limit: Int = .max) -> BalancePlan {
         var balancer = Balancer(map, ids, limit: limit)
         balancer.run()
-        return balancer.finish(map)
+        return balancer.finishPlan(map)
     }
 
     /// The ideal number of copies of each OSD over all pools. An OSD that is down keeps what it has.
@@ -53,7 +53,7 @@ public struct Balancer {
                 let balance = try PoolBalance(pool, in: map)
                 for osd in total.indices { total[osd] += balance.surplus[osd] }
                 plan.before[pool.id] = BalancePlan.Spread(balance.surplus)
-                plan.leastMoves += Self.leastMoves(balance.surplus)
+                plan.leastMoves += Self.minimumMoveCount(balance.surplus)
                 plan.bindings += balance.bindings
                 pools.append(balance)
             } catch {
@@ -63,7 +63,7 @@ public struct Balancer {
         plan.totalBefore = BalancePlan.Spread(total)
     }
 
-    private static func leastMoves(_ surplus: [Double]) -> Int {
+    private static func minimumMoveCount(_ surplus: [Double]) -> Int {
         let slack = BalancePlan.Spread.slack
         var give = 0
         var get = 0
@@ -87,14 +87,14 @@ public struct Balancer {
         case all
     }
 
-    private func load(_ scope: Scope) -> [Double] {
+    private func surplusByOSD(_ scope: Scope) -> [Double] {
         switch scope {
         case .pool(let pool): pools[pool].surplus
         case .all: total
         }
     }
 
-    private func members(_ scope: Scope) -> [Int] {
+    private func participatingOSDs(_ scope: Scope) -> [Int] {
         total.indices.filter { osd in
             switch scope {
             case .pool(let pool):
@@ -106,19 +106,21 @@ public struct Balancer {
 
     /// Moves copies until every OSD is within one copy of the ideal, or nothing more can be moved.
     private mutating func equalizeLoad(_ scope: Scope) {
-        let members = members(scope)
+        let members = participatingOSDs(scope)
         let one = 1 + BalancePlan.Spread.slack
         while steps < limit, stepsLeft > 0 {
-            let load = load(scope)
-            let high = members.filter { load[$0] > one }.sorted { isBefore($1, $0, load) }
-            let low = members.filter { load[$0] < -one }.sorted { isBefore($0, $1, load) }
+            let load = surplusByOSD(scope)
+            let high = members.filter { load[$0] > one }.sorted { isLessLoaded($1, $0, load) }
+            let low = members.filter { load[$0] < -one }.sorted { isLessLoaded($0, $1, load) }
             if high.isEmpty, low.isEmpty { return }
-            let receivers = members.filter { load[$0] <= BalancePlan.Spread.slack }.sorted { isBefore($0, $1, load) }
-            let donors = members.filter { load[$0] >= -BalancePlan.Spread.slack }.sorted { isBefore($1, $0, load) }
+            let receivers = members.filter { load[$0] <= BalancePlan.Spread.slack }.sorted {
+                isLessLoaded($0, $1, load)
+            }
+            let donors = members.filter { load[$0] >= -BalancePlan.Spread.slack }.sorted { isLessLoaded($1, $0, load) }
             let hasMoved =
                 high.isEmpty
-                ? exchange(low, with: donors, isGiving: false, scope)
-                : exchange(high, with: receivers, isGiving: true, scope)
+                ? exchangeCopies(low, with: donors, isGiving: false, scope)
+                : exchangeCopies(high, with: receivers, isGiving: true, scope)
             if hasMoved { continue }
             let isRelieved =
                 high.contains { moveAlongShortestPath(from: [$0], to: receivers, scope) }
@@ -130,14 +132,14 @@ public struct Balancer {
     }
 
     /// Orders by load, then by the load of all pools, then by OSD ID.
-    private func isBefore(_ left: Int, _ right: Int, _ load: [Double]) -> Bool {
+    private func isLessLoaded(_ left: Int, _ right: Int, _ load: [Double]) -> Bool {
         if load[left] != load[right] { return load[left] < load[right] }
         return total[left] == total[right] ? left < right : total[left] < total[right]
     }
 
     /// Each OSD in `wanting` gives or gets one copy. Its partner is the first of `partners` that the rule allows and
     /// that has not taken part in this round.
-    private mutating func exchange(
+    private mutating func exchangeCopies(
         _ wanting: [Int], with partners: [Int], isGiving: Bool, _ scope: Scope
     ) -> Bool {
         var served = Set<Int>()
@@ -160,11 +162,11 @@ public struct Balancer {
         let (from, to) = (OSDID(Int32(source)), OSDID(Int32(target)))
         var best: (pool: Int, seed: UInt32)?
         var bestPreference = -1
-        for pool in candidates(scope) where mayMove(pool, source, target, scope) {
+        for pool in poolIndices(scope) where mayMove(pool, source, target, scope) {
             for seed in pools[pool].holders[source] {
                 stepsLeft -= 1
-                let preference = pools[pool].preference(seed, from: from, to: to)
-                guard preference > bestPreference, pools[pool].allows(seed, from: from, to: to) else { continue }
+                let preference = pools[pool].moveScore(seed, from: from, to: to)
+                guard preference > bestPreference, pools[pool].canMoveCopy(seed, from: from, to: to) else { continue }
                 best = (pool, seed)
                 bestPreference = preference
                 if preference >= 2 { return best }
@@ -173,7 +175,7 @@ public struct Balancer {
         return best
     }
 
-    private func candidates(_ scope: Scope) -> Range<Int> {
+    private func poolIndices(_ scope: Scope) -> Range<Int> {
         switch scope {
         case .pool(let pool): pool..<pool + 1
         case .all: pools.indices
@@ -189,7 +191,7 @@ public struct Balancer {
     }
 
     private mutating func moveCopy(_ pool: Int, _ seed: UInt32, _ source: Int, _ target: Int) {
-        pools[pool].move(seed, from: OSDID(Int32(source)), to: OSDID(Int32(target)))
+        pools[pool].moveCopy(seed, from: OSDID(Int32(source)), to: OSDID(Int32(target)))
         total[source] -= 1
         total[target] += 1
         steps += 1
@@ -208,7 +210,7 @@ public struct Balancer {
     /// the path gives one copy and gets one. False when there is no path.
     private mutating func moveAlongShortestPath(from sources: [Int], to targets: [Int], _ scope: Scope) -> Bool {
         let goals = Set(targets)
-        let members = members(scope)
+        let members = participatingOSDs(scope)
         var unseen = Set(members).subtracting(sources)
         var hops: [Int: Hop] = [:]
         var queue = sources
@@ -242,7 +244,7 @@ public struct Balancer {
         for hop in path {
             let (from, to) = (OSDID(Int32(hop.source)), OSDID(Int32(hop.target)))
             guard pools[hop.pool].holders[hop.source].contains(hop.seed),
-                pools[hop.pool].allows(hop.seed, from: from, to: to)
+                pools[hop.pool].canMoveCopy(hop.seed, from: from, to: to)
             else {
                 (pools, total, steps) = before
                 return false
@@ -254,7 +256,7 @@ public struct Balancer {
 
     // MARK: Result
 
-    private consuming func finish(_ map: OSDMap) -> BalancePlan {
+    private consuming func finishPlan(_ map: OSDMap) -> BalancePlan {
         for balance in pools {
             let pool = balance.pool
             plan.after[pool.id] = BalancePlan.Spread(balance.surplus)

@@ -22,14 +22,15 @@ struct PlacementRepair {
     }
 
     /// The upmap that a PG needs; empty for none. Call this in the order of the seeds.
-    mutating func upmap(of seed: UInt32) -> [OSDID] {
+    mutating func computeUpmap(of seed: UInt32) -> [OSDID] {
         map.place(seed, in: pool, into: &buffer)
         let (raw, input) = (buffer.raw, pool.placementInput(ofGroup: seed))
         // A rule with two steps leaves out a domain that CRUSH has not found, so later positions shift.
         let isShifted = !pool.canShift && raw.count < Int(pool.size)
-        var chosen = interleaved(isShifted ? padded(raw) : raw)
+        var chosen = interleavedByDomain(isShifted ? paddedToPoolSize(raw) : raw)
         if isShifted { chosen = realigned(chosen, with: previousPlacement(seed)) }
-        let isSound = chosen.count == Int(pool.size) && chosen.indices.allSatisfy { isKept($0, of: chosen, former: []) }
+        let isSound =
+            chosen.count == Int(pool.size) && chosen.indices.allSatisfy { keepsPosition($0, of: chosen, former: []) }
         let set =
             isSound ? chosen : setsByInput[input] ?? repaired(chosen, input: input, former: previousPlacement(seed))
         if !isSound { setsByInput[input] = set }
@@ -38,18 +39,18 @@ struct PlacementRepair {
 
     /// Puts the first shard of each failure domain first. The first positions also have the replicated data, which must
     /// not depend on one domain.
-    private func interleaved(_ set: [OSDID]) -> [OSDID] {
+    private func interleavedByDomain(_ set: [OSDID]) -> [OSDID] {
         guard shardsPerDomain > 1 else { return set }
         return set.indices.sorted { ($0 % shardsPerDomain, $0) < ($1 % shardsPerDomain, $1) }.map { set[$0] }
     }
 
-    private func padded(_ set: [OSDID]) -> [OSDID] {
+    private func paddedToPoolSize(_ set: [OSDID]) -> [OSDID] {
         set + repeatElement(.none, count: max(0, Int(pool.size) - set.count))
     }
 
     /// Gives each OSD its former position.
     private func realigned(_ chosen: [OSDID], with former: [OSDID]) -> [OSDID] {
-        var set = padded(former.prefix(chosen.count).map { chosen.contains($0) ? $0 : .none })
+        var set = paddedToPoolSize(former.prefix(chosen.count).map { chosen.contains($0) ? $0 : .none })
         for (index, osd) in chosen.enumerated() where !set.contains(osd) {
             if let free = set[index] == .none ? index : set.firstIndex(of: .none) { set[free] = osd }
         }
@@ -64,33 +65,34 @@ struct PlacementRepair {
         return buffer.raw
     }
 
-    /// An OSD that has two positions keeps its former one, or else the first.
-    private func isKept(_ index: Int, of set: [OSDID], former: [OSDID]) -> Bool {
+    /// Whether the OSD at `index` stays there. An OSD that appears twice keeps its former position if possible, and
+    /// otherwise its first position.
+    private func keepsPosition(_ index: Int, of set: [OSDID], former: [OSDID]) -> Bool {
         let osd = set[index]
         guard osd != .none, !map.osds.isOut(osd) else { return false }
         return index == zip(set, former).map { $0 == osd && $1 == osd }.firstIndex(of: true) ?? set.firstIndex(of: osd)
     }
 
     private func repaired(_ chosen: [OSDID], input: UInt32, former: [OSDID]) -> [OSDID] {
-        var set = chosen.indices.map { isKept($0, of: chosen, former: former) ? chosen[$0] : .none }
+        var set = chosen.indices.map { keepsPosition($0, of: chosen, former: former) ? chosen[$0] : .none }
         if pool.canShift { set.removeAll { $0 == .none } }
-        set = padded(set)
+        set = paddedToPoolSize(set)
         // Former OSDs come first, so that no other hole takes their place.
         for index in set.indices where set[index] == .none {
             let wanted = pool.canShift ? former : Array(former.dropFirst(index).prefix(1))
-            set[index] = wanted.first { isFree($0, at: index, in: set) } ?? .none
+            set[index] = wanted.first { canPlace($0, at: index, in: set) } ?? .none
         }
         for index in set.indices where set[index] == .none {
-            let free = part(at: index, in: set).flatMap { shape?.parts[$0].osds }?.filter {
-                isFree($0, at: index, in: set)
+            let free = rulePart(at: index, in: set).flatMap { shape?.parts[$0].osds }?.filter {
+                canPlace($0, at: index, in: set)
             }
-            set[index] = free?.max { rank($0, input) < rank($1, input) } ?? .none
+            set[index] = free?.max { candidateRank($0, input) < candidateRank($1, input) } ?? .none
         }
         return pool.canShift ? set.filter { $0 != .none } : set
     }
 
     /// The part of the rule that has to fill a position.
-    private func part(at index: Int, in set: [OSDID]) -> Int? {
+    private func rulePart(at index: Int, in set: [OSDID]) -> Int? {
         guard let shape else { return nil }
         guard !pool.canShift else {
             return shape.parts.indices.first { part in
@@ -100,15 +102,15 @@ struct PlacementRepair {
         return shape.parts.indices.first { index < shape.parts[...$0].reduce(0) { $0 + $1.copies } }
     }
 
-    private func isFree(_ osd: OSDID, at index: Int, in set: [OSDID]) -> Bool {
-        guard let shape, let position = shape.position(of: osd), position.part == part(at: index, in: set) else {
+    private func canPlace(_ osd: OSDID, at index: Int, in set: [OSDID]) -> Bool {
+        guard let shape, let position = shape.position(of: osd), position.part == rulePart(at: index, in: set) else {
             return false
         }
         return map.osds[osd]?.isIn == true && !set.contains(osd) && shape.hasRoom(for: position, in: set)
     }
 
     /// OSDs that are up come first. Among them, heavier ones are chosen more often.
-    private func rank(_ osd: OSDID, _ input: UInt32) -> (Int, UInt64) {
+    private func candidateRank(_ osd: OSDID, _ input: UInt32) -> (Int, UInt64) {
         let draw = UInt64(CRUSHHash.hash(input, UInt32(bitPattern: osd.rawValue)) >> 16) + 1
         let weight =
             UInt64(shape?.position(of: osd)?.weight ?? 0) * UInt64(map.osds.reweights[Int(osd.rawValue)].rawValue)
@@ -126,7 +128,7 @@ extension OSDMap {
         for pool in pools {
             var mender = PlacementRepair(pool, shardsPerDomain: shardsPerDomain(pool), in: self, after: earlier)
             for pg in pool.groups {
-                let upmap = mender.upmap(of: pg.seed)
+                let upmap = mender.computeUpmap(of: pg.seed)
                 if upmap != exceptions.upmaps[pg] ?? [] { changes.upmaps[pg] = upmap }
             }
         }

@@ -25,7 +25,7 @@ struct PoolBalance {
     /// Whether the OSD can give and get copies of this pool.
     private(set) var isParticipating: [Bool]
     /// Domains that cannot hold as much as their weight requires.
-    private(set) var bindings: [BalancePlan.Binding] = []
+    private(set) var bindings: [BalancePlan.LimitingConstraint] = []
 
     init(_ pool: Pool, in map: OSDMap) throws(BalanceError) {
         if let lowering = pool.lowering {
@@ -39,14 +39,14 @@ struct PoolBalance {
         ideals = Array(repeating: 0, count: count)
         isParticipating = Array(repeating: false, count: count)
         for (osd, record) in map.osds { isParticipating[Int(osd.rawValue)] = record.isUp && record.isIn }
-        place(map)
+        computePlacements(map)
         for part in shape.parts.indices { computeIdeals(part, map) }
         for osd in surplus.indices where isParticipating[osd] {
             surplus[osd] = Double(holders[osd].count) - ideals[osd]
         }
     }
 
-    private mutating func place(_ map: OSDMap) {
+    private mutating func computePlacements(_ map: OSDMap) {
         var bare = map
         bare.exceptions = PGExceptions()
         var buffer = OSDMap.PlacementBuffer()
@@ -159,7 +159,7 @@ struct PoolBalance {
         let type = bucket.flatMap { map.crush.types[$0.type] } ?? "osd"
         let name = bucket?.name ?? item.osd?.description ?? "\(item)"
         bindings.append(
-            BalancePlan.Binding(
+            BalancePlan.LimitingConstraint(
                 pool: pool.id, domain: name,
                 reason: "pool '\(pool.name)': the weight of \(type) '\(name)' asks for \(Int(wants.rounded())) "
                     + "copies, but a PG may have \(capacity) of its \(pool.size) there, which makes \(holds)"
@@ -196,7 +196,7 @@ struct PoolBalance {
     // MARK: Moves
 
     /// True when the copy of a PG on `source` can go to `target`.
-    func allows(_ seed: UInt32, from source: OSDID, to target: OSDID) -> Bool {
+    func canMoveCopy(_ seed: UInt32, from source: OSDID, to target: OSDID) -> Bool {
         let pg = Int(seed)
         guard shape.allows(current[pg], replacing: source, by: target) else { return false }
         guard raw[pg].contains(target), !isCRUSHChoice(pg, source, target) else { return true }
@@ -211,7 +211,7 @@ struct PoolBalance {
     }
 
     /// Moves the copy of a PG.
-    mutating func move(_ seed: UInt32, from source: OSDID, to target: OSDID) {
+    mutating func moveCopy(_ seed: UInt32, from source: OSDID, to target: OSDID) {
         let pg = Int(seed)
         guard let position = current[pg].firstIndex(of: source) else {
             preconditionFailure("\(pool.id).\(seed) has no copy on \(source)")
@@ -239,7 +239,7 @@ struct PoolBalance {
 
     /// Scores the move of this copy; higher is better. Redirecting a copy that the plan already moves costs no extra
     /// move. Returning a copy to CRUSH's choice removes an upmap item.
-    func preference(_ seed: UInt32, from source: OSDID, to target: OSDID) -> Int {
+    func moveScore(_ seed: UInt32, from source: OSDID, to target: OSDID) -> Int {
         let pg = Int(seed)
         if !start[pg].contains(source) { return start[pg].contains(target) ? 3 : 2 }
         return isCRUSHChoice(pg, source, target) ? 1 : 0

@@ -32,7 +32,7 @@ package struct RecoverySpread {
     /// The bytes that other OSDs get if these are lost. Bytes go nowhere if the rule has no place for them.
     ///
     /// - Parameter bytes: what each OSD has of the pool.
-    package func distribute(_ bytes: [OSDID: Double], without lost: Set<OSDID>) -> [OSDID: Double] {
+    package func estimateIncomingBytes(_ bytes: [OSDID: Double], without lost: Set<OSDID>) -> [OSDID: Double] {
         func sum(_ members: some Sequence<Member>) -> Double { members.reduce(0) { $0 + (bytes[$1.osd] ?? 0) } }
         var coming: [OSDID: Double] = [:]
         for (part, (copies, capacity)) in limits.enumerated() {

@@ -57,11 +57,11 @@ struct RuleShape {
         for step in rule.steps {
             if case .take(let item) = step {
                 open = (item, [])
-            } else if let choice = Self.chooseStep(step) {
+            } else if let choice = Self.parseChooseStep(step) {
                 open?.steps.append((choice.count > 0 ? choice.count : choice.count + left, choice.type, choice.leaf))
             } else if case .emit = step {
                 guard let (take, steps) = open, left > 0 else { continue }
-                try add(take, steps, left: &left, pool, crush)
+                try addPart(take, steps, left: &left, pool, crush)
                 open = nil
             }
         }
@@ -70,7 +70,7 @@ struct RuleShape {
         }
     }
 
-    private static func chooseStep(_ step: Rule.Step) -> (count: Int, type: TypeID, leaf: Bool)? {
+    private static func parseChooseStep(_ step: Rule.Step) -> (count: Int, type: TypeID, leaf: Bool)? {
         switch step {
         case .chooseFirstN(let count, let type), .chooseIndep(let count, let type): (Int(count), type, false)
         case .chooseLeafFirstN(let count, let type), .chooseLeafIndep(let count, let type): (Int(count), type, true)
@@ -80,7 +80,7 @@ struct RuleShape {
         }
     }
 
-    private mutating func add(
+    private mutating func addPart(
         _ take: ItemID, _ steps: [(count: Int, type: TypeID, leaf: Bool)], left: inout Int, _ pool: Pool,
         _ crush: CRUSHMap
     ) throws(BalanceError) {
@@ -98,7 +98,7 @@ struct RuleShape {
         guard let root = crush.bucket(take) else { return }
         var seen: Set<ItemID> = []
         do throws(DuplicatePath) {
-            try walk(root, level: 0, parent: -1, types, crush, &part, &seen)
+            try collectDomains(root, level: 0, parent: -1, types, crush, &part, &seen)
         } catch {
             let name = crush.name(of: error.item) ?? "\(error.item)"
             throw BalanceError(
@@ -112,7 +112,7 @@ struct RuleShape {
 
     /// Finds the domains and the OSDs below a bucket. Throws at the first item that it reaches a second time: otherwise
     /// buckets with several parents would multiply from level to level. `CRUSHLimits.depth` bounds the recursion.
-    private mutating func walk(
+    private mutating func collectDomains(
         _ bucket: Bucket, level: Int, parent: Int, _ types: [TypeID], _ crush: CRUSHMap, _ part: inout Part,
         _ seen: inout Set<ItemID>
     ) throws(DuplicatePath) {
@@ -127,9 +127,10 @@ struct RuleShape {
                 guard seen.insert(item.id).inserted else { throw DuplicatePath(item: item.id) }
                 if level < types.count, below.type == types[level] {
                     part.domains.append(Domain(bucket: item.id, parent: parent, level: level))
-                    try walk(below, level: level + 1, parent: part.domains.count - 1, types, crush, &part, &seen)
+                    try collectDomains(
+                        below, level: level + 1, parent: part.domains.count - 1, types, crush, &part, &seen)
                 } else {
-                    try walk(below, level: level, parent: parent, types, crush, &part, &seen)
+                    try collectDomains(below, level: level, parent: parent, types, crush, &part, &seen)
                 }
             }
         }
@@ -161,22 +162,26 @@ struct RuleShape {
         else {
             return false
         }
-        return !set.contains(replacement) && fits(index, in: set, without: replaced)
+        return !set.contains(replacement) && fitsDomainLimits(index, in: set, without: replaced)
     }
 
     /// True when `set` follows the rule as it is.
-    func accepts(_ set: [OSDID]) -> Bool {
-        set.allSatisfy { osd in osd == .none || position(of: osd).map { fits($0, in: set, without: osd) } ?? false }
+    func isValidPlacement(_ set: [OSDID]) -> Bool {
+        set.allSatisfy { osd in
+            osd == .none || position(of: osd).map { fitsDomainLimits($0, in: set, without: osd) } ?? false
+        }
     }
 
-    /// True when an OSD at `position` can fill a hole of `set`. If the rule spreads a PG over several domains, it may then use
-    /// more of them, which is no less safe.
+    /// True if an OSD at `position` can fill a hole in `set`. If the rule spreads a PG over several domains, the PG may
+    /// use more domains than the rule asks for. That is just as safe.
     func hasRoom(for position: Position, in set: [OSDID]) -> Bool {
-        fits(position, in: set, without: .none, maySpread: true)
+        fitsDomainLimits(position, in: set, without: .none, maySpread: true)
     }
 
-    /// True when one more OSD at `position` would exceed the capacity of no domain above it.
-    private func fits(_ position: Position, in set: [OSDID], without replaced: OSDID, maySpread: Bool = false) -> Bool {
+    /// True if every domain above `position` has capacity for one more OSD.
+    private func fitsDomainLimits(
+        _ position: Position, in set: [OSDID], without replaced: OSDID, maySpread: Bool = false
+    ) -> Bool {
         let part = parts[position.part]
         var domain = position.domain
         var level = part.levels.count - 1

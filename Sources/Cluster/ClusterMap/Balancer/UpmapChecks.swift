@@ -30,7 +30,7 @@ extension OSDMap {
         for item in items where set.contains(item.to) {
             var bare = set
             if let position = bare.firstIndex(of: item.to) { bare[position] = item.from }
-            guard shape.allows(bare, replacing: item.from, by: item.to) || shape.accepts(set) else {
+            guard shape.allows(bare, replacing: item.from, by: item.to) || shape.isValidPlacement(set) else {
                 throw BalanceError(
                     "\(item.to) cannot replace \(item.from) in PG \(pg): its failure domain has a copy of "
                         + "the PG already")
@@ -55,7 +55,7 @@ extension OSDMap {
             return (kept, set)
         }
         let all = apply { _, _ in true }
-        if all.items.isEmpty || shape.accepts(all.set) { return all }
+        if all.items.isEmpty || shape.isValidPlacement(all.set) { return all }
         return apply { shape.allows($0, replacing: $1.from, by: $1.to) }
     }
 

@@ -89,7 +89,9 @@ package final class AuthHandshake {
                     refusalFrame = Refusal.frame("no authentication here")
                     return .failed(.handshakeRefused("it wants to authenticate, and this end has no keys"))
                 }
-                do throws(TLSError) { try accept(authenticator) } catch { return .failed(.unreachable("\(error)")) }
+                do throws(TLSError) { try startAcceptorSession(authenticator) } catch {
+                    return .failed(.unreachable("\(error)"))
+                }
             }
         }
         guard let session else { preconditionFailure("bytes after the proof") }
@@ -105,12 +107,12 @@ package final class AuthHandshake {
         }
     }
 
-    private func accept(_ authenticator: any Authenticator) throws(TLSError) {
+    private func startAcceptorSession(_ authenticator: any Authenticator) throws(TLSError) {
         session = try TLSSession(
             acceptor: .acceptor,
             admit: { [unowned self] label in
                 admission = authenticator.admission(for: label)
-                peerLabel = Self.text(label)
+                peerLabel = Self.printableLabel(label)
                 return admission?.secret
             },
             choose: { [isEncrypted] offered in
@@ -134,7 +136,7 @@ package final class AuthHandshake {
             .handshakeRefused(peerLabel.isEmpty ? "it presents no key" : "\(peerLabel): \(error)")
         case (.initiator(let credential, .monitor, let address), .refused):
             .handshakeRefused(
-                "\(address) does not admit \(Self.text(credential.label)): it has another key there, or none: "
+                "\(address) does not admit \(Self.printableLabel(credential.label)): it has another key there, or none: "
                     + "see nacre auth get-or-create, or let the host join again if it was removed")
         case (.initiator(_, .osd, let address), .refused):
             // This is not final: a new ticket may be accepted.
@@ -146,7 +148,7 @@ package final class AuthHandshake {
     }
 
     /// A label in readable form: a ticket's bytes mean nothing to people.
-    private static func text(_ label: Bytes) -> String {
+    private static func printableLabel(_ label: Bytes) -> String {
         let isName = label.count <= 255 && label.array.allSatisfy { (0x21...0x7e).contains($0) }
         return isName ? String(label) : "a ticket"
     }

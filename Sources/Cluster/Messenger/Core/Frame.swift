@@ -162,7 +162,7 @@ package struct FrameParser: ~Copyable {
     private mutating func takeHeader(_ input: inout UnsafeRawBufferPointer) throws(WireError) -> Bool {
         let size = FrameHeader.byteCount
         if partial.isEmpty, input.count >= size {
-            try begin(FrameHeader(decoding: input, payloadLimit: payloadLimit))
+            try beginFrame(FrameHeader(decoding: input, payloadLimit: payloadLimit))
             input = UnsafeRawBufferPointer(rebasing: input[size...])
             return true
         }
@@ -181,11 +181,11 @@ package struct FrameParser: ~Copyable {
             } catch { return .failure(error) }
         }
         partial.removeAll(keepingCapacity: true)
-        begin(try decoded.get())
+        beginFrame(try decoded.get())
         return true
     }
 
-    private mutating func begin(_ header: FrameHeader) {
+    private mutating func beginFrame(_ header: FrameHeader) {
         self.header = header
         if header.payloadCount > 0 { payload = ByteWriter(capacity: Int(header.payloadCount)) }
     }

@@ -42,15 +42,15 @@ extension MessengerCore {
             throw WireError("welcome with version \(welcome.version), which was not offered")
         }
         if let conflict = identity.conflict(with: welcome.identity) {
-            return fail(connection, .handshakeRefused(conflict))
+            return failConnection(connection, .handshakeRefused(conflict))
         }
         if let expected, expected != welcome.identity.entity {
-            return fail(
+            return failConnection(
                 connection, .handshakeRefused("\(endpoint) is \(welcome.identity.entity), not \(expected)"))
         }
         // A service key proves only which kind of daemon the peer is.
         if connection.isAuthenticated, welcome.identity.entity.service != expected?.service ?? .monitor {
-            return fail(
+            return failConnection(
                 connection, .handshakeRefused("\(endpoint) is \(welcome.identity.entity), which was not asked for"))
         }
         let isResumed = welcome.cookie == link.acceptorCookie
@@ -74,7 +74,7 @@ extension MessengerCore {
             connection.authenticatedPeer = AuthenticatedPeer(
                 entity: "\(welcome.identity.entity)", capabilities: Capabilities([:]))
         }
-        open(connection, link, welcome.identity, isResumed: isResumed)
+        openConnection(connection, link, welcome.identity, isResumed: isResumed)
     }
 
     /// Explains a refusal to the user at this end.
@@ -115,9 +115,9 @@ extension MessengerCore {
         let key = Link.Key(
             entity: hello.identity.entity, incarnation: hello.identity.incarnation, cookie: hello.cookie)
         let known = accepted[key]
-        let link = known ?? accept(key, hello.identity)
+        let link = known ?? createAcceptedSession(key, hello.identity)
         // A stale hello: the initiator has already moved on to another connection.
-        guard hello.attempt > link.attempt else { return end(connection) }
+        guard hello.attempt > link.attempt else { return closeConnection(connection) }
         // If the cookies differ, the initiator never saw a welcome to this session, so it has neither sent nor received
         // anything in it.
         let peerReceived = hello.acceptorCookie == link.acceptorCookie ? hello.lastReceived : 0
@@ -131,9 +131,9 @@ extension MessengerCore {
             // callback.
             link.connection = nil
             interruptedCount += 1
-            end(old)
+            closeConnection(old)
             shell.interrupted(link.id, why: .superseded)
-            guard sessions[link.id.key] != nil, connection.phase != .ended else { return end(connection) }
+            guard sessions[link.id.key] != nil, connection.phase != .ended else { return closeConnection(connection) }
         }
         if known != nil { interruptedCount -= 1 }
         handshakeCount -= 1
@@ -141,7 +141,7 @@ extension MessengerCore {
         connection.link = link
         let welcome = Welcome(identity: identity, cookie: link.acceptorCookie, lastReceived: link.session.received)
         write(.welcome, payload: Payload(welcome.encoded()), on: connection)
-        open(connection, link, hello.identity, isResumed: known != nil)
+        openConnection(connection, link, hello.identity, isResumed: known != nil)
     }
 
     /// Why the peer is not admitted, for this end's log; nil when it is.
@@ -179,16 +179,16 @@ extension MessengerCore {
     private func refuse(_ connection: Connection, _ reason: String, log: String? = nil) {
         shell.report("refused \(connection.address): \(log ?? reason)")
         write(.refusal, payload: Payload(Refusal.encoded(reason)), on: connection)
-        end(connection)
+        closeConnection(connection)
     }
 
-    private func accept(_ key: Link.Key, _ peer: Identity) -> Link {
+    private func createAcceptedSession(_ key: Link.Key, _ peer: Identity) -> Link {
         // This is a new incarnation of a process, so the sessions of earlier ones will not be resumed. They are removed
         // in order, because their slots are reused.
         let left = accepted.values.filter {
             $0.key.entity == key.entity && $0.key.incarnation != key.incarnation && $0.connection == nil
         }
-        for old in left.sorted(by: { $0.id.rawValue < $1.id.rawValue }) { forget(old) }
+        for old in left.sorted(by: { $0.id.rawValue < $1.id.rawValue }) { dropAcceptedSession(old) }
         let link = sessions.insert { Link(id: SessionID(key: $0), role: .acceptor, cookie: key.cookie) }
         link.peer = peer
         link.acceptorCookie = shell.random() | 1
@@ -198,7 +198,7 @@ extension MessengerCore {
 
     // MARK: Both
 
-    private func open(_ connection: Connection, _ link: Link, _ peer: Identity, isResumed: Bool) {
+    private func openConnection(_ connection: Connection, _ link: Link, _ peer: Identity, isResumed: Bool) {
         connection.phase = .open
         connection.parser.payloadLimit = MessengerLimits.payloadBytes
         connection.hasReceived = true
@@ -215,17 +215,17 @@ extension MessengerCore {
     /// A stream ended, or could not be opened.
     public func disconnected(_ id: ConnectionID, why: Interruption) {
         guard let connection = connections[id.key] else { return }
-        fail(connection, why)
+        failConnection(connection, why)
     }
 
     /// Ends a connection, but not its session.
-    func fail(_ connection: Connection, _ why: Interruption) {
+    func failConnection(_ connection: Connection, _ why: Interruption) {
         guard connection.phase != .ended else { return }
         if case .violation = why { shell.report("closed \(connection.address): \(why)") }
         if case .handshakeRefused = why, connection.phase == .awaitingHello, authenticator?.isLearningKeys != true {
             shell.report("refused \(connection.address): \(why)")
         }
-        end(connection)
+        closeConnection(connection)
         guard let link = connection.link, link.connection === connection else { return }
         link.connection = nil
         link.interruptions += 1
@@ -246,7 +246,7 @@ extension MessengerCore {
     }
 
     /// Takes a connection out of the table and closes its stream.
-    func end(_ connection: Connection) {
+    func closeConnection(_ connection: Connection) {
         guard connection.phase != .ended else { return }
         if connection.phase == .awaitingHello, connection.link == nil { handshakeCount -= 1 }
         connection.phase = .ended
@@ -261,24 +261,24 @@ extension MessengerCore {
             let isStale = link?.connection != nil || link?.interruptions != oldest.interruption
             guard isStale || interruptedCount > MessengerLimits.keptSessions else { return }
             interruptedOrder.removeFirst()
-            if let link, !isStale { forget(link) }
+            if let link, !isStale { dropAcceptedSession(link) }
         }
     }
 
     /// Drops an accepted session without a connection, and notifies the owner.
-    func forget(_ link: Link) {
-        remove(link, sayingGoodbye: false)
+    func dropAcceptedSession(_ link: Link) {
+        removeSession(link, sayingGoodbye: false)
         shell.closed(link.id)
     }
 
     /// Drops messages that cannot be delivered, and notifies both sides.
     func dropUndeliverable(_ link: Link, _ reason: String) {
         shell.report("gave up \(link.id) with \(link.peer.map { "\($0.entity)" } ?? "its peer"): \(reason)")
-        guard link.isInitiator else { return forget(link) }
+        guard link.isInitiator else { return dropAcceptedSession(link) }
         if let connection = link.connection {
             if connection.phase == .open { write(.goodbye, on: connection) }
             link.connection = nil
-            end(connection)
+            closeConnection(connection)
             shell.setTimer(
                 .reconnect(link.id, attempt: link.attempt), milliseconds: MessengerLimits.lastBackOffMilliseconds)
         }
@@ -298,7 +298,7 @@ extension MessengerCore {
     }
 
     /// Removes a session from the tables, and closes its connection after writing what the socket still accepts.
-    func remove(_ link: Link, sayingGoodbye isPolite: Bool) {
+    func removeSession(_ link: Link, sayingGoodbye isPolite: Bool) {
         guard sessions[link.id.key] === link else { return }
         sessions.remove(link.id.key)
         if !link.isInitiator {
@@ -313,6 +313,6 @@ extension MessengerCore {
             if link.isInitiator { write(.goodbye, on: connection) } else { shell.flush(connection.id) }
         }
         link.connection = nil
-        end(connection)
+        closeConnection(connection)
     }
 }

@@ -44,7 +44,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
         identity: Identity, authenticator: (any Authenticator)? = nil, encryption: Encryption = .betweenHosts,
         environment: Environment
     ) {
-        MessengerLimits.check()
+        MessengerLimits.assertConsistent()
         self.identity = identity
         self.authenticator = authenticator
         self.encryption = encryption
@@ -82,7 +82,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
     /// See `Messenger.close`.
     public func close(_ session: SessionID) {
         guard let link = sessions[session.key] else { return }
-        remove(link, sayingGoodbye: true)
+        removeSession(link, sayingGoodbye: true)
     }
 
     /// See `Messenger.pauseReading` and `resumeReading`.
@@ -94,8 +94,8 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
 
     /// Ends every session and connection.
     public func shutdown() {
-        for link in sessions.all { remove(link, sayingGoodbye: true) }
-        for connection in connections.all { end(connection) }
+        for link in sessions.all { removeSession(link, sayingGoodbye: true) }
+        for connection in connections.all { closeConnection(connection) }
     }
 
     /// See `Messenger.requestTurnEnd`.
@@ -163,7 +163,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
         swap(&touched, &draining)
         for link in draining {
             link.isTouched = false
-            drain(link)
+            writeUnsentMessages(link)
         }
         draining.removeAll(keepingCapacity: true)
         if !linksToAcknowledge.isEmpty { sendDueAcknowledgements(isTimeUp: false) }
@@ -178,7 +178,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
         requestTurnEnd()
     }
 
-    private func drain(_ link: Link) {
+    private func writeUnsentMessages(_ link: Link) {
         guard let id = link.openConnection?.id, link.session.hasUnsent else { return }
         // Retain the shell once here, not at each use.
         let shell = shell
@@ -189,7 +189,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
     }
 
     /// The stream is writable again.
-    public func writable(_ id: ConnectionID) {
+    public func handleWritable(_ id: ConnectionID) {
         guard let link = connections[id.key]?.link, link.session.hasUnsent else { return }
         scheduleSend(link)
     }
@@ -249,7 +249,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
                 guard connection.phase != .ended else { return }
             }
         } catch {
-            fail(connection, .violation(error.description))
+            failConnection(connection, .violation(error.description))
         }
     }
 
@@ -269,7 +269,8 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
             switch header.kind {
             case .welcome: try handleWelcome(Welcome(decoding: payload), connection)
             case .refusal:
-                fail(connection, .handshakeRefused(explainRefusal(try Refusal.reason(decoding: payload), connection)))
+                failConnection(
+                    connection, .handshakeRefused(explainRefusal(try Refusal.reason(decoding: payload), connection)))
             default: throw WireError("\(header.kind) in answer to the hello")
             }
         case .open:
@@ -302,7 +303,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
             write(.acknowledgement, on: connection, acknowledged: link.session.takeAcknowledgement())
         case .goodbye:
             guard !link.isInitiator else { throw WireError("goodbye from the acceptor") }
-            remove(link, sayingGoodbye: false)
+            removeSession(link, sayingGoodbye: false)
             shell.closed(link.id)
         case .hello, .welcome, .refusal:
             throw WireError("\(header.kind) after the handshake")
@@ -342,7 +343,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
         switch timer {
         case .handshake(let id):
             guard let connection = connections[id.key], connection.phase != .open else { return }
-            fail(connection, .timedOut)
+            failConnection(connection, .timedOut)
         case .reconnect(let id, let attempt):
             guard let link = sessions[id.key], link.attempt == attempt, link.connection == nil,
                 case .initiator(let endpoint, let expected) = link.role
@@ -356,7 +357,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
             guard let link = sessions[id.key], link.connection == nil, link.interruptions == interruption else {
                 return
             }
-            forget(link)
+            dropAcceptedSession(link)
         case .acknowledge:
             isAcknowledgeTimerSet = false
             sendDueAcknowledgements(isTimeUp: true)
@@ -383,7 +384,7 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
             let peer = connection.authenticatedPeer,
             authenticator?.isStillValid(peer) == false
         {
-            return fail(connection, .handshakeRefused("the ticket of \(peer.entity) is no longer valid"))
+            return failConnection(connection, .handshakeRefused("the ticket of \(peer.entity) is no longer valid"))
         }
         if connection.hasReceived || link.isReadingPaused {
             connection.hasReceived = false
@@ -393,7 +394,9 @@ public final class MessengerCore<Environment: MessengerEnvironment> {
             return write(.acknowledgement, on: connection, acknowledged: link.session.takeAcknowledgement())
         }
         connection.silentPeriods += 1
-        guard connection.silentPeriods < MessengerLimits.silentPeriods else { return fail(connection, .timedOut) }
+        guard connection.silentPeriods < MessengerLimits.silentPeriods else {
+            return failConnection(connection, .timedOut)
+        }
         write(.probe, on: connection, acknowledged: link.session.takeAcknowledgement())
     }
 }

@@ -5,14 +5,14 @@ import Wire
 /// What a `MessengerCore` needs from the shell around it. The core calls it in the middle of its events. The shell must
 /// not call the core back from `dial`, `close`, `write`, `setReading` and `setTimer`, but may from the other methods.
 public protocol MessengerEnvironment: AnyObject {
-    /// Opens a byte stream, and later calls the core's `dialed` or `disconnected`.
+    /// Opens a byte stream, and later calls the core's `handleDialed` or `disconnected`.
     func dial(_ connection: ConnectionID, to endpoint: Endpoint)
     /// Ends a byte stream after what was written; the core forgets it. `disconnected` may or may not follow.
     func close(_ connection: ConnectionID)
     /// Appends a frame to the stream; it is sent with the next `flush`.
     func write(_ frame: OutgoingFrame, on connection: ConnectionID)
-    /// True while the stream accepts more without queueing it; the core's `writable` follows when this becomes true
-    /// again.
+    /// True while the stream accepts more data without queueing it. The shell calls the core's `handleWritable` when
+    /// this becomes true again.
     func isWritable(_ connection: ConnectionID) -> Bool
     func flush(_ connection: ConnectionID)
     /// Resumes or pauses reading from the stream. While it is paused, arriving bytes stay in the kernel's buffers.

@@ -25,7 +25,7 @@ package struct Session {
     private(set) var bytesSinceAck = 0
 
     /// The result of `receive`.
-    package enum Receipt {
+    package enum ReceiveResult {
         case new
         /// Received before: the peer resent it because it had no acknowledgement.
         case duplicate
@@ -77,7 +77,7 @@ package struct Session {
 
     /// A message arrived. Throws when an earlier one is missing, which cannot happen on a connection that keeps the
     /// order.
-    package mutating func receive(_ sequence: UInt64, count: Int) throws(WireError) -> Receipt {
+    package mutating func receive(_ sequence: UInt64, count: Int) throws(WireError) -> ReceiveResult {
         guard sequence > received else { return .duplicate }
         guard sequence == received + 1 else {
             throw WireError("message \(sequence) follows \(received)")

@@ -130,7 +130,7 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
     }
 
     /// Sends the first bytes of an initiator.
-    func begin() {
+    func startHandshake() {
         if case .handshake(let proof) = mode { proof.takeOutput(sendRaw) }
     }
 
@@ -151,7 +151,7 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
         isWritable = context.channel.isWritable
-        if isWritable, !isClosing { messenger.writable(id) }
+        if isWritable, !isClosing { messenger.handleWritable(id) }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
@@ -166,7 +166,7 @@ final class ConnectionHandler<Handler: MessengerHandler>: ChannelInboundHandler,
         socket?.stopReading()
         if !isClosing {
             isClosing = true
-            messenger.inactive(id, why: closeReason)
+            messenger.handleInactive(id, why: closeReason)
         }
         messenger.socketClosed()
     }
@@ -240,7 +240,7 @@ enum SocketOptions {
         }
     }
 
-    static func listenReason(_ error: any Error) -> String {
+    static func listenFailureReason(_ error: any Error) -> String {
         guard let system = error as? IOError else {
             return error is SocketAddressError.UnknownHost ? "the host name is not known" : "\(error)"
         }
@@ -248,14 +248,14 @@ enum SocketOptions {
         case EADDRINUSE: return "another process listens there: stop it or choose another port"
         case EADDRNOTAVAIL: return "not an address of this machine: choose one that is, such as 127.0.0.1"
         case EACCES: return "permission denied: choose a port above 1023"
-        default: return text(system.errnoCode)
+        default: return errnoText(system.errnoCode)
         }
     }
 
-    static func dialReason(_ error: any Error, _ endpoint: Endpoint) -> Interruption {
+    static func dialFailureReason(_ error: any Error, _ endpoint: Endpoint) -> Interruption {
         if let several = error as? NIOConnectionError {
             // If a name has several addresses, the one that answers at all is the most informative.
-            let reasons = several.connectionErrors.map { dialReason($0.error, endpoint) }
+            let reasons = several.connectionErrors.map { dialFailureReason($0.error, endpoint) }
             if reasons.contains(.connectionRefused) { return .connectionRefused }
             if let first = reasons.first { return first }
             return .unreachable("\(endpoint): the host name is not known")
@@ -265,12 +265,12 @@ enum SocketOptions {
             case ECONNREFUSED: return .connectionRefused
             case ECONNRESET: return .closedByPeer
             case ETIMEDOUT: return .timedOut
-            default: return .unreachable("\(endpoint): \(text(system.errnoCode))")
+            default: return .unreachable("\(endpoint): \(errnoText(system.errnoCode))")
             }
         }
         if case .connectTimeout = error as? ChannelError { return .timedOut }
         return .unreachable("\(endpoint): \(error)")
     }
 
-    private static func text(_ code: CInt) -> String { String(cString: strerror(code)) }
+    private static func errnoText(_ code: CInt) -> String { String(cString: strerror(code)) }
 }

@@ -101,7 +101,7 @@ public final class Messenger<Handler: MessengerHandler> {
         }
         return binding.assumeIsolated().flatMapErrorThrowing { error in
             throw MessengerError(
-                "cannot listen on \(endpoint): \(SocketOptions.listenReason(error))",
+                "cannot listen on \(endpoint): \(SocketOptions.listenFailureReason(error))",
                 isInUse: (error as? IOError)?.errnoCode == EADDRINUSE)
         }.flatMap { [self] channel in
             listeners.append(channel)
@@ -123,7 +123,7 @@ public final class Messenger<Handler: MessengerHandler> {
                     // one.
                     channel.close(promise: nil)
                     throw MessengerError(
-                        "cannot listen on \(bound): its local socket: \(SocketOptions.listenReason(error))")
+                        "cannot listen on \(bound): its local socket: \(SocketOptions.listenFailureReason(error))")
                 }.flatMapThrowing { [self] channel in
                     guard !isShutDown else {
                         channel.close(promise: nil)
@@ -221,10 +221,13 @@ public final class Messenger<Handler: MessengerHandler> {
             ?? (isLocal ? "this host" : "unknown")
         let id = isShutDown ? nil : core.accepted(from: text, isLocal: isLocal)
         guard let id else { throw MessengerError("too many connections") }
-        try add(channel, id, after: core.acceptorHandshake(isSameHost: SocketOptions.isSameHost(address)))
+        try installConnectionHandler(
+            channel, id, after: core.acceptorHandshake(isSameHost: SocketOptions.isSameHost(address)))
     }
 
-    private func add(_ channel: any Channel, _ id: ConnectionID, after proof: AuthHandshake?) throws {
+    private func installConnectionHandler(_ channel: any Channel, _ id: ConnectionID, after proof: AuthHandshake?)
+        throws
+    {
         let handler = ConnectionHandler(id: id, after: proof, messenger: self)
         try channel.pipeline.syncOperations.addHandler(handler)
         while channels.count <= id.index { channels.append(nil) }
@@ -232,7 +235,7 @@ public final class Messenger<Handler: MessengerHandler> {
         openSockets += 1
     }
 
-    private func channel(_ id: ConnectionID) -> ConnectionHandler<Handler>? {
+    private func connectionHandler(_ id: ConnectionID) -> ConnectionHandler<Handler>? {
         guard id.index < channels.count, let channel = channels[id.index], channel.id == id else { return nil }
         return channel
     }
@@ -251,9 +254,9 @@ public final class Messenger<Handler: MessengerHandler> {
         socketClosed()
     }
 
-    func writable(_ id: ConnectionID) { core.writable(id) }
+    func handleWritable(_ id: ConnectionID) { core.handleWritable(id) }
 
-    func inactive(_ id: ConnectionID, why: Interruption) { core.disconnected(id, why: why) }
+    func handleInactive(_ id: ConnectionID, why: Interruption) { core.disconnected(id, why: why) }
 
     /// The last call of a connection's handler.
     func socketClosed() {
@@ -286,8 +289,9 @@ extension Messenger: MessengerEnvironment {
         }
         dialing.hop(to: loop).whenComplete { result in
             switch result {
-            case .success(let channel): bound.value.dialed(connection, channel, endpoint)
-            case .failure(let error): bound.value.inactive(connection, why: SocketOptions.dialReason(error, endpoint))
+            case .success(let channel): bound.value.handleDialed(connection, channel, endpoint)
+            case .failure(let error):
+                bound.value.handleInactive(connection, why: SocketOptions.dialFailureReason(error, endpoint))
             }
         }
     }
@@ -300,7 +304,7 @@ extension Messenger: MessengerEnvironment {
             .channelOption(.writeBufferWaterMark, value: SocketOptions.writeWatermarks)
     }
 
-    private func dialed(_ connection: ConnectionID, _ channel: any Channel, _ endpoint: Endpoint) {
+    private func handleDialed(_ connection: ConnectionID, _ channel: any Channel, _ endpoint: Endpoint) {
         guard core.isDialing(connection) else { return channel.close(promise: nil) }
         let address = channel.remoteAddress
         let proof: AuthHandshake?
@@ -313,27 +317,29 @@ extension Messenger: MessengerEnvironment {
             return core.disconnected(connection, why: error)
         }
         do {
-            try add(channel, connection, after: proof)
-            if proof == nil { core.dialed(connection) } else { self.channel(connection)?.begin() }
+            try installConnectionHandler(channel, connection, after: proof)
+            if proof == nil { core.dialed(connection) } else { self.connectionHandler(connection)?.startHandshake() }
         } catch {
             core.disconnected(connection, why: .unreachable("\(endpoint): \(error)"))
         }
     }
 
     public func close(_ connection: ConnectionID) {
-        guard let channel = channel(connection) else { return }
+        guard let channel = connectionHandler(connection) else { return }
         channels[connection.index] = nil
         channel.closeWhenSent()
     }
 
-    public func write(_ frame: OutgoingFrame, on connection: ConnectionID) { channel(connection)?.write(frame) }
+    public func write(_ frame: OutgoingFrame, on connection: ConnectionID) {
+        connectionHandler(connection)?.write(frame)
+    }
 
-    public func isWritable(_ connection: ConnectionID) -> Bool { channel(connection)?.isWritable ?? false }
+    public func isWritable(_ connection: ConnectionID) -> Bool { connectionHandler(connection)?.isWritable ?? false }
 
-    public func flush(_ connection: ConnectionID) { channel(connection)?.flush() }
+    public func flush(_ connection: ConnectionID) { connectionHandler(connection)?.flush() }
 
     public func setReading(_ isReading: Bool, _ connection: ConnectionID) {
-        channel(connection)?.setReading(isReading)
+        connectionHandler(connection)?.setReading(isReading)
     }
 
     public func setTimer(_ timer: MessengerTimer, milliseconds: Int) {

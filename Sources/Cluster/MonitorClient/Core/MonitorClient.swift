@@ -74,7 +74,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         monitors: [Endpoint], cluster: UniqueID?, map: OSDMap? = nil, authenticator: TicketAuthenticator? = nil,
         environment: Environment
     ) {
-        MonitorClientLimits.check()
+        MonitorClientLimits.assertConsistent()
         precondition(!monitors.isEmpty, "a monitor client without a monitor's address")
         self.monitors = monitors
         configuredEndpoints = monitors
@@ -82,7 +82,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         self.map = map
         self.authenticator = authenticator
         owner = environment
-        if let map { learnMonitors(map) }
+        if let map { updateMonitorList(map) }
     }
 
     /// Begins to look for a monitor, and subscribes to the map.
@@ -243,7 +243,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         case .commandReply(let reply): completeCommand(reply.number, .success(reply))
         case .bootRefused(let reason): owner.bootRefused(reason)
         case .convertStore: owner.convertStore()
-        case .tickets(let grant): adopt(grant)
+        case .tickets(let grant): installTickets(grant)
         case .keyring(let text): storeNewKey(text)
         case .settings(let settings): owner.settingsChanged(settings)
         case .noQuorum(let reason):
@@ -265,10 +265,10 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
             guard attempt == self.attempt, !isReachable, let session else { return }
             if mayOverlap {
                 slowerSessions[session] = monitors[currentMonitorIndex]
-                return attemptNext()
+                return tryNextMonitor()
             }
             closeSlowerSessions()
-            next()
+            closeAndTryNextMonitor()
         case .quorum:
             guard let noQuorumReason else { return }
             isNoQuorumCertain = true
@@ -303,7 +303,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         owner.setTimer(.tickets(ticketRound), milliseconds: seconds * 1000)
     }
 
-    private func adopt(_ grant: TicketGrant) {
+    private func installTickets(_ grant: TicketGrant) {
         do throws(WireError) { try authenticator?.adopt(grant) } catch {
             return owner.report(
                 "monitor at \(monitors[currentMonitorIndex]) sent tickets that cannot be read: \(error)")
@@ -405,16 +405,16 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
             owner.close(session)
             startAttemptTimer(milliseconds: MonitorClientLimits.attemptMilliseconds)
         } else {
-            next()
+            closeAndTryNextMonitor()
         }
     }
 
-    private func next() {
+    private func closeAndTryNextMonitor() {
         if let session { owner.close(session) }
-        attemptNext()
+        tryNextMonitor()
     }
 
-    private func attemptNext() {
+    private func tryNextMonitor() {
         currentMonitorIndex = (lastTriedMonitorIndex + 1) % monitors.count
         connectToCurrentMonitor()
     }
@@ -426,7 +426,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
     }
 
     /// Adopts the map's list of monitors, with the current monitor first.
-    private func learnMonitors(_ map: OSDMap) {
+    private func updateMonitorList(_ map: OSDMap) {
         let announced = map.monitors.map(\.endpoint)
         guard !announced.isEmpty else { return }
         let present = monitors[currentMonitorIndex]
@@ -475,7 +475,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
         if let map, full.epoch < map.epoch || (full.epoch == map.epoch && !isWanted) { return }
         cluster = full.cluster
         map = full
-        learnMonitors(full)
+        updateMonitorList(full)
         owner.newMap(full, increments: [])
     }
 
@@ -496,7 +496,7 @@ public final class MonitorClient<Environment: MonitorClientEnvironment> {
             }
         }
         self.map = next
-        if increment.monitors != nil { learnMonitors(next) }
+        if increment.monitors != nil { updateMonitorList(next) }
         owner.newMap(next, increments: [increment])
     }
 

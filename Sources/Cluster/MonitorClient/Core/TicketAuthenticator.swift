@@ -49,8 +49,8 @@ public final class TicketAuthenticator: Authenticator {
         return !presentsKey
     }
 
-    /// Whether to accept this key from the current monitor: as this end's first key, or as a replacement for the one
-    /// that it authenticated with.
+    /// Whether to accept this key from the current monitor. It must be this end's first key, or replace the key that
+    /// this end authenticated with.
     func acceptsKey(_ entry: Keyring.Entry) -> Bool {
         guard let own else { return true }
         return presentsKey && own.label == Bytes(entry.name.text) && own.secret != entry.secret

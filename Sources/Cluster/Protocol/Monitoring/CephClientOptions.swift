@@ -40,7 +40,7 @@ extension DaemonOption {
 
     /// A stored value in the form that Ceph's clients parse. They do not accept lowercase suffixes for thousands.
     package func valueForCeph(_ value: String) -> String {
-        guard kind == .amount, let number = Self.amount(value) else { return value }
+        guard kind == .amount, let number = Self.parseAmount(value) else { return value }
         return "\(number)"
     }
 
@@ -51,7 +51,7 @@ extension DaemonOption {
     ]
 
     /// Options of one kind, each written as `NAME=DEFAULT`.
-    private static func options(_ kind: Kind, _ list: String, syntax: Syntax? = nil) -> [DaemonOption] {
+    private static func parseOptions(_ kind: Kind, _ list: String, syntax: Syntax? = nil) -> [DaemonOption] {
         list.split(whereSeparator: \.isWhitespace).map { entry -> DaemonOption in
             let name = String(entry.prefix { $0 != "=" }), standard = String(entry.dropFirst(name.count + 1))
             let help = "Only for Ceph's clients: see Ceph's manual."
@@ -63,7 +63,7 @@ extension DaemonOption {
     }
 
     private static let kinds: [[DaemonOption]] = [
-        options(
+        parseOptions(
             .amount,
             """
             log_max_recent=500 objecter_inflight_ops=1024 rbd_atime_update_interval=60 rbd_blocklist_expire_seconds=0
@@ -75,7 +75,7 @@ extension DaemonOption {
             rbd_op_threads=1 rbd_persistent_cache_size=1073741824 rbd_readahead_trigger_requests=10
             rbd_request_timed_out_seconds=30
             """),
-        options(
+        parseOptions(
             .flag,
             """
             err_to_stderr=true log_to_file=true log_to_stderr=false log_to_syslog=false
@@ -89,24 +89,24 @@ extension DaemonOption {
             rbd_parent_cache_enabled=false rbd_skip_partial_discard=true rbd_tracing=false rbd_validate_names=true
             rbd_validate_pool=true
             """),
-        options(
+        parseOptions(
             .text,
             """
             admin_socket= crush_location= log_file= rbd_default_data_pool=
             rbd_default_features=layering,exclusive-lock,object-map,fast-diff,deep-flatten rbd_default_map_options=
             rbd_default_pool=rbd rbd_journal_pool= rbd_persistent_cache_path=/tmp rbd_plugins= rbd_qos_exclude_ops=
             """),
-        options(
+        parseOptions(
             .text,
             """
             mon_client_hunt_interval=3 mon_client_ping_interval=10 mon_client_ping_timeout=30
             rbd_cache_max_dirty_age=1 rbd_journal_commit_age=5 rbd_journal_object_flush_age=0
             """, syntax: .decimal),
-        options(
+        parseOptions(
             .text,
             "debug_auth=1/5 debug_monc=0/10 debug_ms=0/0 debug_objecter=0/1 debug_rados=0/5 debug_rbd=0/5",
             syntax: .logLevel),
-        options(
+        parseOptions(
             .text,
             """
             objecter_inflight_op_bytes=104857600 rbd_cache_max_dirty=25165824 rbd_cache_size=33554432
@@ -114,22 +114,23 @@ extension DaemonOption {
             rbd_journal_object_flush_bytes=1048576 rbd_readahead_disable_after_bytes=52428800
             rbd_readahead_max_bytes=524288 rbd_sparse_read_threshold_bytes=65536
             """, syntax: .size),
-        options(.number(1...2), "rbd_default_format=2"),
-        options(.number(1...65536), "rbd_concurrent_management_ops=10 rbd_quiesce_notification_attempts=10"),
-        options(.number(1...86_400_000), "rbd_qos_schedule_tick_min=50"),
-        options(.number(12...25), "rbd_default_order=22"),
-        options(.number(12...26), "rbd_journal_order=24"),
-        options(.number(4096...33_554_432), "rbd_discard_granularity_bytes=65536"),
-        options(.seconds(0...31_536_000), "client_mount_timeout=300 rados_mon_op_timeout=0 rados_osd_op_timeout=0"),
-        options(.word(["1", "2", "auto"]), "rbd_default_clone_format=auto"),
-        options(
+        parseOptions(.number(1...2), "rbd_default_format=2"),
+        parseOptions(.number(1...65536), "rbd_concurrent_management_ops=10 rbd_quiesce_notification_attempts=10"),
+        parseOptions(.number(1...86_400_000), "rbd_qos_schedule_tick_min=50"),
+        parseOptions(.number(12...25), "rbd_default_order=22"),
+        parseOptions(.number(12...26), "rbd_journal_order=24"),
+        parseOptions(.number(4096...33_554_432), "rbd_discard_granularity_bytes=65536"),
+        parseOptions(
+            .seconds(0...31_536_000), "client_mount_timeout=300 rados_mon_op_timeout=0 rados_osd_op_timeout=0"),
+        parseOptions(.word(["1", "2", "auto"]), "rbd_default_clone_format=auto"),
+        parseOptions(
             .word(["default", "balance", "localize"]),
             "rados_replica_read_policy=default rbd_read_from_replica_policy=default"),
-        options(.word(["disabled", "rwl", "ssd"]), "rbd_persistent_cache_mode=disabled"),
-        options(.word(["none", "compressible", "incompressible"]), "rbd_compression_hint=none"),
-        options(.word(["none", "simple"]), "rbd_io_scheduler=simple"),
-        options(.word(["required", "ignore-error", "skip"]), "rbd_default_snapshot_quiesce_mode=required"),
-        options(.word(["writethrough", "writeback", "writearound"]), "rbd_cache_policy=writearound"),
+        parseOptions(.word(["disabled", "rwl", "ssd"]), "rbd_persistent_cache_mode=disabled"),
+        parseOptions(.word(["none", "compressible", "incompressible"]), "rbd_compression_hint=none"),
+        parseOptions(.word(["none", "simple"]), "rbd_io_scheduler=simple"),
+        parseOptions(.word(["required", "ignore-error", "skip"]), "rbd_default_snapshot_quiesce_mode=required"),
+        parseOptions(.word(["writethrough", "writeback", "writearound"]), "rbd_cache_policy=writearound"),
     ]
 
     /// All options of Ceph's clients, by name.

@@ -57,7 +57,7 @@ public struct DaemonOption: Hashable, Sendable {
     public static func named(_ name: String) -> DaemonOption? {
         let name = String(name.map { $0 == "-" || $0 == " " ? "_" : $0 })
         if let option = ofCeph[name] { return option }
-        return all.first { $0.name == name } ?? unused.first { $0.name == name } ?? ofManager(name)
+        return all.first { $0.name == name } ?? unused.first { $0.name == name } ?? managerOption(name)
     }
 
     /// The values that the option accepts, in words.
@@ -78,7 +78,7 @@ public struct DaemonOption: Hashable, Sendable {
         if let syntax, !syntax.accepts(value) { return false }
         return switch kind {
         case .number(let range), .seconds(let range): UInt64(value).map { range.contains($0) } ?? false
-        case .amount: Self.amount(value) != nil
+        case .amount: Self.parseAmount(value) != nil
         case .word(let words): words.contains(value)
         case .flag: value == "true" || value == "false"
         case .text: value.utf8.count <= Self.longestText && !value.unicodeScalars.contains { $0.value < 0x20 }
@@ -108,7 +108,7 @@ public struct DaemonOption: Hashable, Sendable {
     }
 
     /// Parses a whole number with an optional suffix such as K or M.
-    static func amount(_ text: String) -> UInt64? {
+    static func parseAmount(_ text: String) -> UInt64? {
         let factors: [Character: UInt64] = [
             "k": 1000, "m": 1_000_000, "g": 1_000_000_000, "t": 1_000_000_000_000,
         ]

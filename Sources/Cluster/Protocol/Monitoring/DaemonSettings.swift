@@ -7,7 +7,7 @@ public struct DaemonSettings: Hashable, Sendable {
 
     public init(_ values: [String: String] = [:]) { self.values = values }
 
-    /// The value that is set; nil for none, and for one that this release does not accept.
+    /// The value that was set explicitly. Nil if the option is unset, or if this release does not accept the value.
     public func given(_ option: DaemonOption) -> String? {
         values[option.name].flatMap { option.takes($0) ? $0 : nil }
     }

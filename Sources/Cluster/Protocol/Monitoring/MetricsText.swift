@@ -33,12 +33,12 @@ package struct MetricsText: Sendable {
 
     /// Writes a line with an integer. `ending` is the name suffix of a histogram's series.
     package mutating func add(_ labels: Labels, _ value: UInt64, ending: String = "") {
-        line(labels, ending, "\(value)")
+        appendLine(labels, ending, "\(value)")
     }
 
     /// Writes a line with any number.
     package mutating func add(_ labels: Labels, _ value: Double, ending: String = "") {
-        line(labels, ending, value.isFinite ? "\(value)" : "0")
+        appendLine(labels, ending, value.isFinite ? "\(value)" : "0")
     }
 
     /// Writes the durations of requests as a histogram, in seconds.
@@ -53,7 +53,7 @@ package struct MetricsText: Sendable {
         add(labels, times.count, ending: "_count")
     }
 
-    private mutating func line(_ labels: Labels, _ ending: String, _ value: String) {
+    private mutating func appendLine(_ labels: Labels, _ ending: String, _ value: String) {
         bytes += name
         bytes += ending.utf8
         if !labels.isEmpty {
@@ -62,7 +62,7 @@ package struct MetricsText: Sendable {
                 if index > 0 { bytes.append(UInt8(ascii: ",")) }
                 bytes += label.name.utf8
                 bytes += [UInt8(ascii: "="), UInt8(ascii: "\"")]
-                escape(label.value)
+                appendEscaped(label.value)
                 bytes.append(UInt8(ascii: "\""))
             }
             bytes.append(UInt8(ascii: "}"))
@@ -72,8 +72,8 @@ package struct MetricsText: Sendable {
         bytes.append(UInt8(ascii: "\n"))
     }
 
-    /// Without escaping, a single name with a quote in it would make the whole text invalid.
-    private mutating func escape(_ value: String) {
+    /// Appends a label value with escapes. An unescaped quote in one name would make the whole text invalid.
+    private mutating func appendEscaped(_ value: String) {
         for byte in value.utf8 {
             switch byte {
             case UInt8(ascii: "\\"), UInt8(ascii: "\""): bytes += [UInt8(ascii: "\\"), byte]

@@ -80,7 +80,9 @@ public struct PGStatistics: Hashable, Sendable {
         ]
 
         /// Whether `word` is the name of a state.
-        public static func isWord(_ word: String) -> Bool { word == "unknown" || named.contains { $0.word == word } }
+        public static func isStateName(_ word: String) -> Bool {
+            word == "unknown" || named.contains { $0.word == word }
+        }
 
         /// The text that `status` shows.
         public var text: String {

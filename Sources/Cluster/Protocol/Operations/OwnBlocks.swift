@@ -51,24 +51,24 @@ public struct OwnBlocks: Hashable, Sendable {
         if !isWhole { writer.writeBytes(attribute) }
     }
 
-    private func has(_ block: Int) -> Bool {
+    private func ownsBlock(_ block: Int) -> Bool {
         isWhole || (block / 8 < bits.count && bits[block / 8] & (1 << UInt8(block % 8)) != 0)
     }
 
     /// The blocks that a range of bytes touches.
-    private static func blocks(_ range: Range<UInt64>) -> Range<Int> {
+    private static func blockRange(_ range: Range<UInt64>) -> Range<Int> {
         guard !range.isEmpty else { return 0..<0 }
         return Int(range.lowerBound / block)..<Int((range.upperBound - 1) / block) + 1
     }
 
     /// True when the object owns every block that a range touches.
-    public func contains(_ range: Range<UInt64>) -> Bool { isWhole || Self.blocks(range).allSatisfy(has) }
+    public func contains(_ range: Range<UInt64>) -> Bool { isWhole || Self.blockRange(range).allSatisfy(ownsBlock) }
 
     /// Marks all blocks that a range touches as owned. True when this changes something.
     @discardableResult
     public mutating func insert(_ range: Range<UInt64>) -> Bool {
-        let blocks = Self.blocks(range)
-        guard !isWhole, !blocks.allSatisfy(has) else { return false }
+        let blocks = Self.blockRange(range)
+        guard !isWhole, !blocks.allSatisfy(ownsBlock) else { return false }
         let needed = (blocks.upperBound + 7) / 8
         if bits.count < needed { bits += [UInt8](repeating: 0, count: needed - bits.count) }
         for block in blocks { bits[block / 8] |= 1 << UInt8(block % 8) }
@@ -87,13 +87,13 @@ public struct OwnBlocks: Hashable, Sendable {
         guard !range.isEmpty else { return [] }
         if isWhole || bits.isEmpty { return [(range, isWhole)] }
         var result: [(range: Range<UInt64>, isOwn: Bool)] = []
-        for block in Self.blocks(range) {
+        for block in Self.blockRange(range) {
             let start = UInt64(block) * Self.block
             let part = max(start, range.lowerBound)..<min(start + Self.block, range.upperBound)
-            if let last = result.last, last.isOwn == has(block) {
+            if let last = result.last, last.isOwn == ownsBlock(block) {
                 result[result.count - 1].range = last.range.lowerBound..<part.upperBound
             } else {
-                result.append((part, has(block)))
+                result.append((part, ownsBlock(block)))
             }
         }
         return result
@@ -132,7 +132,8 @@ public enum BlockOwnership {
     }
 
     /// Decodes the input of `take`.
-    public static func decodeTake(by input: Bytes) throws(WireError) -> (range: Range<UInt64>, fillings: [Filling]) {
+    public static func decodeTakeInput(by input: Bytes) throws(WireError) -> (range: Range<UInt64>, fillings: [Filling])
+    {
         var reader = ByteReader(input)
         let (from, to) = (try reader.readU64(), try reader.readU64())
         guard from <= to else { throw WireError("a range from \(from) to \(to)") }

@@ -44,7 +44,7 @@ public struct Heartbeat: Hashable, Sendable {
     }
 }
 
-/// A read lease that a member has granted to an OSD that may have served reads in an older interval; see
+/// A read lease that a member has granted to another OSD. That OSD may have served reads in an older interval. See
 /// `PGMessage.Body.info`.
 public struct LeasePromise: Hashable, Sendable {
     /// The lease holder: a primary, or from `FormatLevel` 5 any member.

@@ -56,7 +56,7 @@ public struct ShardPut: Sendable {
         public init(stripe: Int, data: Bytes) { (self.stripe, self.data) = (stripe, data) }
     }
 
-    /// Why the shard is stored, which decides the space that it may take.
+    /// Why the shard is stored. The purpose determines how much disk space the write is allowed to use.
     public enum Purpose: UInt8, Sendable {
         case write = 1
         /// A fold that frees more space than it takes. It may use the reserve.

@@ -5,7 +5,7 @@ extension ObjectSnapshots {
     /// The ranges in which the object may differ between `since` and `until`, in order. Bytes that a version lacks
     /// count as zeros. If the object was created or removed in between, that is a change.
     public func changes(since: SnapID, until: SnapID = .head) -> [Range<UInt64>] {
-        let (from, to) = (version(at: since), version(at: until))
+        let (from, to) = (versionIndex(at: since), versionIndex(at: until))
         guard from != to else { return [] }
         guard let from, let to else { return wholeRange(size(of: from ?? to)) }
         var changed = wholeRange(max(size(of: from), size(of: to)))
@@ -17,10 +17,10 @@ extension ObjectSnapshots {
     }
 
     /// True when both snapshots have the same version of the object, or neither has one.
-    public func areSame(_ one: SnapID, _ other: SnapID) -> Bool { version(at: one) == version(at: other) }
+    public func areSame(_ one: SnapID, _ other: SnapID) -> Bool { versionIndex(at: one) == versionIndex(at: other) }
 
     /// The index of the version that is read at a snapshot; the head comes after the clones. Nil for none.
-    private func version(at snap: SnapID) -> Int? {
+    private func versionIndex(at snap: SnapID) -> Int? {
         guard snap <= sequence else { return headSize == nil ? nil : clones.count }
         guard let index = clones.firstIndex(where: { $0.id >= snap }), clones[index].snaps.contains(snap) else {
             return nil

@@ -28,7 +28,7 @@ extension Objecter {
     public func unfollow(cookie: UInt64) { trackedWatches[cookie] = nil }
 
     /// Handles a newer map. Most maps do not move the watched objects, and cost the watchers nothing.
-    func notifyWatchers(sawAll: Bool) {
+    func requestWatchRenewals(sawAll: Bool) {
         var forgotten: [UInt64] = []
         for (cookie, watch) in trackedWatches {
             let target = target(ofHash: watch.hash, in: watch.pool)
@@ -42,7 +42,7 @@ extension Objecter {
     }
 
     /// The session with an OSD was restarted.
-    func notifyWatchers(of osd: OSDID) {
+    func requestWatchRenewals(of osd: OSDID) {
         let forgotten = trackedWatches.filter { $0.value.target?.primary == osd }.keys
         for cookie in forgotten.sorted() { loop.watchForgotten(cookie: cookie) }
     }

@@ -61,7 +61,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     /// The caller chooses `client` at random, never 0.
     public init(client: UInt64, environment: Environment) {
         precondition(client != 0, "client 0 stands for no client")
-        ClientLimits.check()
+        ClientLimits.assertConsistent()
         self.client = client
         loop = environment
     }
@@ -175,7 +175,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     ) {
         precondition(!steps.isEmpty && steps.count <= OperationLimits.steps, "a request of \(steps.count) steps")
         assert(OperationRequest.excess(of: steps) == nil, "\(OperationRequest.excess(of: steps) ?? "")")
-        accept(
+        startOrQueue(
             Submission(
                 client: instance ?? client, token: token, pool: slot.index, name: name, seed: 0, scope: scope,
                 steps: steps, cost: Self.cost(of: steps)), isUrgent: isUrgent)
@@ -186,7 +186,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         _ step: ObjectOperation, onGroup seed: UInt32, in slot: PoolSlot, scope: SnapshotScope = .head,
         token: RequestToken
     ) {
-        accept(
+        startOrQueue(
             Submission(
                 client: client, token: token, pool: slot.index, name: nil, seed: seed, scope: scope, steps: [step],
                 cost: Self.baseCost))
@@ -196,7 +196,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     /// be executed.
     public func withdraw(_ token: RequestToken) {
         if let slot = slots.values.first(where: { requests[Int($0)].token == token }) {
-            remove(slot)
+            removeRequest(slot)
         } else {
             // The request is queued, usually as one of the oldest.
             for pool in pools.indices {
@@ -216,17 +216,17 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         guard newMap.epoch > old else { return }
         map = newMap
         epoch = newMap.epoch
-        let ended = fence { newMap.isBlocklisted($0) }
+        let ended = removeBlocklistedRequests { newMap.isBlocklisted($0) }
         // After a gap in the epochs, an interval may have passed unseen, so all requests must be resent.
         let sawAll = newMap.epoch == old.next
         var failed: [RequestToken] = []
         for index in pools.indices where pools[index].pool != nil {
             updatePool(index, to: newMap, sawAll: sawAll, failed: &failed)
         }
-        for token in failed { loop.completed(token, Self.failure(Errno.noEntry)) }
-        for token in ended { loop.completed(token, Self.failure(Errno.blocklisted)) }
+        for token in failed { loop.completed(token, Self.failureReply(Errno.noEntry)) }
+        for token in ended { loop.completed(token, Self.failureReply(Errno.blocklisted)) }
         drainBacklogs()
-        notifyWatchers(sawAll: sawAll)
+        requestWatchRenewals(sawAll: sawAll)
     }
 
     /// The session with `osd` was restarted: messages in both directions are lost.
@@ -240,7 +240,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
                 }
             }
         }
-        notifyWatchers(of: osd)
+        requestWatchRenewals(of: osd)
     }
 
     /// The time requested by `wantRetry` has passed.
@@ -264,11 +264,13 @@ public final class Objecter<Environment: ObjecterEnvironment> {
             loop.wantRetry()
         case .done(Errno.blocklisted):
             let instance = requests[index].client
-            for token in fence({ $0 == instance }) { loop.completed(token, Self.failure(Errno.blocklisted)) }
+            for token in removeBlocklistedRequests({ $0 == instance }) {
+                loop.completed(token, Self.failureReply(Errno.blocklisted))
+            }
             drainBacklogs()
         case .done:
             let token = requests[index].token
-            remove(slot)
+            removeRequest(slot)
             loop.completed(token, reply)
             drainBacklogs()
         case .misdirected(let epoch):
@@ -290,7 +292,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
 
     /// Removes all requests of the client instances that are blocklisted now. Those that were sent may or may not have
     /// been executed; the queued ones will not be. Returns the tokens, to be answered with ESHUTDOWN.
-    private func fence(_ isBlocklisted: (UInt64) -> Bool) -> [RequestToken] {
+    private func removeBlocklistedRequests(_ isBlocklisted: (UInt64) -> Bool) -> [RequestToken] {
         // Each instance is looked up once: most requests belong to a few.
         var known: [UInt64: Bool] = [client: isBlocklisted(client)]
         func isOver(_ instance: UInt64) -> Bool {
@@ -302,7 +304,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         let sent = slots.values.filter { isOver(requests[Int($0)].client) }
             .sorted { requests[Int($0)].number < requests[Int($1)].number }
         var tokens = sent.map { requests[Int($0)].token }
-        for slot in sent { remove(slot) }
+        for slot in sent { removeRequest(slot) }
         for pool in pools.indices where pools[pool].backlog.contains(where: { isOver($0.client) }) {
             tokens += pools[pool].backlog.filter { isOver($0.client) }.map(\.token)
             pools[pool].backlog.removeAll { isOver($0.client) }
@@ -313,19 +315,19 @@ public final class Objecter<Environment: ObjecterEnvironment> {
 
     // MARK: Taking requests
 
-    private func accept(_ submission: Submission, isUrgent: Bool = false) {
+    private func startOrQueue(_ submission: Submission, isUrgent: Bool = false) {
         guard fenced.isEmpty || !fenced.contains(submission.client) else {
-            return loop.completed(submission.token, Self.failure(Errno.blocklisted))
+            return loop.completed(submission.token, Self.failureReply(Errno.blocklisted))
         }
         let pool = submission.pool
         let isNext =
             isUrgent
             ? pools[pool].requestsInFlight < ClientLimits.requestsInFlight + ClientLimits.urgentRequests
             : pools[pool].backlog.isEmpty && isWithinLimits(submission.cost, in: pool)
-        if isNext { return admit(submission) }
+        if isNext { return startRequest(submission) }
         // Urgent requests are never queued: the next urgent one would overtake them.
         guard !isUrgent, pools[pool].backlog.count < ClientLimits.requestsWaiting else {
-            return loop.completed(submission.token, Self.failure(Errno.tryAgain))
+            return loop.completed(submission.token, Self.failureReply(Errno.tryAgain))
         }
         pools[pool].backlog.append(submission)
     }
@@ -344,16 +346,16 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         for pool in pools.indices {
             while let first = pools[pool].backlog.first, isWithinLimits(first.cost, in: pool) {
                 pools[pool].backlog.removeFirst()
-                admit(first)
+                startRequest(first)
             }
         }
     }
 
-    private func admit(_ submission: Submission) {
+    private func startRequest(_ submission: Submission) {
         // Access the pool in place, so that a request does not copy it.
         guard let pgs = pools[submission.pool].pool?.groupCount,
             submission.name != nil || submission.seed < pgs
-        else { return loop.completed(submission.token, Self.failure(Errno.noEntry)) }
+        else { return loop.completed(submission.token, Self.failureReply(Errno.noEntry)) }
         let id = pools[submission.pool].id
         let object: ObjectID
         let seed: UInt32
@@ -375,7 +377,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         bytesInFlight += submission.cost
         pools[submission.pool].requestsInFlight += 1
         pools[submission.pool].bytesInFlight += submission.cost
-        let slot = store(request)
+        let slot = storeInFreeSlot(request)
         append(slot, toGroup: Int(seed), of: submission.pool)
         refreshTarget(submission.pool, Int(seed))
         if pools[submission.pool].pgs[Int(seed)].usesReplica { redirectReadsToPrimary(before: slot) }
@@ -388,7 +390,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         }
     }
 
-    private func store(_ request: consuming Request) -> Int32 {
+    private func storeInFreeSlot(_ request: consuming Request) -> Int32 {
         let slot = freeRequests.popLast() ?? Int32(requests.count)
         slots[request.number] = slot
         if Int(slot) < requests.count { requests[Int(slot)] = request } else { requests.append(request) }
@@ -416,14 +418,14 @@ public final class Objecter<Environment: ObjecterEnvironment> {
             pools[index].pool = nil
             for request in requestsInOrder(of: index) {
                 failed.append(requests[Int(request)].token)
-                remove(request)
+                removeRequest(request)
             }
             pools[index].pgs = []
             return
         }
         let wasSplit = pool.groupCount != pools[index].pool?.groupCount
         pools[index].pool = pool
-        if wasSplit { return redistribute(index, pool, failed: &failed) }
+        if wasSplit { return redistributeRequests(index, pool, failed: &failed) }
         for seed in pools[index].pgs.indices where !pools[index].pgs[seed].isEmpty {
             let target = newMap.target(of: PGID(pool: pool.id, seed: UInt32(seed)))
             let waited = pools[index].pgs[seed].resumesAt
@@ -437,7 +439,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
     }
 
     /// Distributes the requests of a pool to its PGs again, after the number of PGs has changed.
-    private func redistribute(_ index: Int, _ pool: Pool, failed: inout [RequestToken]) {
+    private func redistributeRequests(_ index: Int, _ pool: Pool, failed: inout [RequestToken]) {
         let all = requestsInOrder(of: index)
         let resumesAt = pools[index].pgs.map(\.resumesAt).max() ?? .none
         pools[index].pgs = ContiguousArray(repeating: PG(), count: Int(pool.groupCount))
@@ -449,7 +451,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
             let seed = Int(requests[Int(slot)].seed)
             guard seed < pools[index].pgs.count else {
                 failed.append(request.token)
-                release(slot)
+                releaseSlot(slot)
                 continue
             }
             append(slot, toGroup: seed, of: index)
@@ -568,7 +570,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         pools[pool].pgs[seed].last = slot
     }
 
-    private func remove(_ slot: Int32) {
+    private func removeRequest(_ slot: Int32) {
         let request = requests[Int(slot)]
         let seed = Int(request.seed)
         if request.previous >= 0 {
@@ -582,10 +584,10 @@ public final class Objecter<Environment: ObjecterEnvironment> {
             pools[request.pool].pgs[seed].last = request.previous
         }
         if pools[request.pool].pgs[seed].isEmpty { pools[request.pool].pgs[seed].usesReplica = false }
-        release(slot)
+        releaseSlot(slot)
     }
 
-    private func release(_ slot: Int32) {
+    private func releaseSlot(_ slot: Int32) {
         slots.removeValue(for: requests[Int(slot)].number)
         let (pool, cost) = (requests[Int(slot)].pool, requests[Int(slot)].cost)
         bytesInFlight -= cost
@@ -618,7 +620,7 @@ public final class Objecter<Environment: ObjecterEnvironment> {
         return cost
     }
 
-    private static func failure(_ errno: Int32) -> OperationReply {
+    private static func failureReply(_ errno: Int32) -> OperationReply {
         OperationReply(number: 0, outcome: .done(errno: errno))
     }
 }

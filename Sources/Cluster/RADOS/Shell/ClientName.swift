@@ -47,16 +47,16 @@ public enum ClientName {
     }
 }
 
-/// The name of this host, fit for the CRUSH map.
+/// The name of this host, with only the characters that the CRUSH map allows.
 public enum HostName {
     /// The host's full name; characters that the CRUSH map does not allow become hyphens.
     public static var current: String {
         var buffer = [CChar](repeating: 0, count: 256)
         guard gethostname(&buffer, 255) == 0 else { return "localhost" }
-        return clean(String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self))
+        return sanitized(String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self))
     }
 
-    static func clean(_ name: String) -> String {
+    static func sanitized(_ name: String) -> String {
         let text = String(name.map { $0.isASCII && ($0.isLetter || $0.isNumber || "-_.".contains($0)) ? $0 : "-" })
         return text.isEmpty ? "localhost" : text
     }

@@ -3,7 +3,7 @@ import Protocol
 import Wire
 
 /// The problems that prevent a connection from serving its users.
-package struct ClientTrouble: Sendable {
+package struct ClientProblems: Sendable {
     package var oldest: WaitingRequest?
     /// Recent request errors that were caused by the cluster.
     package var failures: [String] = []
@@ -11,11 +11,11 @@ package struct ClientTrouble: Sendable {
 
 extension Cluster {
     /// Returns the current problems. Call this every few seconds, because request ages are sampled at these calls.
-    package func trouble() async -> ClientTrouble {
+    package func sampleProblems() async -> ClientProblems {
         let state = state
-        return (try? await loop.submit { state.value.trouble() }.get()) ?? ClientTrouble()
+        return (try? await loop.submit { state.value.sampleTrouble() }.get()) ?? ClientProblems()
     }
 
-    /// Adds a failure of a gateway's request to `trouble`.
+    /// Records the failure of a gateway's request, so that `sampleProblems` reports it.
     package func recordFailure(_ text: String) { loop.execute { [state] in state.value.recordFailure(text) } }
 }

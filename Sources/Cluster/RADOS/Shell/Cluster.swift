@@ -42,7 +42,7 @@ public final class Cluster: Sendable {
         }
         let group = loop == nil ? MultiThreadedEventLoopGroup(numberOfThreads: 1) : nil
         guard let loop = loop ?? group?.next() else { preconditionFailure("no event loop") }
-        let entity = shortened(name)
+        let entity = truncatedClientName(name)
         do {
             let state = try await loop.submit {
                 NIOLoopBound(
@@ -155,7 +155,7 @@ public final class Cluster: Sendable {
             timeout.components.seconds * 1000 + timeout.components.attoseconds / 1_000_000_000_000_000)
         do {
             return try await loop.flatSubmit {
-                state.value.command(
+                state.value.sendCommand(
                     words: words, arguments: arguments, input: input, timeoutMilliseconds: milliseconds)
             }.get()
         } catch let error as RADOSError {
@@ -166,7 +166,7 @@ public final class Cluster: Sendable {
     }
 
     /// The longest prefix that the protocol allows, not cut inside a character.
-    private static func shortened(_ name: String) -> String {
+    private static func truncatedClientName(_ name: String) -> String {
         var name = name
         while name.utf8.count > OperationLimits.clientName { name.removeLast() }
         return name
@@ -285,7 +285,7 @@ public final class RADOSPool: ObjectPool {
         let reply: CommandReply
         do {
             reply = try await loop.flatSubmit {
-                state.value.command(
+                state.value.sendCommand(
                     words: words, arguments: arguments, input: input, timeoutMilliseconds: seconds * 1000)
             }.get()
         } catch let error as RADOSError {

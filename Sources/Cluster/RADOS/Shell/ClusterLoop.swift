@@ -121,12 +121,12 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     func recordFailure(_ text: String) { failures.record(other: text, now: Self.nowMilliseconds) }
 
-    func trouble() -> ClientTrouble {
+    func sampleTrouble() -> ClientProblems {
         var oldest = ages.sample(objecter, now: Self.nowMilliseconds)
         if let index = oldest?.osd.map({ Int($0.rawValue) }), sessions.indices.contains(index) {
             oldest?.connectionError = sessions[index]?.error
         }
-        return ClientTrouble(oldest: oldest, failures: failures.texts(now: Self.nowMilliseconds))
+        return ClientProblems(oldest: oldest, failures: failures.texts(now: Self.nowMilliseconds))
     }
 
     // MARK: Requests
@@ -166,7 +166,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         return promise.futureResult
     }
 
-    func command(
+    func sendCommand(
         words: [String], arguments: [String: String], input: Bytes, timeoutMilliseconds: Int?
     ) -> EventLoopFuture<CommandReply> {
         let promise = loop.makePromise(of: CommandReply.self)
@@ -185,7 +185,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
     // MARK: Effects of the objecter
 
     func send(_ request: OperationRequest, to osd: OSDID) {
-        guard let session = session(with: osd) else { return }
+        guard let session = ensureSession(with: osd) else { return }
         messenger.send(.operation(request), to: session)
     }
 
@@ -224,7 +224,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
 
     /// The session with an OSD of the current map, opened if necessary. Nil when the map has no address for the OSD;
     /// then it cannot be a primary.
-    private func session(with osd: OSDID) -> SessionID? {
+    private func ensureSession(with osd: OSDID) -> SessionID? {
         let index = Int(osd.rawValue)
         // An existing session always matches the current map.
         if sessions.indices.contains(index), let session = sessions[index] { return session.id }
@@ -293,7 +293,7 @@ final class ClusterLoop: MessengerHandler, MonitorClientEnvironment, ObjecterEnv
         objecter.sessionReset(with: osd)
     }
 
-    /// Only sessions that a peer opened end this way, and no peer opens one to a client.
+    /// Does nothing. This event occurs only for incoming sessions, and a client has none.
     func closed(_ session: SessionID) {}
 
     func turnEnded() {}

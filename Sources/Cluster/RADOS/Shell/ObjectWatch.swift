@@ -56,7 +56,7 @@ public final class ObjectWatch: ReplyReceiver, @unchecked Sendable {
         renewal = loop.scheduleRepeatedTask(initialDelay: period, delay: period) { [weak self] _ in self?.renew() }
         renew()
         let limit = loop.scheduleTask(in: .seconds(ClientLimits.administrativeSeconds)) { [weak self] in
-            self?.end(Errno.timedOut)
+            self?.endWithError(Errno.timedOut)
         }
         registered.futureResult.whenComplete { _ in limit.cancel() }
     }
@@ -90,13 +90,13 @@ public final class ObjectWatch: ReplyReceiver, @unchecked Sendable {
         case .disconnected(Errno.timedOut):
             _ = handler(.missed)
             renew()
-        case .disconnected(let errno): end(errno)
+        case .disconnected(let errno): endWithError(errno)
         }
     }
 
-    private func end(_ errno: Int32) {
+    private func endWithError(_ errno: Int32) {
         guard !isOver else { return }
-        finish()
+        stopRenewingAndListening()
         if let registered {
             self.registered = nil
             channel.close()
@@ -106,7 +106,7 @@ public final class ObjectWatch: ReplyReceiver, @unchecked Sendable {
         }
     }
 
-    private func finish() {
+    private func stopRenewingAndListening() {
         isOver = true
         renewal?.cancel()
         renewal = nil
@@ -124,7 +124,7 @@ public final class ObjectWatch: ReplyReceiver, @unchecked Sendable {
                 promise.succeed(())
                 return promise.futureResult
             }
-            finish()
+            stopRenewingAndListening()
             let limit = loop.scheduleTask(in: .seconds(ClientLimits.administrativeSeconds)) { promise.succeed(()) }
             promise.futureResult.whenComplete { [self] _ in
                 limit.cancel()
@@ -135,7 +135,8 @@ public final class ObjectWatch: ReplyReceiver, @unchecked Sendable {
         }.get()
     }
 
-    /// Waits until all renewals have been answered: a renewal that is resent after this would register the watch again.
+    /// Sends the unwatch request, but only after all renewals have been answered. Otherwise a resent renewal could
+    /// register the watch again.
     private func unwatch() {
         guard renewals == 0 else { return }
         channel.submit([.assertExists, .unwatch(cookie: cookie)], on: object, token: Token.unwatch.rawValue)
@@ -155,10 +156,10 @@ public final class ObjectWatch: ReplyReceiver, @unchecked Sendable {
                 registered?.succeed(())
                 registered = nil
             } else if errno != Errno.tryAgain {
-                end(errno)
+                endWithError(errno)
             }
         case .unwatch: closed?.succeed(())
-        case .acknowledge: if errno == Errno.blocklisted { end(errno) }
+        case .acknowledge: if errno == Errno.blocklisted { endWithError(errno) }
         }
     }
 }

@@ -6,15 +6,15 @@ import Wire
 extension RADOSPool {
     /// Another pool of the cluster, accessed through a namespace. Throws ENOENT when there is no such pool.
     public func sibling(_ id: PoolID, namespace: Name) async throws(RADOSError) -> RADOSPool {
-        try await Self.find(id, namespace, state, loop)
+        try await Self.openPool(id, namespace, state, loop)
     }
 
     /// This pool through another connection to the same cluster. Throws ENOENT when it has been removed.
     public func through(_ cluster: Cluster) async throws(RADOSError) -> RADOSPool {
-        try await Self.find(id, namespace, cluster.state, cluster.loop)
+        try await Self.openPool(id, namespace, cluster.state, cluster.loop)
     }
 
-    private static func find(
+    private static func openPool(
         _ id: PoolID, _ namespace: Name, _ state: NIOLoopBound<ClusterLoop>, _ loop: any EventLoop
     ) async throws(RADOSError) -> RADOSPool {
         let found = try? await loop.submit { () -> RADOSPool? in

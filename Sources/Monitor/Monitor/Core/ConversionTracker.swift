@@ -23,7 +23,7 @@ struct ConversionTracker {
     }
 
     /// The candidates of the host that converts now. A host stays chosen until it has no candidates left.
-    mutating func choose(among candidates: [Candidate]) -> [OSDID] {
+    mutating func chooseOSDsToConvert(among candidates: [Candidate]) -> [OSDID] {
         if !candidates.contains(where: { $0.host == host }) {
             host = (candidates.first(where: \.hasStarted) ?? candidates.first)?.host
         }
@@ -33,13 +33,13 @@ struct ConversionTracker {
 
 extension MonitorCore {
     /// Lets the OSDs of one host convert their stores for a few more seconds, if all their PGs are clean.
-    func watchConversion() {
+    func advanceStoreConversion() {
         guard map.supports(.storeFormat6), conversion.isDue(now: process.nowMilliseconds) else { return }
         let candidates = map.osdsInOrder.compactMap { id, record -> ConversionTracker.Candidate? in
             guard record.isUp, let state = watch.reports[id]?.statistics.conversion, state != .done else { return nil }
             return .init(osd: id, host: record.machine ?? "\(id)", hasStarted: state != .notBegun)
         }
-        let selected = Set(conversion.choose(among: candidates))
+        let selected = Set(conversion.chooseOSDsToConvert(among: candidates))
         guard let first = selected.first else { return }
         let machine = map.osds[first]?.machine
         let host = selected.union(map.osdsInOrder.filter { machine != nil && $0.record.machine == machine }.map(\.id))

@@ -22,7 +22,8 @@ struct HealthTracker {
         return !isRunning
     }
 
-    /// A check takes time for every PG, so with more PGs it runs less often.
+    /// Whether the next health check is due. Its cost grows with the number of PGs, so it runs less often in large
+    /// clusters.
     mutating func isDue(now: UInt64, pgs: Int) -> Bool {
         guard let last = lastCheck else {
             // OSDs need time to report first.
@@ -83,7 +84,7 @@ struct HealthTracker {
     }
 
     /// True when lines have waited too long.
-    func isLate(now: UInt64) -> Bool { oldestLineTime.map { now - $0 >= Self.longestWait } ?? false }
+    func hasOverdueLines(now: UInt64) -> Bool { oldestLineTime.map { now - $0 >= Self.longestWait } ?? false }
 
     /// Clears the queue once the lines are in an epoch.
     mutating func clearQueuedLines() {
@@ -96,12 +97,12 @@ extension MonitorCore {
     /// Writes a line to this monitor's own log, and with the epoch to the cluster log.
     func logEvent(_ text: String, _ level: LogLine.Level, _ draft: inout MapDraft) {
         process.logNotice(text)
-        draft.log(line(text, level), in: .cluster)
+        draft.log(makeLogLine(text, level), in: .cluster)
     }
 
     func logEvent(_ text: String, _ draft: inout MapDraft) { logEvent(text, .info, &draft) }
 
-    func line(_ text: String, _ level: LogLine.Level) -> LogLine {
+    func makeLogLine(_ text: String, _ level: LogLine.Level) -> LogLine {
         LogLine(
             seconds: process.wallSeconds, monitor: identity.name, level: level,
             text: String(text.prefix(MonitorBounds.line / 4)))
@@ -111,14 +112,15 @@ extension MonitorCore {
     func checkHealthChanges() {
         let now = process.nowMilliseconds
         if health.markStarted(), !map.monitors.isEmpty {
-            health.enqueue(line("mon.\(identity.name) leads the monitors from epoch \(map.epoch) on", .info), now: now)
+            health.enqueue(
+                makeLogLine("mon.\(identity.name) leads the monitors from epoch \(map.epoch) on", .info), now: now)
         }
         guard health.isDue(now: now, pgs: map.pools.values.reduce(0) { $0 + Int($1.groupCount) }) else { return }
         let report = view.health
-        for (level, text) in health.update(to: report) { health.enqueue(line(text, level), now: now) }
+        for (level, text) in health.update(to: report) { health.enqueue(makeLogLine(text, level), now: now) }
         for code in health.expiredMutes(records.mutes, report, now: process.wallSeconds) { submitChange(.unmute(code)) }
-        if health.isLate(now: now) { submitChange(.lines) }
-        if usage.observe(view), map.supports(.usageHistory) { submitChange(.usage) }
+        if health.hasOverdueLines(now: now) { submitChange(.lines) }
+        if usage.recordSample(view), map.supports(.usageHistory) { submitChange(.usage) }
     }
 
     /// Writes a command to the audit log. Secrets are never logged.
@@ -139,6 +141,7 @@ extension MonitorCore {
         let entity = peer.authenticatedPeer.map { " entity='\($0.entity)'" } ?? ""
         let output = reply.message.isEmpty ? "finished" : Text.short(reply.message)
         draft.log(
-            line("from='\(Text.short(peer.name))'\(entity) cmd='\(command)\(arguments)': \(output)", .info), in: .audit)
+            makeLogLine("from='\(Text.short(peer.name))'\(entity) cmd='\(command)\(arguments)': \(output)", .info),
+            in: .audit)
     }
 }

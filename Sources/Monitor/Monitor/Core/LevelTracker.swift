@@ -35,7 +35,7 @@ struct LevelTracker {
 
     /// The result of a check. `before` is the number of seconds in the record. An old peer restarts the wait, and an
     /// absent peer interrupts it.
-    mutating func step(
+    mutating func nextStep(
         isAnyOld: Bool, isAnyAway: Bool, before: UInt64, delay: UInt64, now: UInt64
     ) -> Step? {
         guard !isAnyOld else {
@@ -90,7 +90,7 @@ extension MonitorCore {
         let now = process.nowMilliseconds
         guard map.level < .newest, level.isDue(now: now) else { return }
         let view = view, held = view.oldPeers
-        let step = level.step(
+        let step = level.nextStep(
             isAnyOld: held.contains { $0.hasSuffix(ClusterView.older) }, isAnyAway: !held.isEmpty,
             before: records.levelWait, delay: view.setting(.levelDelay), now: now)
         if let step { submitChange(.level(step)) }

@@ -62,7 +62,7 @@ extension MonitorCore {
         lockTracker.recordReport(now: process.nowMilliseconds)
     }
 
-    func watchLock() {
+    func releaseLockIfAbandoned() {
         guard let lock = records.maintenanceLock else { return }
         if lockTracker.canRelease(lock, view, now: process.nowMilliseconds) { submitChange(.releaseLock(lock)) }
     }

@@ -80,7 +80,7 @@ package final class MapLog {
             throw MapLogError("monitor '\(other.name)' of cluster \(other.cluster) already exists")
         }
         var batch = KeyBatchWriter()
-        let version = version(of: map, isAlone: !joins && map.monitors.isEmpty)
+        let version = requiredIdentityVersion(of: map, isAlone: !joins && map.monitors.isEmpty)
         batch.put(Key.identity, encodeIdentity(map.cluster, name, version))
         batch.put(Key.last, encodeNewestEpoch(map.epoch, lastMove: map.epoch))
         batch.put(Key.full(map.epoch), withChecksum(map.encoded))
@@ -99,7 +99,7 @@ package final class MapLog {
         }
         let log: MapLog
         do throws(WireError) {
-            let (cluster, name, version) = try read(identity)
+            let (cluster, name, version) = try decodeIdentity(identity)
             var lastReader = ByteReader(lastBytes)
             let last = Epoch(try lastReader.readU32())
             // Older logs do not store `lastMove`.
@@ -116,7 +116,7 @@ package final class MapLog {
     /// The identity version that a release must support to vote with this map. It is 2 if other monitors vote too,
     /// because releases that support only one monitor would decide alone. From `FormatLevel` 2 on, it is one more than
     /// the level.
-    private static func version(of map: OSDMap, isAlone: Bool) -> UInt8 {
+    private static func requiredIdentityVersion(of map: OSDMap, isAlone: Bool) -> UInt8 {
         map.supports(.levelsInQuorum) ? map.level.rawValue + 1 : isAlone ? 1 : 2
     }
 
@@ -129,7 +129,7 @@ package final class MapLog {
         }
     }
 
-    private static func read(
+    private static func decodeIdentity(
         _ identity: Bytes
     ) throws(WireError) -> (cluster: UniqueID, name: String, version: UInt8) {
         var reader = ByteReader(identity)
@@ -140,8 +140,8 @@ package final class MapLog {
     }
 
     /// The name of the monitor whose log is in a store that is not open; nil without a log. `value` looks up keys.
-    static func name(_ value: (Bytes) throws -> Bytes?) throws -> String? {
-        try value(Key.identity).map { try read($0).name }
+    static func readMonitorName(_ value: (Bytes) throws -> Bytes?) throws -> String? {
+        try value(Key.identity).map { try decodeIdentity($0).name }
     }
 
     /// Earlier releases do not log record changes, and one may have run on this store in between. In that case, logs
@@ -232,12 +232,12 @@ package final class MapLog {
     package func append(_ entry: MapLogEntry) throws(MapLogError) {
         let prepared = prepare([entry])
         try write(prepared.batch)
-        stored(entry.epoch)
+        markDurable(entry.epoch)
         if prepared.isFlushed { try? store.flush() }
     }
 
-    /// Prepares the next epochs as one write. They are in the log when that write is durable and `stored` was called.
-    /// Later epochs may be prepared before that.
+    /// Prepares the next epochs as one write. They are in the log when that write is durable and `markDurable` was
+    /// called. Later epochs may be prepared before that.
     func prepare(_ entries: [MapLogEntry]) -> MonitorWrite {
         var batch = KeyBatchWriter(capacity: entries.reduce(256) { $0 + $1.increment.count })
         let before = end
@@ -245,7 +245,7 @@ package final class MapLog {
             precondition(entry.epoch == end.next, "epoch \(entry.epoch) does not follow \(end)")
             lastMove = Self.put(entry, after: lastMove, into: &batch)
             end = entry.epoch
-            let needed = Self.version(of: entry.map, isAlone: entry.map.monitors.isEmpty)
+            let needed = Self.requiredIdentityVersion(of: entry.map, isAlone: entry.map.monitors.isEmpty)
             if needed > version {
                 version = needed
                 batch.put(Key.identity, Self.encodeIdentity(cluster, name, version))
@@ -256,7 +256,7 @@ package final class MapLog {
     }
 
     /// Records that everything up to this epoch is durable.
-    func stored(_ epoch: Epoch) {
+    func markDurable(_ epoch: Epoch) {
         precondition(
             last < epoch && epoch <= end,
             "epoch \(epoch) is stored after \(last), but epochs are prepared only up to \(end)")
@@ -306,14 +306,14 @@ package final class MapLog {
             }
             map = draft.map
         }
-        if let found, !isAlone { QuorumRecords.put(found.id, isJoining: false, into: &batch) }
+        if let found, !isAlone { QuorumRecords.putIdentity(found.id, isJoining: false, into: &batch) }
         try write(batch.finish())
         (last, self.end, lastMove) = (end, end, move)
     }
 
     private static func storesFullMap(_ epoch: Epoch) -> Bool { epoch.rawValue % fullMapInterval == 0 }
 
-    /// Returns the last epoch that may have moved PGs, `lastMove` or the entry's.
+    /// Adds an entry to the batch. Returns the entry's epoch if it may have moved PGs, and otherwise `lastMove`.
     private static func put(_ entry: MapLogEntry, after lastMove: Epoch, into batch: inout KeyBatchWriter) -> Epoch {
         let lastMove = entry.mayMoveGroups ? entry.epoch : lastMove
         batch.put(Key.increment(entry.epoch), withChecksum(entry.increment))
@@ -326,7 +326,7 @@ package final class MapLog {
         if !entry.records.isEmpty { batch.put(Key.change(entry.epoch), withChecksum(encoded(entry.records))) }
         if storesFullMap(entry.epoch) {
             batch.put(Key.full(entry.epoch), withChecksum(entry.map.encoded))
-            batch.put(Key.moved(entry.epoch), withChecksum(Bytes.encoding { $0.writeU32(lastMove.rawValue) }))
+            batch.put(Key.lastMoveKey(entry.epoch), withChecksum(Bytes.encoding { $0.writeU32(lastMove.rawValue) }))
         }
         return lastMove
     }
@@ -344,17 +344,17 @@ package final class MapLog {
         let stretch = Self.fullMapInterval
         // Binary search over the full maps: the last move before a full map never decreases.
         var reached = (epoch.rawValue + stretch - 1) / stretch + 1, end = last.rawValue / stretch
-        guard reached <= end, try !hasMoved(since: epoch, before: reached) else { return nil }
+        guard reached <= end, try !mayHaveMovedPGs(since: epoch, before: reached) else { return nil }
         while reached < end {
             let middle = (reached + end + 1) / 2
-            if try hasMoved(since: epoch, before: middle) { end = middle - 1 } else { reached = middle }
+            if try mayHaveMovedPGs(since: epoch, before: middle) { end = middle - 1 } else { reached = middle }
         }
         let whole = Epoch(reached * stretch)
         return (whole, try fullMap(whole))
     }
 
-    private func hasMoved(since epoch: Epoch, before whole: UInt32) throws(MapLogError) -> Bool {
-        let whole = Epoch(whole * Self.fullMapInterval), key = Key.moved(whole)
+    private func mayHaveMovedPGs(since epoch: Epoch, before whole: UInt32) throws(MapLogError) -> Bool {
+        let whole = Epoch(whole * Self.fullMapInterval), key = Key.lastMoveKey(whole)
         // Earlier releases did not store the last move.
         guard try Self.value(key, in: store) != nil else { return true }
         let bytes = try readVerified(key, "last move before epoch \(whole)")
@@ -443,12 +443,12 @@ package final class MapLog {
         /// The end of the records' key range.
         static let recordsEnd = Bytes("m/record0")
         static func record(_ key: Bytes) -> Bytes { Bytes(records.array + key.array) }
-        static func full(_ epoch: Epoch) -> Bytes { numbered("m/full/", epoch) }
-        static func change(_ epoch: Epoch) -> Bytes { numbered("m/change/", epoch) }
-        static func moved(_ epoch: Epoch) -> Bytes { numbered("m/moved/", epoch) }
-        static func increment(_ epoch: Epoch) -> Bytes { numbered("m/increment/", epoch) }
+        static func full(_ epoch: Epoch) -> Bytes { epochKey("m/full/", epoch) }
+        static func change(_ epoch: Epoch) -> Bytes { epochKey("m/change/", epoch) }
+        static func lastMoveKey(_ epoch: Epoch) -> Bytes { epochKey("m/moved/", epoch) }
+        static func increment(_ epoch: Epoch) -> Bytes { epochKey("m/increment/", epoch) }
 
-        private static func numbered(_ prefix: String, _ epoch: Epoch) -> Bytes {
+        private static func epochKey(_ prefix: String, _ epoch: Epoch) -> Bytes {
             Bytes.encoding(capacity: 16) { writer in
                 for byte in prefix.utf8 { writer.writeU8(byte) }
                 writer.writeU32(epoch.rawValue.byteSwapped)

@@ -5,7 +5,7 @@ extension MonitorCore {
     /// Gives all candidate monitors a vote at once, and records the new addresses of monitors that have moved.
     func prepareJoiningMonitors(_ draft: inout MapDraft) {
         for monitor in view.movedJoiningMonitors where draft.records.isJoiningMonitor(monitor) {
-            draft.setRecord(MonitorRecords.joiningMonitor(monitor.name), to: Bytes("\(monitor.endpoint)"))
+            draft.setRecord(MonitorRecords.joiningMonitorKey(monitor.name), to: Bytes("\(monitor.endpoint)"))
         }
         guard draft.increment.monitors == nil, let monitors = view.nextVoters else { return }
         for monitor in monitors {
@@ -20,7 +20,7 @@ extension MonitorCore {
         }
         draft.set(monitors)
         for monitor in monitors where draft.records.isJoiningMonitor(monitor) {
-            draft.setRecord(MonitorRecords.joiningMonitor(monitor.name), to: nil)
+            draft.setRecord(MonitorRecords.joiningMonitorKey(monitor.name), to: nil)
         }
     }
 }

@@ -7,7 +7,7 @@ extension MonitorCore {
         let reply: CommandReply
         // Every client that may connect may read its own settings.
         if request.words == Self.followConfigCommand { return subscribeToSettings(request, from: session) }
-        if let known = sessions.key(of: request.number, from: session).flatMap(sessions.reply) {
+        if let known = sessions.key(of: request.number, from: session).flatMap(sessions.cachedReply) {
             reply = known
         } else if let refusal = sessions[session].flatMap({ denial(to: request, by: $0.peer) }) {
             reply = CommandReply(number: request.number, errno: refusal.errno, message: Text.truncated(refusal.message))

@@ -35,7 +35,7 @@ extension MonitorCore {
         logEvent("\(incarnation.id): \(text)", trouble == nil ? .info : .error, &draft)
     }
 
-    func prepareRepairs(_ incarnation: OSDIncarnation, _ repairs: UInt64, _ draft: inout MapDraft) {
+    func prepareRepairCount(_ incarnation: OSDIncarnation, _ repairs: UInt64, _ draft: inout MapDraft) {
         guard draft.map.osds[incarnation.id]?.incarnation == incarnation.incarnation else { return }
         let known = draft.records.repairs(of: incarnation.id),
             count = known.adding(repairs, inIncarnation: incarnation.incarnation)

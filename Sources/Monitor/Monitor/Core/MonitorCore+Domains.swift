@@ -6,7 +6,7 @@ extension MonitorCore {
     /// happens only once, so an administrator can change the rule afterwards.
     ///
     /// Also adds CRUSH disk buckets for OSDs that a leader of an earlier release has added without one.
-    func prepareDomains(_ draft: inout MapDraft) {
+    func prepareWiderFailureDomain(_ draft: inout MapDraft) {
         draft.setCRUSH(draft.map.crush)
         guard let domains = view.widerDomains, !draft.map.flags.contains(.domainIsChosen) else { return }
         var crush = draft.map.crush

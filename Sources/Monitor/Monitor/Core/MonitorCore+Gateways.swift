@@ -12,7 +12,7 @@ extension MonitorCore {
     }
 
     /// True for requests that hosts repeat every few seconds. Caching their replies would evict all others.
-    static func isRoutine(_ request: CommandRequest) -> Bool {
+    static func isPeriodicRequest(_ request: CommandRequest) -> Bool {
         [gatewayReportCommand, ScheduleReport.words, takeLockCommand, ["host", "keys"]].contains(request.words)
     }
 
@@ -22,7 +22,7 @@ extension MonitorCore {
             !report.isLeaving || records.gateway(report.name) != nil
         else { return }
         let entity = peer.authenticatedPeer?.entity ?? ""
-        gateways.record(report, from: id, by: entity, records.keyMark(of: entity))
+        gateways.record(report, from: id, by: entity, records.keyChecksum(of: entity))
     }
 
     /// Records a schedule report. Its command is then processed like any other.
@@ -34,7 +34,7 @@ extension MonitorCore {
     }
 
     /// Records the gateways that have been silent for too long.
-    func watchGateways() {
+    func detectSilentGateways() {
         guard gateways.tick(now: process.nowMilliseconds) else { return }
         let known = records.gateways
         guard !known.isEmpty else { return }

@@ -5,7 +5,7 @@ import Wire
 
 extension MonitorCore {
     /// Records the machine that an OSD runs on, and moves the OSD there in the hierarchy.
-    func prepareMachine(_ incarnation: OSDIncarnation, _ machine: String, _ draft: inout MapDraft) {
+    func prepareMachineChange(_ incarnation: OSDIncarnation, _ machine: String, _ draft: inout MapDraft) {
         guard draft.map.incarnation(of: incarnation.id) == incarnation, var record = draft.map.osds[incarnation.id]
         else { return }
         if let location = watch.reports[incarnation.id]?.statistics.storeLocation {

@@ -45,7 +45,7 @@ extension MonitorCore {
                 }
                 continue
             }
-            if versions(of: pool) != nil {
+            if pausedPGVersions(of: pool) != nil {
                 submitChange(.merge(pool.id))
             } else if quiet >= times.mergeGrace {
                 submitChange(.abortMerge(pool.id))
@@ -80,7 +80,7 @@ extension MonitorCore {
     }
 
     /// The versions of the pool's paused PGs, once all of them have stopped on all their members.
-    private func versions(of pool: Pool) -> [UInt32: Version]? {
+    private func pausedPGVersions(of pool: Pool) -> [UInt32: Version]? {
         guard let pending = pool.lowering?.pending else { return nil }
         let table = pgs.pgs[pool.id] ?? []
         var versions: [UInt32: Version] = [:]
@@ -120,7 +120,8 @@ extension MonitorCore {
     /// only for the stored map.
     func prepareMerge(_ id: PoolID, _ draft: inout MapDraft) -> Bool {
         guard draft.increment.isEmpty else { return false }
-        guard var pool = draft.map.pools[id], let next = pool.lowering?.pending, let versions = versions(of: pool)
+        guard var pool = draft.map.pools[id], let next = pool.lowering?.pending,
+            let versions = pausedPGVersions(of: pool)
         else {
             return true
         }

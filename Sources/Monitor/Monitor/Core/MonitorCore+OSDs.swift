@@ -112,7 +112,7 @@ extension MonitorCore {
 
     /// Sets the temporary acting set (`pg_temp`) that a primary requests. The primary asks again if the map has
     /// changed.
-    func prepareActing(_ request: ActingRequest, by incarnation: OSDIncarnation, _ draft: inout MapDraft) {
+    func preparePGTemp(_ request: ActingRequest, by incarnation: OSDIncarnation, _ draft: inout MapDraft) {
         let map = draft.map
         guard map.incarnation(of: incarnation.id) == incarnation, let pool = map.pools[request.pg.pool],
             request.pg.seed < pool.groupCount,
@@ -148,7 +148,8 @@ extension MonitorCore {
     /// cluster, without an OSD that is in.
     func prepareMarkOut(_ incarnation: OSDIncarnation, _ draft: inout MapDraft) {
         let osd = incarnation.id
-        guard !draft.map.flags.contains(.noOut), !draft.records.keepsIn(osd, draft.map), !view.holdsLock(osd),
+        guard !draft.map.flags.contains(.noOut), !draft.records.hasNoOutFlag(osd, draft.map),
+            !view.isUnderMaintenance(osd),
             var record = draft.map.osds[osd], !record.isUp, record.isIn,
             record.incarnation == incarnation.incarnation,
             draft.map.osdsInOrder.contains(where: { $0.id != osd && $0.record.isIn && $0.record.isUp })
@@ -163,7 +164,7 @@ extension MonitorCore {
         recordDiskReport(statistics)
         guard statistics.diskFault == nil else { return }
         if statistics.takesKey, sessions.markAcceptsKeys(session) { sendKey(to: session) }
-        trackKey(of: statistics.id, in: session, statistics)
+        advanceKeyHandover(of: statistics.id, in: session, statistics)
         let incarnation = OSDIncarnation(id: statistics.id, incarnation: statistics.incarnation)
         guard map.incarnation(of: incarnation.id) == incarnation else { return }
         sessions.setIncarnation(session, statistics.incarnation)
@@ -177,7 +178,9 @@ extension MonitorCore {
         failureDetector.recordAlive(incarnation, now: process.nowMilliseconds)
         watch.record(statistics, now: process.nowMilliseconds)
         if statistics.groups.contains(where: { $0.state.contains(.premerge) }) { continueMerging() }
-        for pool in Set(statistics.groups.filter { !$0.trimmed.isEmpty }.map(\.group.pool)) { recordTrimmed(pool) }
+        for pool in Set(statistics.groups.filter { !$0.trimmed.isEmpty }.map(\.group.pool)) {
+            removeTrimmedSnapshots(pool)
+        }
         guard let machine = statistics.machine else { return }
         let isElsewhere = statistics.storeLocation.map { $0 != records.storeLocation(of: incarnation.id) } ?? false
         if isElsewhere || machine != map.osds[incarnation.id]?.machine { submitChange(.machine(incarnation, machine)) }

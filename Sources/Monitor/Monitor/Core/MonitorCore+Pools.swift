@@ -31,7 +31,7 @@ extension MonitorCore {
 
     /// Removes the pool's snapshots that all its PGs report as trimmed. PGs report them until the map has removed
     /// them.
-    func recordTrimmed(_ id: PoolID) {
+    func removeTrimmedSnapshots(_ id: PoolID) {
         guard let pool = map.pools[id], let trimming = pool.snapshots?.trimming, !trimming.isEmpty else { return }
         var everywhere = trimming
         for pg in pool.groups {

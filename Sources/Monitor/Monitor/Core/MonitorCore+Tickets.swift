@@ -14,7 +14,7 @@ extension MonitorCore {
     func grantTickets(to id: SessionID) {
         guard let peer = sessions[id]?.peer else { return }
         sessions.markHasKey(id)
-        process.send(.tickets(grant(for: peer)), to: id)
+        process.send(.tickets(makeTicketGrant(for: peer)), to: id)
     }
 
     /// Grants tickets to some of the sessions that wait for new ones, so that other work can continue in between. Their
@@ -23,7 +23,7 @@ extension MonitorCore {
         for id in sessions.takeAwaitingTickets(MonitorBounds.ticketsPerTick) { grantTickets(to: id) }
     }
 
-    private func grant(for peer: MonitorPeer) -> TicketGrant {
+    private func makeTicketGrant(for peer: MonitorPeer) -> TicketGrant {
         var grant = TicketGrant(
             isRequired: records.requiresAuth, label: .empty, secret: .empty, serviceKeys: .empty, renewal: Self.renewal
         )

@@ -281,11 +281,11 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
         if view.areMonitorsToChange { enqueue(.joiningMonitors) }
         checkHealthChanges()
         raiseLevelIfDue()
-        watchConversion()
-        watchGateways()
+        advanceStoreConversion()
+        detectSilentGateways()
         watchServices()
         watchMetadataServers()
-        watchLock()
+        releaseLockIfAbandoned()
         watchMonitorKeys()
         watchRebalancing()
         proposeQueuedChanges()
@@ -440,7 +440,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             logEvent("\(osd) is marked down in epoch \(draft.epoch): \(reason)", .warning, &draft)
             return true
         case .acting(let incarnation, let request):
-            prepareActing(request, by: incarnation, &draft)
+            preparePGTemp(request, by: incarnation, &draft)
             return true
         case .expireBlocklist:
             let now = view.clocks.lowerBound
@@ -456,7 +456,7 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             logEvent("the PGs of pool '\(pool.name)' get their own placement in epoch \(draft.epoch)", &draft)
             return true
         case .widenDomains:
-            prepareDomains(&draft)
+            prepareWiderFailureDomain(&draft)
             return true
         case .joiningMonitors:
             prepareJoiningMonitors(&draft)
@@ -480,13 +480,13 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             draft.set(incarnation.id, record)
             return true
         case .machine(let incarnation, let machine):
-            prepareMachine(incarnation, machine, &draft)
+            prepareMachineChange(incarnation, machine, &draft)
             return true
         case .disk(let incarnation, let fault):
             prepareDiskFault(incarnation, fault, &draft)
             return true
         case .repairs(let incarnation, let count):
-            prepareRepairs(incarnation, count, &draft)
+            prepareRepairCount(incarnation, count, &draft)
             return true
         case .quota(let pool, let isReached):
             prepareQuota(pool, isReached: isReached, &draft)
@@ -528,17 +528,17 @@ package final class MonitorCore<Environment: MonitorEnvironment> {
             return true
         case .command(let request, let session, let key):
             // The reply may have been cached while this resent request was queued.
-            let known = sessions.reply(to: key), before = draft.changes
+            let known = sessions.cachedReply(to: key), before = draft.changes
             guard let reply = known ?? CommandTable.change(request, &draft, context: view) else { return false }
             if draft.changes != before { audit(request, by: session, reply, &draft) }
-            let isUnreported = !Self.isRoutine(request) || draft.changes != before
+            let isUnreported = !Self.isPeriodicRequest(request) || draft.changes != before
             replies.append(Reply(reply: reply, session: session, key: key, isRemembered: isUnreported))
             return true
         }
     }
 
     private func send(_ reply: Reply) {
-        if reply.isRemembered { sessions.remember(reply.reply, for: reply.key) }
+        if reply.isRemembered { sessions.cacheReply(reply.reply, for: reply.key) }
         process.send(.commandReply(reply.reply), to: reply.session)
     }
 

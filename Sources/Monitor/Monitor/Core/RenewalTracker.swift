@@ -27,7 +27,7 @@ enum KeyHandover: Hashable {
 
 extension MonitorCore {
     /// Sends the new key to an OSD that connected with its old one. Once the OSD has stored it, the old key is deleted.
-    func trackKey(of osd: OSDID, in id: SessionID, _ statistics: OSDStatistics) {
+    func advanceKeyHandover(of osd: OSDID, in id: SessionID, _ statistics: OSDStatistics) {
         let name = EntityName.osd(osd.rawValue)
         guard statistics.changesKey, records.formerKey(of: name) != nil, let session = sessions[id] else { return }
         switch session.handover {

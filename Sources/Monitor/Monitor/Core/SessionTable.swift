@@ -168,10 +168,10 @@ struct SessionTable {
     }
 
     /// The stored reply to a command that was answered before.
-    func reply(to key: CommandKey) -> CommandReply? { replies[key] }
+    func cachedReply(to key: CommandKey) -> CommandReply? { replies[key] }
 
     /// Stores a reply, and evicts the oldest one if the ring is full.
-    mutating func remember(_ reply: CommandReply, for key: CommandKey) {
+    mutating func cacheReply(_ reply: CommandReply, for key: CommandKey) {
         guard replies.updateValue(reply, forKey: key) == nil else { return }
         if replyKeyRing.count < MonitorBounds.rememberedReplies {
             replyKeyRing.append(key)

@@ -47,7 +47,7 @@ extension Members {
 
 extension MapLog {
     /// A stored epoch, as the value that was agreed on.
-    func agreed(_ epoch: Epoch) throws(MapLogError) -> Entry {
+    func readAgreedEntry(_ epoch: Epoch) throws(MapLogError) -> Entry {
         let bytes = try increment(epoch), records = try changes(of: epoch)
         do throws(WireError) {
             let monitors = try OSDMap.Increment(decoding: bytes).monitors

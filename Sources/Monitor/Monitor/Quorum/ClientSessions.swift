@@ -61,7 +61,7 @@ struct ClientSessions {
             if sessionsKnownToDestination.contains(session) {
                 waiting.append((session, event))
             } else {
-                forget(session)
+                dropQueuedEvents(session)
             }
             return true
         }
@@ -87,7 +87,7 @@ struct ClientSessions {
     }
 
     /// Drops the queued events of a session, except its close event.
-    mutating func forget(_ session: SessionID) {
+    mutating func dropQueuedEvents(_ session: SessionID) {
         waiting.removeAll { waiting in
             if waiting.session != session { return false }
             if case .closed = waiting.event { return false }
@@ -148,10 +148,10 @@ struct ClientSessions {
     /// True for a session that the current destination knows.
     func isKnown(_ session: SessionID) -> Bool { sessionsKnownToDestination.contains(session) }
 
-    func foreign(_ number: SessionID) -> ForwardedSession? { origins[number] }
+    func lookUpForwarded(_ number: SessionID) -> ForwardedSession? { origins[number] }
 
     /// The client sessions that were forwarded on a session with a monitor.
-    func foreign(on peerSession: SessionID) -> [ForwardedSession] {
+    func lookUpForwarded(on peerSession: SessionID) -> [ForwardedSession] {
         numbers.keys.filter { $0.peerSession == peerSession }.sorted { $0.client < $1.client }
     }
 
@@ -159,7 +159,7 @@ struct ClientSessions {
     func isDropUnconfirmed(_ peerSession: SessionID) -> Bool { unconfirmedDrops.contains(peerSession) }
 
     mutating func markDropUnconfirmed(from peerSession: SessionID) { unconfirmedDrops.insert(peerSession) }
-    mutating func dropConfirmed(from peerSession: SessionID) { unconfirmedDrops.remove(peerSession) }
+    mutating func recordDropConfirmation(from peerSession: SessionID) { unconfirmedDrops.remove(peerSession) }
 }
 
 extension ClientEvent {

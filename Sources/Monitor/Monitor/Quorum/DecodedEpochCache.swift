@@ -12,21 +12,21 @@ struct DecodedEpochCache {
 
     /// Decodes a proposed or committed epoch that follows `map`.
     @discardableResult
-    mutating func read(_ agreed: Entry, after map: OSDMap) throws(WireError) -> MapLogEntry {
+    mutating func decodeCached(_ agreed: Entry, after map: OSDMap) throws(WireError) -> MapLogEntry {
         if let known = known[map.epoch.next]?.first(where: { $0.agreed == agreed }) { return known.entry }
         let entry = try MapLogEntry(agreed, after: map)
-        keep(entry, agreed)
+        insert(entry, agreed)
         return entry
     }
 
-    /// Like `read`, for the epoch that is being committed.
+    /// Like `decodeCached`, for the epoch that is being committed.
     mutating func readAndForget(_ agreed: Entry, after map: OSDMap) throws(WireError) -> MapLogEntry {
         defer { known[map.epoch.next] = nil }
-        return try read(agreed, after: map)
+        return try decodeCached(agreed, after: map)
     }
 
     /// Keeps an epoch that was proposed here.
-    mutating func keep(_ entry: MapLogEntry, _ agreed: Entry) {
+    mutating func insert(_ entry: MapLogEntry, _ agreed: Entry) {
         var others = known[entry.epoch] ?? []
         if others.count >= Self.maxProposalsPerEpoch { others.removeFirst() }
         others.append((agreed, entry))
@@ -42,15 +42,16 @@ struct DecodedEpochCache {
     /// Throws if it can never apply to the map.
     mutating func canHandle(_ message: ConsensusMessage, after map: OSDMap) throws(WireError) -> Bool {
         switch message {
-        case .begin(let proposal, _) where proposal.epoch == map.epoch.next: try read(proposal.entry, after: map)
+        case .begin(let proposal, _) where proposal.epoch == map.epoch.next:
+            try decodeCached(proposal.entry, after: map)
         case .promise(_, _, let accepted?) where accepted.epoch > map.epoch:
             // A new leader may have to continue with this entry.
             guard accepted.epoch == map.epoch.next else { return false }
-            try read(accepted.entry, after: map)
+            try decodeCached(accepted.entry, after: map)
         case .entries(let epoch, let entries) where epoch <= map.epoch:
             var map = map
             for entry in entries.dropFirst(Int(map.epoch.rawValue - epoch.rawValue)) {
-                map = try read(entry, after: map).map
+                map = try decodeCached(entry, after: map).map
             }
         case .fetch(let epoch) where epoch < Epoch(1):
             throw WireError("a request for an epoch before the first map")

@@ -172,12 +172,12 @@ final class MonitorQuorum {
 
     /// Connects to the other monitors, and advances the time. Returns the sessions that end because of this.
     func tick() -> [SessionID] {
-        let ended = sessions.dial(map.monitors, others: joiningMonitors, process)
+        let ended = sessions.updateOutgoingSessions(map.monitors, others: joiningMonitors, process)
         sessions.resendHelloIfDue(process)
         // A sole voter has no other monitor to hand over to. A leader that must not serve would block the others too.
         let isWriting = writes.first.map { process.nowMilliseconds < $0 + Self.diskHangTimeout } ?? true
         core.isFit = denial == nil && (isWriting || core.state.members?.ids.count == 1)
-        step { $0.tick(now: $1) }
+        processEvent { $0.tick(now: $1) }
         let now = process.nowMilliseconds
         if missing == nil || now > lastTick + Self.pauseThreshold { majorityLastSeen = now }
         lastTick = now
@@ -259,7 +259,7 @@ final class MonitorQuorum {
         guard entry.epoch == map.epoch.next, core.mayPropose else { return }
         let agreed = entry.agreed
         let actions = try core.propose(agreed, now: process.nowMilliseconds)
-        decodedEpochs.keep(entry, agreed)
+        decodedEpochs.insert(entry, agreed)
         perform(actions)
     }
 
@@ -282,7 +282,7 @@ final class MonitorQuorum {
 
     // MARK: Actions
 
-    private func step(_ event: (inout ConsensusCore, UInt64) -> [ConsensusAction]) {
+    private func processEvent(_ event: (inout ConsensusCore, UInt64) -> [ConsensusAction]) {
         perform(event(&core, process.nowMilliseconds))
     }
 
@@ -310,15 +310,17 @@ final class MonitorQuorum {
                         actions += core.stored(write, now: process.nowMilliseconds)
                     } else {
                         recordWritesInFlight += 1
-                        self.write(QuorumRecords.write(write)) { [self] in
+                        self.write(QuorumRecords.makeStoreWrite(write)) { [self] in
                             recordWritesInFlight -= 1
-                            step { $0.stored(write, now: $1) }
+                            processEvent { $0.stored(write, now: $1) }
                         }
                     }
                 // A monitor that was removed must not learn new keys.
                 case .sendEntries(_, let to) where !records.mayVote(sessions.known[to.rawValue]?.name ?? ""): continue
                 case .sendEntries(let epoch, let to):
-                    let message = try ConsensusMessage.entries(after: epoch, until: log.last) { try log.agreed($0) }
+                    let message = try ConsensusMessage.entries(after: epoch, until: log.last) {
+                        try log.readAgreedEntry($0)
+                    }
                     sessions.send(.agree(core.me, message), to: to, process)
                 case .commit: preconditionFailure("taken above")
                 }
@@ -345,7 +347,7 @@ final class MonitorQuorum {
     private func store(_ entries: inout [MapLogEntry]) {
         guard let last = entries.last else { return }
         write(log.prepare(entries)) { [self, entries] in
-            log.stored(last.epoch)
+            log.markDurable(last.epoch)
             decided(entries)
         }
         entries = []

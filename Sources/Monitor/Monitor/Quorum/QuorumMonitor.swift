@@ -96,14 +96,14 @@ package final class QuorumMonitor {
     /// Advances the time. Must be called about every `MonitorTimes.tick`.
     package func tick() {
         for session in quorum.tick() + quorum.closeRemovedSessions() { handlePeerSessionLoss(session) }
-        advance()
+        proposeAndRouteClients()
         // A monitor that is cut off hears no OSD, and must not mark them all down.
         if isServing { core?.tick() }
         refuseWithoutQuorum()
     }
 
     /// Proposes the waiting epoch, and connects clients to the monitor that leads.
-    private func advance() {
+    private func proposeAndRouteClients() {
         if let proposed {
             do throws(ConsensusRefusal) { try quorum.propose(proposed) } catch {
                 // This epoch can never be accepted as it is. All its changes are evaluated again.
@@ -116,7 +116,7 @@ package final class QuorumMonitor {
 
     /// Handles epochs that are committed and on this monitor's disk.
     private func decided(_ entries: [MapLogEntry]) {
-        defer { advance() }
+        defer { proposeAndRouteClients() }
         process.decided(entries)
         guard core != nil else { return }
         // Another monitor has led in the meantime, or might have while the disk was slow. Waiting requests would be
@@ -176,15 +176,17 @@ package final class QuorumMonitor {
 
     private func handleClientEvent(_ event: ClientEvent, to session: SessionID) {
         if isServing, !clients.isAnyWaiting { return dispatch(event, of: session) }
-        if !clients.enqueue(event, of: session) { refuse(session, "mon.\(identity.name) is overloaded: try again") }
+        if !clients.enqueue(event, of: session) {
+            disconnectClient(session, "mon.\(identity.name) is overloaded: try again")
+        }
     }
 
     /// Disconnects a client.
-    private func refuse(_ session: SessionID, _ reason: String) {
+    private func disconnectClient(_ session: SessionID, _ reason: String) {
         send(.noQuorum(reason), to: session)
-        clients.forget(session)
+        clients.dropQueuedEvents(session)
         // A client that is connected to another monitor disconnects by itself.
-        guard clients.foreign(session) == nil else { return }
+        guard clients.lookUpForwarded(session) == nil else { return }
         handleClientEvent(.closed, to: session)
         process.close(session)
     }
@@ -211,7 +213,7 @@ package final class QuorumMonitor {
     private func refuseWithoutQuorum() {
         idleSince = isServing ? nil : idleSince ?? process.nowMilliseconds
         guard clients.isAnyWaiting, let outage else { return }
-        for session in clients.waitingSessions { refuse(session, outage) }
+        for session in clients.waitingSessions { disconnectClient(session, outage) }
     }
 
     /// Why clients should switch to another monitor; nil while this one serves, or has only just stopped serving.
@@ -258,10 +260,10 @@ package final class QuorumMonitor {
                 process.send(.takenBack, to: session)
             }
         case .takenBack:
-            clients.dropConfirmed(from: session)
+            clients.recordDropConfirmation(from: session)
             forgetClients(of: session)
         }
-        advance()
+        proposeAndRouteClients()
     }
 
     private func handleClientEvent(_ event: ClientEvent, to client: ClientSessions.ForwardedSession) {
@@ -288,7 +290,7 @@ package final class QuorumMonitor {
     }
 
     private func forgetClients(of peerSession: SessionID) {
-        for foreign in clients.foreign(on: peerSession) {
+        for foreign in clients.lookUpForwarded(on: peerSession) {
             if let number = clients.localSessionID(of: foreign, after: .closed) {
                 handleClientEvent(.closed, to: number)
             }
@@ -297,7 +299,7 @@ package final class QuorumMonitor {
 
     /// Handles the loss of a session with a monitor. Client events that were forwarded on it may not have arrived.
     private func handlePeerSessionLoss(_ peerSession: SessionID) {
-        clients.dropConfirmed(from: peerSession)
+        clients.recordDropConfirmation(from: peerSession)
         forgetClients(of: peerSession)
         if clients.route == .leader(peerSession) { switchRoute(to: .nowhere) }
     }
@@ -328,7 +330,7 @@ extension QuorumMonitor {
             return handleClientEvent(resumed ? .resumed(peer) : .opened(peer), to: session)
         }
         monitorSessions.insert(session)
-        if !resumed { ended(session) }
+        if !resumed { handleMonitorSessionEnd(session) }
         quorum.opened(session, peer)
         if peer.level < map.level {
             process.logNotice("\(peer.name) is refused: this cluster needs \(map.level.release) or newer: install it")
@@ -342,19 +344,23 @@ extension QuorumMonitor {
 
     /// Handles the peer's reset of a session that this monitor opened.
     package func reset(_ session: SessionID) {
-        if isWithMonitor(session) { ended(session) }
+        if isWithMonitor(session) { handleMonitorSessionEnd(session) }
     }
 
     /// Handles the end of a session.
     package func closed(_ session: SessionID) {
-        if monitorSessions.remove(session) != nil { ended(session) } else { handleClientEvent(.closed, to: session) }
+        if monitorSessions.remove(session) != nil {
+            handleMonitorSessionEnd(session)
+        } else {
+            handleClientEvent(.closed, to: session)
+        }
     }
 
     private func isWithMonitor(_ session: SessionID) -> Bool {
         monitorSessions.contains(session) || quorum.hasDialed(session)
     }
 
-    private func ended(_ session: SessionID) {
+    private func handleMonitorSessionEnd(_ session: SessionID) {
         sessionsWithBadInput.remove(session)
         quorum.ended(session)
         handlePeerSessionLoss(session)
@@ -377,7 +383,7 @@ extension QuorumMonitor: MonitorEnvironment {
     package func isKnown(_ epoch: Epoch, by monitor: MonitorRecord) -> Bool { quorum.isKnown(epoch, by: monitor) }
 
     package func send(_ message: MonitorMessage, to session: SessionID) {
-        if let foreign = clients.foreign(session) {
+        if let foreign = clients.lookUpForwarded(session) {
             process.send(.reply(foreign.client, message), to: foreign.peerSession)
         } else {
             process.send(message, to: session)
@@ -393,20 +399,20 @@ extension QuorumMonitor: MonitorEnvironment {
     }
 
     package func increments(after epoch: Epoch) -> [Bytes] {
-        read([]) { () throws(MapLogError) in try log.increments(after: epoch) }
+        readOrStop([]) { () throws(MapLogError) in try log.increments(after: epoch) }
     }
 
     package func increment(_ epoch: Epoch) -> Bytes? {
-        read(nil) { () throws(MapLogError) in try log.increment(epoch) }
+        readOrStop(nil) { () throws(MapLogError) in try log.increment(epoch) }
     }
 
     package func skipTarget(from epoch: Epoch) -> (epoch: Epoch, map: Bytes)? {
-        read(nil) { () throws(MapLogError) in try log.skipTarget(from: epoch) }
+        readOrStop(nil) { () throws(MapLogError) in try log.skipTarget(from: epoch) }
     }
 
-    package func firstMap() -> Bytes { read(.empty) { () throws(MapLogError) in try log.fullMap(Epoch(1)) } }
+    package func firstMap() -> Bytes { readOrStop(.empty) { () throws(MapLogError) in try log.fullMap(Epoch(1)) } }
 
-    private func read<Value>(_ nothing: Value, _ body: () throws(MapLogError) -> Value) -> Value {
+    private func readOrStop<Value>(_ nothing: Value, _ body: () throws(MapLogError) -> Value) -> Value {
         do throws(MapLogError) { return try body() } catch {
             process.stop(because: "\(error)")
             return nothing

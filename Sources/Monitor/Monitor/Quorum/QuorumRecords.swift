@@ -29,7 +29,7 @@ struct QuorumRecords {
         let (id, isJoining) = found ?? (MemberID(max(1, number)), isJoining)
         if found == nil {
             var batch = KeyBatchWriter()
-            Self.put(id, isJoining: isJoining, into: &batch)
+            Self.putIdentity(id, isJoining: isJoining, into: &batch)
             do throws(KeyValueError) { try log.store.write([batch.finish()], .durable) } catch {
                 throw MapLogError(error.description)
             }
@@ -59,10 +59,10 @@ struct QuorumRecords {
         try read(Key.me, in: store) { r throws(WireError) in (MemberID(try r.readU32()), try r.readBool()) }
     }
 
-    static func put(_ me: MemberID, isJoining: Bool, into batch: inout KeyBatchWriter) {
+    static func putIdentity(_ me: MemberID, isJoining: Bool, into batch: inout KeyBatchWriter) {
         batch.put(
             Key.me,
-            sealed { writer in
+            encodeWithChecksum { writer in
                 writer.writeU32(me.rawValue)
                 writer.writeBool(isJoining)
             })
@@ -71,7 +71,7 @@ struct QuorumRecords {
     /// Gives the monitor a new identity, which has promised nothing, and has no vote before a map gives it one.
     static func resetIdentity(as me: MemberID) -> MonitorWrite {
         var batch = KeyBatchWriter()
-        put(me, isJoining: true, into: &batch)
+        putIdentity(me, isJoining: true, into: &batch)
         for key in [Key.promised, Key.accepted, Key.peerWatermarks] { batch.remove(key) }
         return MonitorWrite(batch: batch.finish())
     }
@@ -79,17 +79,17 @@ struct QuorumRecords {
     /// Records that others know an epoch.
     static func recordEpoch(newer epoch: Epoch) -> MonitorWrite {
         var batch = KeyBatchWriter()
-        batch.put(Key.newer, sealed { $0.writeU32(epoch.rawValue) })
+        batch.put(Key.newer, encodeWithChecksum { $0.writeU32(epoch.rawValue) })
         return MonitorWrite(batch: batch.finish())
     }
 
     /// Converts a consensus write to a write to the store.
-    static func write(_ write: ConsensusWrite) -> MonitorWrite {
+    static func makeStoreWrite(_ write: ConsensusWrite) -> MonitorWrite {
         var batch = KeyBatchWriter()
         if !write.peerWatermarks.isEmpty {
             batch.put(
                 Key.peerWatermarks,
-                sealed { writer in
+                encodeWithChecksum { writer in
                     writer.writeArray(write.peerWatermarks.sorted { $0.key < $1.key }) { w, known in
                         w.writeU32(known.key.rawValue)
                         known.value.encode(into: &w)
@@ -97,13 +97,13 @@ struct QuorumRecords {
                 })
         }
         switch write.record {
-        case .promise(let ballot): batch.put(Key.promised, sealed { ballot.encode(into: &$0) })
-        case .accept(let accepted): batch.put(Key.accepted, sealed { accepted.encode(into: &$0) })
+        case .promise(let ballot): batch.put(Key.promised, encodeWithChecksum { ballot.encode(into: &$0) })
+        case .accept(let accepted): batch.put(Key.accepted, encodeWithChecksum { accepted.encode(into: &$0) })
         }
         return MonitorWrite(batch: batch.finish())
     }
 
-    private static func sealed(_ value: (inout ByteWriter) -> Void) -> Bytes {
+    private static func encodeWithChecksum(_ value: (inout ByteWriter) -> Void) -> Bytes {
         let body = Bytes.encoding(value)
         return Bytes.encoding(capacity: body.count + 4) { writer in
             writer.writeU32(Checksum.crc32c(body))

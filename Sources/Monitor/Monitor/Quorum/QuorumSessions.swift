@@ -59,7 +59,7 @@ struct QuorumSessions {
 
     /// Opens sessions with the known monitors, and ends and returns the sessions with any others. A monitor that has
     /// moved is also tried at the address that it reported. `others` are the addresses of monitors without a vote.
-    mutating func dial(
+    mutating func updateOutgoingSessions(
         _ monitors: [MonitorRecord], others: [Endpoint], _ process: any MonitorProcess
     ) -> [SessionID] {
         let moved = monitors.compactMap { known[$0.number]?.endpoint }
@@ -78,7 +78,7 @@ struct QuorumSessions {
 
     func hasDialed(_ session: SessionID) -> Bool { dialed.values.contains(session) }
 
-    private func hello(_ process: any MonitorProcess) -> QuorumMessage {
+    private func makeHello(_ process: any MonitorProcess) -> QuorumMessage {
         .hello(me, wallSeconds: process.wallSeconds, release: Release.name, diskFree: free[me.number])
     }
 
@@ -88,14 +88,14 @@ struct QuorumSessions {
         resendHelloIfDue(process)
     }
 
-    /// Resends `hello` with the time of day at regular intervals.
+    /// Resends `makeHello` with the time of day at regular intervals.
     mutating func resendHelloIfDue(_ process: any MonitorProcess) {
         guard process.nowMilliseconds >= lastHelloTime + Self.helloInterval else { return }
         lastHelloTime = process.nowMilliseconds
         dialed = dialed.filter { !removedSessions.contains($0.value) }
         removedSessions = []
         free[me.number] = process.diskFree
-        for session in connected.sorted() { process.send(hello(process), to: session, level(of: session)) }
+        for session in connected.sorted() { process.send(makeHello(process), to: session, level(of: session)) }
     }
 
     mutating func opened(_ session: SessionID, _ peer: MonitorPeer, _ process: any MonitorProcess) {
@@ -105,7 +105,7 @@ struct QuorumSessions {
         if incarnations[session]?.incarnation != peer.incarnation || incarnations[session]?.entity != entity {
             incarnations[session] = Incarnation(incarnation: peer.incarnation, entity: entity)
         }
-        process.send(hello(process), to: session, peer.level)
+        process.send(makeHello(process), to: session, peer.level)
     }
 
     mutating func interrupted(_ session: SessionID) { connected.remove(session) }

@@ -68,7 +68,7 @@ final class CephMonitorFront {
     }
 
     /// Sends newly committed epochs to the subscribers.
-    func decided(_ entries: [MapLogEntry]) {
+    func publishCommittedEpochs(_ entries: [MapLogEntry]) {
         perform(peers.advance(monitor.records, after: entries.flatMap(\.records)))
         for entry in entries {
             // A monitor has already decoded this increment once.
@@ -82,7 +82,7 @@ final class CephMonitorFront {
     /// Passes on the monitor's reply to a command.
     func send(_ message: MonitorMessage, to session: SessionID) {
         guard case .commandReply(let reply) = message else { return }
-        let actions = attempt(session) { peers throws(WireError) in
+        let actions = runOrDisconnect(session) { peers throws(WireError) in
             try peers.handleReply(reply, on: session, leads: monitor.leads)
         }
         for action in actions {
@@ -104,7 +104,7 @@ final class CephMonitorFront {
 
     /// To be called several times a second.
     func tick() {
-        trackQuorum()
+        updateClientAdmission()
         updateDefaultPort()
         for session in listener.sessions where !sessionsKnownToMonitor.contains(session) {
             for request in peers.pendingCommands(session) { forward(request, session) }
@@ -114,8 +114,9 @@ final class CephMonitorFront {
     /// Flushes the messages that were sent to clients in this event loop iteration.
     func flush() { listener.flush() }
 
-    /// Ceph's clients switch to another monitor only when their connection closes. They keep their connections to OSDs.
-    private func trackQuorum() {
+    /// Disconnects and refuses Ceph's clients during a quorum outage, because they switch to another monitor only when
+    /// their connection closes. They keep their connections to OSDs.
+    private func updateClientAdmission() {
         let outage = monitor.outage, wasAdmitting = listener.admitsClients
         listener.admitsClients = outage == nil
         guard let outage, wasAdmitting else { return }
@@ -158,7 +159,7 @@ final class CephMonitorFront {
 
     // MARK: Actions
 
-    private func attempt(
+    private func runOrDisconnect(
         _ session: SessionID, _ body: (inout CephPeers) throws(WireError) -> [CephPeers.Action]
     ) -> [CephPeers.Action] {
         do throws(WireError) { return try body(&peers) } catch {
@@ -190,7 +191,7 @@ extension CephMonitorFront: CephListenerOwner {
 
     func received(_ message: CephMessage, from session: SessionID) {
         perform(
-            attempt(session) { peers throws(WireError) in
+            runOrDisconnect(session) { peers throws(WireError) in
                 try peers.received(message, from: session, leads: monitor.hasNewestEpoch)
             })
         if message.kind == CephMessage.Kind.subscribe.rawValue { perform(peers.sendLog(in: monitor.records)) }

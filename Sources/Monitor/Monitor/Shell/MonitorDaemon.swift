@@ -83,7 +83,7 @@ package final class MonitorDaemon: Sendable {
 
     /// The name of the monitor whose maps are in a directory that no monitor uses now; nil if it cannot be determined.
     package static func name(in directory: String) -> String? {
-        try? MapLog.name { try RocksDBStore.value($0, inClosed: directory + "/maps") }
+        try? MapLog.readMonitorName { try RocksDBStore.value($0, inClosed: directory + "/maps") }
     }
 
     /// Opens the directory, creating a cluster in one that is empty, and serves. Throws `MonitorError` when the

@@ -86,7 +86,8 @@ final class MonitorDirectory {
                     errno: ENOENT, "the directory \(path) has no maps to continue from: restore a copy, however old")
             }
             let (log, store) =
-                try isCreated ? existingLog(name: name, lost: lost) : create(name: name, joins: joins, firstMap())
+                try isCreated
+                ? openExistingLog(name: name, lost: lost) : createLog(name: name, joins: joins, firstMap())
             // The store has the keys of all entities, or will have them. Directories that earlier releases created are
             // readable by everyone.
             chmod(storePath, 0o700)
@@ -101,7 +102,7 @@ final class MonitorDirectory {
         }
     }
 
-    private func existingLog(name: String, lost: Epoch?) throws -> (MapLog, RocksDBStore) {
+    private func openExistingLog(name: String, lost: Epoch?) throws -> (MapLog, RocksDBStore) {
         try checkLogIsComplete(lost: lost ?? .none)
         let store = try RocksDBStore(directory: storePath, create: false)
         guard let log = try MapLog.open(store) else {
@@ -130,7 +131,7 @@ final class MonitorDirectory {
         )
     }
 
-    private func create(name: String, joins: Bool, _ firstMap: OSDMap) throws -> (MapLog, RocksDBStore) {
+    private func createLog(name: String, joins: Bool, _ firstMap: OSDMap) throws -> (MapLog, RocksDBStore) {
         let marker = open(markerPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
         guard marker >= 0 else { throw MonitorError.system("cannot create a monitor in \(path)", errno) }
         close(marker)

@@ -58,7 +58,7 @@ final class MonitorDisk: @unchecked Sendable {
     }
 
     /// Completes when nothing is being written any more.
-    func finish() -> EventLoopFuture<Void> {
+    func waitForPendingWrites() -> EventLoopFuture<Void> {
         let promise = loop.makePromise(of: Void.self)
         queue.async { promise.succeed(()) }
         return promise.futureResult

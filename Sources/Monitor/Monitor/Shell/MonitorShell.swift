@@ -102,11 +102,11 @@ final class MonitorShell {
 
     /// Ends all sessions. Changes that were proposed but not stored have not been announced to anyone.
     func stop() -> EventLoopFuture<Void> {
-        guard !isStopped else { return disk?.finish() ?? loop.makeSucceededVoidFuture() }
+        guard !isStopped else { return disk?.waitForPendingWrites() ?? loop.makeSucceededVoidFuture() }
         isStopped = true
         ticks?.cancel()
         ceph?.close()
-        let ended = [messenger?.shutdown(), disk?.finish()].compactMap { $0 }
+        let ended = [messenger?.shutdown(), disk?.waitForPendingWrites()].compactMap { $0 }
         return EventLoopFuture.andAllComplete(ended, on: loop).assumeIsolated().map { [self] in
             // These retain the shell and the store, which another daemon may open next.
             (ceph, monitor, authenticator, disk, writeCallbacks) = (nil, nil, nil, nil, [])
@@ -217,7 +217,7 @@ extension MonitorShell: MonitorProcess {
         }
     }
 
-    func decided(_ entries: [MapLogEntry]) { ceph?.decided(entries) }
+    func decided(_ entries: [MapLogEntry]) { ceph?.publishCommittedEpochs(entries) }
 
     func write(_ write: MonitorWrite, then stored: @escaping () -> Void) {
         guard !isStopped else { return }

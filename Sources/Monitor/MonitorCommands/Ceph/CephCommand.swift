@@ -42,7 +42,7 @@ package struct CephCommand {
     }
 
     package init(_ json: String) throws(CephCommandError) {
-        let parts = try Self.parts(of: json)
+        let parts = try Self.parseJSON(of: json)
         var (prefix, values) = (parts.prefix, parts.values)
         format = parts.format
         if ["osd blocklist", "osd blacklist"].contains(prefix) { prefix = try Self.blocklistCommand(&values) }
@@ -73,7 +73,7 @@ package struct CephCommand {
         arguments["form"] = entry.outputFormat(for: "ceph", isOfCeph: true, isForPeople: format == "plain")
     }
 
-    private static func parts(
+    private static func parseJSON(
         of json: String
     ) throws(CephCommandError) -> (prefix: String, format: String, values: [String: [String]]) {
         var values: [String: [String]]
@@ -95,7 +95,7 @@ package struct CephCommand {
 
     /// A query to one daemon, as `ceph tell` sends it. The monitors can answer for all daemons.
     package init(_ json: String, to daemon: String) throws(CephCommandError) {
-        let (query, format, values) = try Self.parts(of: json)
+        let (query, format, values) = try Self.parseJSON(of: json)
         guard query != "config set", query != "injectargs" else {
             throw CephCommandError(description: "\(daemon) takes no settings for itself: use `ceph config set`")
         }
@@ -114,7 +114,7 @@ package struct CephCommand {
     package static func isForManager(_ json: String) -> Bool {
         let words = words(of: json).split(separator: " ").map(String.init)
         if words == SubvolumeKeyCommands.authorizeCommand || words == SubvolumeKeyCommands.deauthorizeCommand {
-            return (try? parts(of: json))?.values["allow_existing_id"] == nil
+            return (try? parseJSON(of: json))?.values["allow_existing_id"] == nil
         }
         guard let entry = CephSignature.find(words)?.signature.command.entry else { return false }
         return !entry.changes && ["pg", "osd", "fs"].contains(words[0])
@@ -136,14 +136,14 @@ package struct CephCommand {
             let text = format == "plain" || isValue ? Bytes(response.text) : formatted(Bytes(response.json))
             return (response.note ?? reply.message, text)
         }
-        return (reply.message, command.map { output($0, reply.output) } ?? reply.output)
+        return (reply.message, command.map { formatOutput($0, reply.output) } ?? reply.output)
     }
 
     private static func hasFormats<Command: ClusterCommand>(_ type: Command.Type) -> Bool {
         type.entry.script != nil || Command.Reply.self == CephReport.self
     }
 
-    private func output<Command: ClusterCommand>(_ command: Command, _ output: Bytes) -> Bytes {
+    private func formatOutput<Command: ClusterCommand>(_ command: Command, _ output: Bytes) -> Bytes {
         guard Command.Reply.self != NoReport.self, let reply = try? Command.Reply(json: output) else {
             return output
         }
@@ -176,7 +176,7 @@ package struct CephCommand {
         return (["osd", "blocklist"] + range + [action]).joined(separator: " ")
     }
 
-    /// Ceph accepts fractions of seconds, and 0.
+    /// Converts durations to whole seconds for the native command. Ceph also accepts fractions of seconds, and 0.
     private static func roundSeconds(_ values: inout [String: [String]]) {
         for name in ["expire", "seconds"] {
             guard let text = values[name]?.first, let seconds = Double(text), seconds >= 0,
@@ -188,7 +188,8 @@ package struct CephCommand {
 
     /// Names the client by its ID, which monitors of all releases understand.
     private mutating func identifyClientByID() {
-        guard let text = arguments["client"], let entry = try? BlocklistEntry.at(text), case .client = entry else {
+        guard let text = arguments["client"], let entry = try? BlocklistEntry.parseAddress(text), case .client = entry
+        else {
             return
         }
         arguments["client"] = entry.name

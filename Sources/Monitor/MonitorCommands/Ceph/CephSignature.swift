@@ -101,19 +101,19 @@ package struct CephSignature: Sendable {
         "yes_i_really_really_mean_it_not_faking",
     ]
 
-    private func has(_ name: String) -> Bool { parameters.contains { $0.name == name } }
+    private func hasParameter(_ name: String) -> Bool { parameters.contains { $0.name == name } }
 
     /// Renames the arguments to the signature's names. Throws for an argument that would be dropped.
-    private func renamed(_ given: [String: [String]]) throws(CephCommandError) -> [String: [String]] {
+    private func renameArguments(_ given: [String: [String]]) throws(CephCommandError) -> [String: [String]] {
         var values = given
         let words = command.entry.words
         if let list = Self.lists[words], values[list.parameter] == nil || list.names.contains(list.parameter) {
             let texts = list.names.flatMap { values.removeValue(forKey: $0) ?? [] }
             if !texts.isEmpty { values[list.parameter] = texts }
         }
-        var found = values.filter { has($0.key) }
-        for (name, value) in values.sorted(by: { $0.key < $1.key }) where !has(name) {
-            if let local = Self.names[name]?.first(where: { has($0) && found[$0] == nil }) {
+        var found = values.filter { hasParameter($0.key) }
+        for (name, value) in values.sorted(by: { $0.key < $1.key }) where !hasParameter(name) {
+            if let local = Self.names[name]?.first(where: { hasParameter($0) && found[$0] == nil }) {
                 found[local] = value
             } else if !Self.ignorable.contains(name) {
                 throw CephCommandError(
@@ -129,9 +129,10 @@ package struct CephSignature: Sendable {
     private static let poolNames = ["name": "pool", "variable": "var", "value": "val"]
 
     /// The name under which `ceph` accepts a parameter.
-    private func typedName(of parameter: Parameter) -> String {
+    private func commandLineName(of parameter: Parameter) -> String {
         guard parameter.kind == .argument, command.entry.words.hasPrefix("osd pool "),
-            let name = Self.poolNames[parameter.name], !has(name), Self.names[name]?.first(where: has) == parameter.name
+            let name = Self.poolNames[parameter.name], !hasParameter(name),
+            Self.names[name]?.first(where: hasParameter) == parameter.name
         else { return parameter.name }
         return name
     }
@@ -151,7 +152,7 @@ package struct CephSignature: Sendable {
         var (first, rest, last) = (Array(arguments[..<count]), Array(arguments[count...]), [String]())
         var areAllNamed = true
         for parameter in signature.parameters where parameter.kind == .argument {
-            guard let index = rest.firstIndex(where: { name($0) == signature.typedName(of: parameter) }),
+            guard let index = rest.firstIndex(where: { name($0) == signature.commandLineName(of: parameter) }),
                 poolNames.values.contains(name(rest[index])), rest[index].contains("=") || index + 1 < rest.count
             else {
                 areAllNamed = false
@@ -177,7 +178,7 @@ package struct CephSignature: Sendable {
     private func description(of words: String) -> JSONFields {
         let signature =
             words.split(separator: " ").map { String($0) as any JSONPart }
-            + parameters.map { $0.description(as: typedName(of: $0)) }
+            + parameters.map { $0.description(as: commandLineName(of: $0)) }
         return [
             "sig": JSONText(json: "[\(signature.map(\.json).joined(separator: ","))]"), "help": command.entry.help,
             "module": "mon", "perm": command.entry.changes ? "rw" : "r", "flags": 0,
@@ -189,7 +190,7 @@ package struct CephSignature: Sendable {
     /// Parses the arguments that follow `first`. They may have the signature's names or Ceph's, which many tools
     /// hard-code. Throws for an argument that the native command does not have.
     func parse(_ given: [String: [String]], after first: [String] = []) throws -> any ClusterCommand {
-        let values = try renamed(given)
+        let values = try renameArguments(given)
         var words: [String] = [], ordered = first
         for parameter in parameters {
             guard let given = values[parameter.name] else { continue }

@@ -10,7 +10,7 @@ enum AccessCommands {
 
     /// Creates keys for the administrator, for the monitors, and for OSDs that have none, and has the OSDs store
     /// theirs. Reports which OSDs have not confirmed their key yet. The program repeats this step until none is left.
-    static func prepare(
+    static func prepareAuthentication(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         func make(_ name: EntityName, _ capabilities: [String: String]) throws(CommandFailure) -> Keyring.Entry {

@@ -67,12 +67,12 @@ extension CommandArguments {
         for (name, value) in all.sorted(by: { $0.key < $1.key }) where name.hasPrefix(Self.capabilityPrefix) {
             found[String(name.dropFirst(Self.capabilityPrefix.count))] = value
         }
-        try Self.check(found)
+        try Self.validateCapabilities(found)
         return found
     }
 
     /// Refuses capabilities that are not valid.
-    static func check(_ capabilities: [String: String]) throws(CommandFailure) {
+    static func validateCapabilities(_ capabilities: [String: String]) throws(CommandFailure) {
         for (service, text) in capabilities.sorted(by: { $0.key < $1.key }) {
             do throws(AuthenticationError) { try Capabilities.check(text, for: service) } catch {
                 throw CommandFailure(EINVAL, error.description)

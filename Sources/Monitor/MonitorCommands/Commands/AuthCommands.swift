@@ -27,7 +27,7 @@ enum AuthCommands {
     }
 
     static func get(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult([EntityReport(try view.records.existing(arguments.entity()))])
+        CommandResult([EntityReport(try view.records.existingEntity(arguments.entity()))])
     }
 
     struct Export: ClusterCommand {
@@ -56,7 +56,7 @@ enum AuthCommands {
     }
 
     static func printKey(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        CommandResult(KeyReport(try view.records.existing(arguments.entity())))
+        CommandResult(KeyReport(try view.records.existingEntity(arguments.entity())))
     }
 
     // MARK: Creating
@@ -82,7 +82,7 @@ enum AuthCommands {
             guard given.capabilities.isEmpty || wanted.capabilities.isEmpty else {
                 throw CommandFailure(EINVAL, "caps cannot be specified both in keyring and in command")
             }
-            try CommandArguments.check(given.capabilities)
+            try CommandArguments.validateCapabilities(given.capabilities)
             wanted.secret = given.secret
             if wanted.capabilities.isEmpty { wanted.capabilities = given.capabilities }
         }
@@ -184,12 +184,12 @@ enum AuthCommands {
             throw CommandFailure(
                 EINVAL, "specify what \(name) may do, such as mon 'allow r'; `auth rm` removes its key")
         }
-        var entry = try draft.records.existing(name)
+        var entry = try draft.records.existingEntity(name)
         entry.capabilities = capabilities
         try draft.checkProfiles(of: entry)
         let before = draft.records
         draft.set(entry)
-        try draft.records.checkAdministrators(before)
+        try draft.records.requireRemainingAdministrator(before)
         return CommandResult("updated caps for \(name)")
     }
 
@@ -209,7 +209,7 @@ enum AuthCommands {
     static func rotate(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        var entry = try draft.records.existing(arguments.entity())
+        var entry = try draft.records.existingEntity(arguments.entity())
         if draft.records.requiresAuth, let osd = MonitorRecords.osd(ofKey: MonitorRecords.key(of: entry.name)),
             view.map.osds[osd] != nil,
             !view.osdsWithKey().contains(osd) || view.watch.reports[osd]?.statistics.changesKey != true
@@ -249,7 +249,7 @@ enum AuthCommands {
         guard draft.records.entity(name) != nil else { return CommandResult("entity \(name) does not exist") }
         let before = draft.records
         draft.remove(name)
-        try draft.records.checkAdministrators(before)
+        try draft.records.requireRemainingAdministrator(before)
         return CommandResult("updated")
     }
 
@@ -272,19 +272,19 @@ enum AuthCommands {
                     EINVAL,
                     "\(entry.name) has no \(entry.secret == nil ? "key" : "caps") in the keyring: nothing is imported")
             }
-            try CommandArguments.check(entry.capabilities)
+            try CommandArguments.validateCapabilities(entry.capabilities)
             try draft.checkKeyType(of: entry.secret)
             try draft.checkProfiles(of: entry)
             if draft.records.entity(entry.name) == nil { try draft.createEntity(entry) } else { draft.set(entry) }
         }
-        try draft.records.checkAdministrators(before)
+        try draft.records.requireRemainingAdministrator(before)
         return CommandResult("imported keyring")
     }
 }
 
 extension MonitorRecords {
     /// Looks up an entity. Throws if it does not exist.
-    func existing(_ name: EntityName) throws(CommandFailure) -> Keyring.Entry {
+    func existingEntity(_ name: EntityName) throws(CommandFailure) -> Keyring.Entry {
         guard let entry = entity(name) else {
             throw CommandFailure(ENOENT, "there is no entity \(name): `auth ls` lists all")
         }
@@ -292,7 +292,7 @@ extension MonitorRecords {
     }
 
     /// Refuses a change that would leave no client able to undo it.
-    func checkAdministrators(_ before: MonitorRecords) throws(CommandFailure) {
+    func requireRemainingAdministrator(_ before: MonitorRecords) throws(CommandFailure) {
         guard requiresAuth, let last = before.administrators.first, administrators.isEmpty else { return }
         throw CommandFailure(
             EPERM, "nobody but \(last) may change keys: first make another who may, with mon 'allow *' osd 'allow *'")

@@ -38,7 +38,7 @@ enum BackupScheduleCommands {
         }
         schedule.id = view.unguessable(8).array.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
         schedule.since = view.wallSeconds
-        try draft.guardCapacity(for: MonitorRecords.backupScheduleKey(schedule.id), "")
+        try draft.requireRoomForRecord(for: MonitorRecords.backupScheduleKey(schedule.id), "")
         draft.setRecord(MonitorRecords.backupScheduleKey(schedule.id), to: schedule.json())
         return CommandResult(schedule)
     }

@@ -26,7 +26,7 @@ enum BackupTargetCommands {
         guard all.count < MonitorBounds.backupTargets else {
             throw CommandFailure(ENOSPC, "there are \(all.count) backup targets, which is the limit: remove one")
         }
-        try draft.guardCapacity(for: MonitorRecords.backupTargetKey(target.name), "")
+        try draft.requireRoomForRecord(for: MonitorRecords.backupTargetKey(target.name), "")
         if !arguments.flag("dry-run") {
             draft.setRecord(MonitorRecords.backupTargetKey(target.name), to: target.json())
         }

@@ -33,16 +33,16 @@ enum BalancerCommands {
     struct On: ClusterCommand {
         static let entry = CommandEntry(
             "balancer on", "Balance the data automatically while the cluster is healthy.",
-            .change { draft, view, _ throws(CommandFailure) in try set(true, &draft, view) })
+            .change { draft, view, _ throws(CommandFailure) in try setEnabled(true, &draft, view) })
     }
 
     struct Off: ClusterCommand {
         static let entry = CommandEntry(
             "balancer off", "Stop balancing. Data that was moved stays where it is.",
-            .change { draft, view, _ throws(CommandFailure) in try set(false, &draft, view) })
+            .change { draft, view, _ throws(CommandFailure) in try setEnabled(false, &draft, view) })
     }
 
-    private static func set(_ isOn: Bool, _ draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure)
+    private static func setEnabled(_ isOn: Bool, _ draft: inout MapDraft, _ view: ClusterView) throws(CommandFailure)
         -> CommandResult
     {
         guard draft.map.supports(.rebalancing) else {

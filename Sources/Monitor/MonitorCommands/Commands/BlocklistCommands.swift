@@ -49,7 +49,7 @@ enum BlocklistCommands {
     static func addRange(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        try insert(try BlocklistEntry.range(try arguments.required("range")), &draft, view, arguments)
+        try insert(try BlocklistEntry.parseRange(try arguments.required("range")), &draft, view, arguments)
     }
 
     private static func insert(
@@ -105,7 +105,7 @@ enum BlocklistCommands {
     static func removeRange(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        try removeEntry(try BlocklistEntry.range(try arguments.required("range")), &draft, arguments)
+        try removeEntry(try BlocklistEntry.parseRange(try arguments.required("range")), &draft, arguments)
     }
 
     private static func removeEntry(
@@ -169,14 +169,14 @@ enum BlocklistCommands {
         let text = try arguments.required("client"), typed = arguments.optional("addr") ?? text
         let entry = try parse(text, view)
         // Both arguments must name the same entry, because capabilities may restrict either one.
-        if typed != text, try BlocklistEntry.at(typed) != entry {
+        if typed != text, try BlocklistEntry.parseAddress(typed) != entry {
             throw CommandFailure(EINVAL, "'\(Text.short(typed))' is not the address of \(entry.name): give one of them")
         }
         return (entry, CephAddress(typed: typed))
     }
 
     private static func parse(_ text: String, _ view: ClusterView) throws(CommandFailure) -> BlocklistEntry {
-        if let entry = try BlocklistEntry.at(text) {
+        if let entry = try BlocklistEntry.parseAddress(text) {
             if case .addresses = entry { return entry }
             if view.records.admitsCephClients { return entry }
         }

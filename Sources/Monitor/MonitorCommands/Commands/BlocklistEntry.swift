@@ -12,7 +12,7 @@ enum BlocklistEntry: Hashable {
 
     /// The entry for an address in Ceph's notation: with a nonce for one client, and without for all clients at the
     /// address. Nil if the text is not an address.
-    static func at(_ text: String) throws(CommandFailure) -> BlocklistEntry? {
+    static func parseAddress(_ text: String) throws(CommandFailure) -> BlocklistEntry? {
         guard let address = CephAddress(typed: text), let host = address.host.numeric,
             let client = CephInstance.number(of: address)
         else { return nil }
@@ -30,7 +30,7 @@ enum BlocklistEntry: Hashable {
     }
 
     /// The entry for a range such as `10.0.9.0/24`.
-    static func range(_ text: String) throws(CommandFailure) -> BlocklistEntry {
+    static func parseRange(_ text: String) throws(CommandFailure) -> BlocklistEntry {
         guard let address = CephAddress(typed: text), address.port == 0, let host = address.host.numeric,
             let range = BlockedAddress(host, prefix: Int(address.nonce))
         else {

@@ -32,13 +32,13 @@ enum CRUSHCommands {
             }
             return CommandResult("bucket '\(name)' already exists")
         }
-        let location = try location(arguments, draft.map.crush)
+        let location = try parseLocation(arguments, draft.map.crush)
         try edit(&crush) { crush throws(CRUSHError) in
             try crush.addBucket(named: name, type: type, at: location)
         }
         draft.setCRUSH(crush)
         let argument = crush.types[type] ?? "\(type)"
-        return CommandResult("added bucket \(name) type \(argument)\(text(location, crush)) to crush map")
+        return CommandResult("added bucket \(name) type \(argument)\(locationSuffix(location, crush)) to crush map")
     }
 
     struct Add: ClusterCommand {
@@ -57,23 +57,24 @@ enum CRUSHCommands {
             throw CommandFailure(
                 EEXIST, "\(osd) is in the CRUSH map already: `osd crush set` gives it another location or weight")
         }
-        return try set(&draft, view, arguments)
+        return try setWeightAndLocation(&draft, view, arguments)
     }
 
     struct SetLocation: ClusterCommand {
-        static let entry = CommandEntry("osd crush set", "Give an OSD a weight and a location.", .change(set))
+        static let entry = CommandEntry(
+            "osd crush set", "Give an OSD a weight and a location.", .change(setWeightAndLocation))
         @OptionGroup var placed: OSDWithLocation
         var arguments: [String: String] { placed.arguments }
     }
 
     /// Sets the weight and the location of an OSD, wherever it was before.
-    static func set(
+    static func setWeightAndLocation(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let osd = try existingOSD(arguments, draft.map)
-        let weight = try weight(arguments.required("weight"))
+        let weight = try parseWeight(arguments.required("weight"))
         var crush = draft.map.crush
-        let location = try location(arguments, crush)
+        let location = try parseLocation(arguments, crush)
         guard !location.isEmpty else {
             throw CommandFailure(EINVAL, "\(osd) needs a location: give TYPE=NAME, such as host=\(osd.rawValue)")
         }
@@ -87,7 +88,7 @@ enum CRUSHCommands {
         }
         draft.setCRUSH(crush)
         return CommandResult(
-            "set item id \(osd.rawValue) name '\(osd)' weight \(formatted(weight))\(text(location, crush)) in crush map"
+            "set item id \(osd.rawValue) name '\(osd)' weight \(formatted(weight))\(locationSuffix(location, crush)) in crush map"
         )
     }
 
@@ -106,13 +107,14 @@ enum CRUSHCommands {
         let name = try arguments.required("name")
         var crush = draft.map.crush
         let item = try crush.existingItem(name)
-        let location = try location(arguments, crush)
+        let location = try parseLocation(arguments, crush)
         guard !location.isEmpty else {
             throw CommandFailure(EINVAL, "'\(Text.short(name))' needs a destination: give TYPE=NAME")
         }
         try edit(&crush) { crush throws(CRUSHError) in try crush.move(name, to: location) }
         draft.setCRUSH(crush)
-        return CommandResult("moved item id \(item) name '\(name)' to location\(text(location, crush)) in crush map")
+        return CommandResult(
+            "moved item id \(item) name '\(name)' to location\(locationSuffix(location, crush)) in crush map")
     }
 
     struct Reweight: ClusterCommand {
@@ -127,7 +129,7 @@ enum CRUSHCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let name = try arguments.required("name")
-        let weight = try weight(arguments.required("weight"))
+        let weight = try parseWeight(arguments.required("weight"))
         var crush = draft.map.crush
         guard let osd = try crush.existingItem(name).osd else {
             throw CommandFailure(
@@ -198,7 +200,7 @@ enum CRUSHCommands {
             }
         }
         draft.setCRUSH(crush)
-        return CommandResult("set osd(s) \(list(osds)) to class '\(name)'")
+        return CommandResult("set osd(s) \(formatIDs(osds)) to class '\(name)'")
     }
 
     struct RemoveClass: ClusterCommand {
@@ -218,7 +220,7 @@ enum CRUSHCommands {
             for osd in osds { try crush.removeDeviceClass(osd) }
         }
         draft.setCRUSH(crush)
-        return CommandResult("done removing class of osd(s): \(list(osds))")
+        return CommandResult("done removing class of osd(s): \(formatIDs(osds))")
     }
 
     struct Classes: ClusterCommand {
@@ -303,7 +305,7 @@ enum CRUSHCommands {
     }
 
     /// The location in the argument `args`: words such as `host=pearl`.
-    private static func location(
+    private static func parseLocation(
         _ arguments: CommandArguments, _ crush: CRUSHMap
     ) throws(CommandFailure) -> [TypeID: String] {
         var found: [TypeID: String] = [:]
@@ -320,17 +322,17 @@ enum CRUSHCommands {
         return found
     }
 
-    private static func text(_ location: [TypeID: String], _ crush: CRUSHMap) -> String {
+    private static func locationSuffix(_ location: [TypeID: String], _ crush: CRUSHMap) -> String {
         let names = location.sorted { crush.rank($0.key) < crush.rank($1.key) }.map(\.value)
         return names.isEmpty ? "" : " at " + names.joined(separator: " in ")
     }
 
-    private static func list(_ osds: [OSDID]) -> String { osds.map { "\($0.rawValue)" }.joined(separator: ",") }
+    private static func formatIDs(_ osds: [OSDID]) -> String { osds.map { "\($0.rawValue)" }.joined(separator: ",") }
 
-    private static func formatted(_ weight: CRUSHWeight) -> String { "\(share(weight.rawValue))" }
+    private static func formatted(_ weight: CRUSHWeight) -> String { "\(decimalFromFixedPoint(weight.rawValue))" }
 
     /// A CRUSH weight, by convention in TiB, truncated to 16 fractional bits as Ceph's tools do.
-    static func weight(_ text: String) throws(CommandFailure) -> CRUSHWeight {
+    static func parseWeight(_ text: String) throws(CommandFailure) -> CRUSHWeight {
         guard let weight = CRUSHWeight(text: text), weight <= CRUSHLimits.weight else {
             throw CommandFailure(
                 EINVAL,
@@ -340,5 +342,7 @@ enum CRUSHCommands {
     }
 
     /// 16.16 fixed point as a number with five decimals.
-    static func share(_ fixed: UInt32) -> Double { (Double(fixed) / 65536 * 100_000).rounded() / 100_000 }
+    static func decimalFromFixedPoint(_ fixed: UInt32) -> Double {
+        (Double(fixed) / 65536 * 100_000).rounded() / 100_000
+    }
 }

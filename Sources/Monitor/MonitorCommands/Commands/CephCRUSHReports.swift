@@ -92,7 +92,7 @@ enum CephCRUSHReports {
     static func reweightBelow(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let name = try arguments.required("name"), weight = try CRUSHCommands.weight(arguments.required("weight"))
+        let name = try arguments.required("name"), weight = try CRUSHCommands.parseWeight(arguments.required("weight"))
         var crush = draft.map.crush
         let osds = crush.osds(below: try crush.existingItem(name)).sorted()
         try CRUSHCommands.edit(&crush) { crush throws(CRUSHError) in
@@ -101,7 +101,7 @@ enum CephCRUSHReports {
         if crush != draft.map.crush { draft.setCRUSH(crush) }
         return CommandResult(
             "reweighted subtree id \(crush.item(named: name).map { "\($0)" } ?? "") name '\(name)' to "
-                + "\(TextFormat.short(CRUSHCommands.share(weight.rawValue))) in crush map")
+                + "\(TextFormat.short(CRUSHCommands.decimalFromFixedPoint(weight.rawValue))) in crush map")
     }
 
     struct WeightSets: ClusterCommand {

@@ -14,12 +14,14 @@ package enum CephDaemonReports {
         typealias Reply = CephReport
         static let entry = CommandEntry(
             "mon metadata", "Show the metadata of monitors.", isShown: false, script: CephFormat(.allOfCeph),
-            .read(monitors))
+            .read(monitorMetadata))
         @Argument(help: "Its name. Default: all.") var name: String?
         var arguments: [String: String] { name.map { ["id": $0] } ?? [:] }
     }
 
-    static func monitors(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func monitorMetadata(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
+        -> CommandResult
+    {
         let given = arguments.optional("id") ?? arguments.optional("who")
         let wanted = given.map { name in
             ["mon.", "mgr."].contains { name.hasPrefix($0) } ? String(name.dropFirst(4)) : name
@@ -137,10 +139,12 @@ package enum CephDaemonReports {
     struct TimeSync: ClusterCommand {
         typealias Reply = CephReport
         static let entry = CommandEntry(
-            "time-sync-status", "Show the differences between the clocks of monitors.", .read(clocks))
+            "time-sync-status", "Show the differences between the clocks of monitors.", .read(timeSyncStatus))
     }
 
-    static func clocks(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func timeSyncStatus(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
+        -> CommandResult
+    {
         let allowed = Int64(view.setting(.clockDrift))
         let skews = view.quorum.filter { $0.isMember && $0.isReady }.map { member in
             let isOk = abs(member.clockSkew) <= allowed
@@ -179,7 +183,7 @@ package enum CephDaemonReports {
         typealias Reply = CephReport
         static let entry = CommandEntry(
             "mgr metadata", "Show the metadata of monitors.", isShown: false, script: CephFormat(.allOfCeph),
-            .read(monitors))
+            .read(monitorMetadata))
         @Argument(help: "Its name. Default: all.") var who: String?
         var arguments: [String: String] { who.map { ["who": $0] } ?? [:] }
     }
@@ -245,13 +249,14 @@ package enum CephDaemonReports {
     struct EnableModule: ClusterCommand {
         static let entry = CommandEntry(
             "mgr module enable", "Succeed if the monitors do the work of this manager module.", isShown: false,
-            .read(enable))
+            .read(enableModule))
         @Argument(help: "Its name.") var name: String
         @Flag(help: "Yes.") var force = false
         var arguments: [String: String] { ["module": name] }
     }
 
-    static func enable(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func enableModule(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
+    {
         let name = try arguments.required("module")
         guard (alwaysOn + enabled).contains(name) else {
             throw CommandFailure(
@@ -262,12 +267,14 @@ package enum CephDaemonReports {
 
     struct DisableModule: ClusterCommand {
         static let entry = CommandEntry(
-            "mgr module disable", "Succeed if this manager module is not in use.", isShown: false, .read(disable))
+            "mgr module disable", "Succeed if this manager module is not in use.", isShown: false, .read(disableModule))
         @Argument(help: "Its name.") var name: String
         var arguments: [String: String] { ["module": name] }
     }
 
-    static func disable(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func disableModule(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
+        -> CommandResult
+    {
         let name = try arguments.required("module")
         guard !(alwaysOn + enabled).contains(name) else {
             throw CommandFailure(EINVAL, "module '\(name)' cannot be disabled (always-on)")
@@ -345,7 +352,7 @@ package enum CephDaemonReports {
             "health": JSONText(view.health), "monmap": CephStatusReports.monitorMap(view, format),
             "quorum": view.quorumReport.quorum, "osdmap": CephMapReports.fields(view, arguments),
             "pgmap": JSONText(view.pgCounts),
-            "df": try part(SpaceCommands.free), "osd_metadata": try part(InventoryCommands.metadata),
+            "df": try part(SpaceCommands.showUsage), "osd_metadata": try part(InventoryCommands.metadata),
             "config": try part(SettingCommands.dump), "crushmap": try part(HierarchyCommands.tree),
         ]
         return CommandResult(CephReport(fields))

@@ -115,8 +115,9 @@ enum CephMapReports {
         )
         return [
             "osd": id.rawValue, "uuid": record.uuid.description, "up": record.isUp ? 1 : 0, "in": record.isIn ? 1 : 0,
-            "weight": CRUSHCommands.share(record.reweight),
-            "primary_affinity": CRUSHCommands.share(record.primaryAffinity), "up_from": record.upFrom.rawValue,
+            "weight": CRUSHCommands.decimalFromFixedPoint(record.reweight),
+            "primary_affinity": CRUSHCommands.decimalFromFixedPoint(record.primaryAffinity),
+            "up_from": record.upFrom.rawValue,
             "up_thru": record.upThru.rawValue, "down_at": record.downAt.rawValue, "lost_at": record.lostAt.rawValue,
             "last_clean_begin": 0, "last_clean_end": 0, "public_addrs": front, "cluster_addrs": behind,
             "heartbeat_back_addrs": behind, "heartbeat_front_addrs": front, "public_addr": formatted,
@@ -128,7 +129,7 @@ enum CephMapReports {
     private static func line(of id: OSDID, _ record: OSDRecord, _ format: AddressFormat) -> String {
         let address = record.endpoint.map { format.withProtocol($0.description, nonce: record.nonce) } ?? "-"
         return "\(id) \(record.isUp ? "up  " : "down") \(record.isIn ? "in " : "out") weight "
-            + "\(TextFormat.short(CRUSHCommands.share(record.reweight))) up_from \(record.upFrom) up_thru \(record.upThru) down_at "
+            + "\(TextFormat.short(CRUSHCommands.decimalFromFixedPoint(record.reweight))) up_from \(record.upFrom) up_thru \(record.upThru) down_at "
             + "\(record.downAt) \(address) exists\(record.isUp ? ",up" : "") "
             + "\(record.uuid)\n"
     }
@@ -158,7 +159,7 @@ enum CephMapReports {
         return CommandResult(CephReport(found))
     }
 
-    static func find(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func findOSD(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let address = try InventoryCommands.osdLocation(view, arguments)
         var fields = JSONFields(address)
         let nonce = view.map.osds[OSDID(address.osd)]?.nonce ?? 0
@@ -194,10 +195,11 @@ enum CephMapReports {
 
     struct CRUSHDump: ClusterCommand {
         typealias Reply = CephReport
-        static let entry = CommandEntry("osd crush dump", "Show the whole CRUSH map as JSON.", .read(crush))
+        static let entry = CommandEntry("osd crush dump", "Show the whole CRUSH map as JSON.", .read(dumpCRUSHMap))
     }
 
-    static func crush(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func dumpCRUSHMap(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult
+    {
         let crush = view.map.crush
         let devices = crush.devices.map {
             ["id": $0.id.rawValue, "name": $0.name, "class": $0.deviceClass] as JSONFields
@@ -250,7 +252,8 @@ extension ClusterView {
             "tiers": [Int](), "tier_of": -1, "read_tier": -1, "write_tier": -1, "cache_mode": "none",
             "erasure_code_profile": report.erasureCodeProfile ?? "", "stripe_width": report.stripeWidth ?? 0,
             "fast_read": false, "application": report.application,
-            "options": options(of: pool), "application_metadata": PoolApplicationCommands.purposes(of: pool, records),
+            "options": options(of: pool),
+            "application_metadata": PoolApplicationCommands.applicationFields(of: pool, records),
         ]
         return fields.with(CephFields.pool)
     }

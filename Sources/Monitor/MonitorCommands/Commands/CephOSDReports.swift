@@ -79,16 +79,18 @@ enum CephOSDReports {
                     """))
     }
 
-    struct Level: ClusterCommand {
+    struct ReweightByUtilization: ClusterCommand {
         typealias Reply = CephReport
         static let entry = CommandEntry(
             "osd reweight-by-utilization", "For scripts written for Ceph: `osd balance` balances PGs.",
             aliases: ["test-reweight-by-utilization", "reweight-by-pg", "test-reweight-by-pg"], isShown: false,
-            .read(level))
+            .read(reweightByUtilization))
         @Argument(help: "Accepted for scripts, without effect.") var numbers: [String] = []
     }
 
-    static func level(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func reweightByUtilization(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
+        -> CommandResult
+    {
         var result = try utilization(view, arguments)
         result.message = "no change: `osd balance --dry-run` shows how groups would be balanced"
         return result
@@ -124,12 +126,14 @@ enum CephOSDReports {
     struct Count: ClusterCommand {
         typealias Reply = CephReport
         static let entry = CommandEntry(
-            "osd count-metadata", "Count OSDs by a field of their metadata.", isShown: false, .read(count))
+            "osd count-metadata", "Count OSDs by a field of their metadata.", isShown: false, .read(countMetadata))
         @Argument(help: "A field of `osd metadata`.") var property: String
         var arguments: [String: String] { ["property": property] }
     }
 
-    static func count(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func countMetadata(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
+        -> CommandResult
+    {
         let property = try arguments.required("property")
         var counts: [String: Int] = [:]
         for id in view.map.osds.keys {
@@ -154,13 +158,13 @@ enum CephOSDReports {
         var arguments: [String: String] { ["sort": "osd"] }
     }
 
-    struct Processors: ClusterCommand {
+    struct NUMAStatus: ClusterCommand {
         typealias Reply = CephReport
         static let entry = CommandEntry(
-            "osd numa-status", "Show that OSDs are bound to no processors.", isShown: false, .read(processors))
+            "osd numa-status", "Show that OSDs are bound to no processors.", isShown: false, .read(numaStatus))
     }
 
-    static func processors(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func numaStatus(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let osds = view.map.osdsInOrder.map { ($0.id.rawValue, $0.record.machine ?? "") }
         let titles: [(String, Alignment)] = [
             ("OSD", .right), ("HOST", .left), ("NETWORK", .right), ("STORAGE", .right), ("AFFINITY", .right),
@@ -192,7 +196,7 @@ enum CephOSDReports {
     struct SetFull: ClusterCommand {
         static let entry = CommandEntry(
             "osd set-full-ratio", "Check the share of used space from which OSDs refuse writes.", isShown: false,
-            .read(setFull))
+            .read(acceptDefaultFullRatio))
         @Argument(help: "0.95.") var ratio: String
         var arguments: [String: String] { ["ratio": ratio, "name": "full"] }
     }
@@ -200,7 +204,7 @@ enum CephOSDReports {
     struct SetNearFull: ClusterCommand {
         static let entry = CommandEntry(
             "osd set-nearfull-ratio", "Check the share of used space from which health warns.", isShown: false,
-            .read(setFull))
+            .read(acceptDefaultFullRatio))
         @Argument(help: "0.85.") var ratio: String
         var arguments: [String: String] { ["ratio": ratio, "name": "nearfull"] }
     }
@@ -209,13 +213,15 @@ enum CephOSDReports {
         static let entry = CommandEntry(
             "osd set-backfillfull-ratio", "Check the share of used space up to which OSDs accept backfill.",
             isShown: false,
-            .read(setFull))
+            .read(acceptDefaultFullRatio))
         @Argument(help: "0.9.") var ratio: String
         var arguments: [String: String] { ["ratio": ratio, "name": "backfillfull"] }
     }
 
     /// The default values are accepted, because playbooks set them.
-    static func setFull(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func acceptDefaultFullRatio(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
+        -> CommandResult
+    {
         let text = try arguments.required("ratio"), name = try arguments.required("name")
         guard let ratio = Double(text), ratio >= 0, ratio <= 1 else {
             throw CommandFailure(EINVAL, "the ratio is '\(Text.short(text))': give a number from 0.0 to 1.0")
@@ -289,11 +295,14 @@ enum CephOSDReports {
 
     struct CreateOSD: ClusterCommand {
         static let entry = CommandEntry(
-            "osd create", "For scripts written for Ceph: OSDs register themselves.", isShown: false, .read(make))
+            "osd create", "For scripts written for Ceph: OSDs register themselves.", isShown: false,
+            .read(refuseCreation))
         @Argument(help: "A disk's identity, and a number.") var words: [String] = []
     }
 
-    static func make(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func refuseCreation(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
+        -> CommandResult
+    {
         throw CommandFailure(EOPNOTSUPP, "an OSD gets its number when it starts: `nacre osd --data DIR`")
     }
 }

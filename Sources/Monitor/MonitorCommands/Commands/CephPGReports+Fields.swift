@@ -50,11 +50,11 @@ extension CephPGReports {
             "num_objects_inconsistent": reported.inconsistent, "num_scrub_errors": reported.scrubErrors,
             "last_scrub_stamp": reported.lastScrub, "last_deep_scrub_stamp": reported.lastDeepScrub,
         ]
-        let all = sum(reported.counts).with(own)
+        let all = statSumFields(reported.counts).with(own)
         return isWhole ? all.with(CephFields.contentsOfGroup) : all
     }
 
-    private static func sum(_ counts: PGStatistics.Counts) -> JSONFields {
+    private static func statSumFields(_ counts: PGStatistics.Counts) -> JSONFields {
         [
             "num_bytes": counts.bytes, "num_objects": counts.objects, "num_object_copies": counts.copies,
             "num_objects_degraded": counts.degraded, "num_objects_misplaced": counts.misplaced,
@@ -63,7 +63,7 @@ extension CephPGReports {
     }
 
     /// The client requests since the OSDs started.
-    private static func requests(_ traffic: OSDPerformance.ClientTraffic) -> JSONFields {
+    private static func trafficFields(_ traffic: OSDPerformance.ClientTraffic) -> JSONFields {
         [
             "num_read": traffic.reads, "num_read_kb": traffic.readBytes >> 10, "num_write": traffic.writes,
             "num_write_kb": traffic.writtenBytes >> 10,
@@ -79,7 +79,7 @@ extension CephPGReports {
             let errors: JSONFields = ["num_scrub_errors": data.scrubErrors]
             return [
                 "poolid": pool.id.rawValue, "num_pg": pool.groupCount,
-                "stat_sum": sum(data.counts).with(requests(view.traffic(of: pool.id))).with(errors)
+                "stat_sum": statSumFields(data.counts).with(trafficFields(view.traffic(of: pool.id))).with(errors)
                     .with(CephFields.contentsOfOne),
                 "store_stats": CephFields.poolSpace.with(rawSpaceFields(data.counts, in: pool)), "log_size": 0,
                 "ondisk_log_size": 0, "up": states.reduce(0) { $0 + $1.pg.placement.up.count },
@@ -109,13 +109,13 @@ extension CephPGReports {
                     "apply_latency_ns": late * 1_000_000,
                 ] as JSONFields,
             ]
-            var fields = own.with(space(reported.capacity, reported.used)).with(CephFields.statistics)
+            var fields = own.with(spaceFields(reported.capacity, reported.used)).with(CephFields.statistics)
             fields["num_shards_repaired"] = view.records.repairs(of: id).total
             return fields
         }
     }
 
-    private static func space(_ size: UInt64, _ reported: UInt64) -> JSONFields {
+    private static func spaceFields(_ size: UInt64, _ reported: UInt64) -> JSONFields {
         let used = min(reported, size)
         let store: JSONFields = [
             "total": size, "available": size - used, "allocated": used, "data_stored": used,
@@ -128,7 +128,7 @@ extension CephPGReports {
 
     // MARK: Sums
 
-    static func sums(_ view: ClusterView) -> [(String, any JSONPart)] {
+    static func clusterTotalFields(_ view: ClusterView) -> [(String, any JSONPart)] {
         let (states, data, space) = (view.allStates, view.dataCounts, view.pgCounts)
         let reports = view.watch.reports.values.map(\.statistics)
         let traffic = reports.reduce(into: OSDPerformance.ClientTraffic()) {
@@ -141,7 +141,7 @@ extension CephPGReports {
         ]
         let acting = states.reduce(0) { $0 + $1.pg.placement.acting.count }
         let ofGroups: JSONFields = [
-            "stat_sum": sum(data.counts).with(requests(traffic)).with(others).with(CephFields.contents),
+            "stat_sum": statSumFields(data.counts).with(trafficFields(traffic)).with(others).with(CephFields.contents),
             "store_stats": CephFields.poolSpace.with(["allocated": 0, "data_stored": 0]), "log_size": 0,
             "ondisk_log_size": 0, "up": states.reduce(0) { $0 + $1.pg.placement.up.count }, "acting": acting,
             "num_store_stats": 0,
@@ -157,7 +157,7 @@ extension CephPGReports {
             ("pg_stats_sum", ofGroups),
             (
                 "osd_stats_sum",
-                ofOSDs.with(Self.space(space.bytesTotal, space.bytesUsed)).with(CephFields.statistics)
+                ofOSDs.with(Self.spaceFields(space.bytesTotal, space.bytesUsed)).with(CephFields.statistics)
             ),
         ]
     }

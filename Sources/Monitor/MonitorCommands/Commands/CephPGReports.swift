@@ -35,10 +35,10 @@ enum CephPGReports {
         var fields: JSONFields = ["pg_ready": true]
         var texts: [String] = []
         if parts == [.brief] {
-            fields["pg_stats"] = dump.pgStats.map(brief)
+            fields["pg_stats"] = dump.pgStats.map(briefFields)
             texts.append(table(brief: dump.pgStats))
         } else if hasAll {
-            var map = JSONFields(sums(view))
+            var map = JSONFields(clusterTotalFields(view))
             map["version"] = view.map.epoch.rawValue
             map["stamp"] = CephFields.time(view.wallSeconds)
             (map["last_osdmap_epoch"], map["last_pg_scan"]) = (view.map.epoch.rawValue, 0)
@@ -53,7 +53,7 @@ enum CephPGReports {
             if wants(.pgs) { fields["pg_stats"] = Self.fields(of: view.allStates, view) }
             if wants(.pools) { fields["pool_stats"] = pools(view) }
             if wants(.osds) { fields["osd_stats"] = osds(view) }
-            if wants(.summary) || wants(.sum) { for (name, value) in sums(view) { fields[name] = value } }
+            if wants(.summary) || wants(.sum) { for (name, value) in clusterTotalFields(view) { fields[name] = value } }
             if wants(.pgs) { texts.append(dump.text) }
         }
         if wants(.pools), parts != [.brief] { texts.append(table(pools: view)) }
@@ -69,7 +69,7 @@ enum CephPGReports {
                 note: isPlain ? nil : "dumped \(name)"))
     }
 
-    private static func brief(_ pg: PGDump.PG) -> JSONFields {
+    private static func briefFields(_ pg: PGDump.PG) -> JSONFields {
         [
             "pgid": pg.pgid, "state": pg.state, "up": pg.up, "acting": pg.acting,
             "up_primary": pg.upPrimary, "acting_primary": pg.actingPrimary,
@@ -181,12 +181,12 @@ enum CephPGReports {
 
     struct Map: ClusterCommand {
         typealias Reply = CephReport
-        static let entry = CommandEntry("pg map", "Show which OSDs a PG is on.", .read(map))
+        static let entry = CommandEntry("pg map", "Show which OSDs a PG is on.", .read(mapPG))
         @Argument(help: "The PG, such as 1.2f.") var pgid: String
         var arguments: [String: String] { ["pgid": pgid] }
     }
 
-    static func map(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func mapPG(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let pg = try arguments.pg(in: view.map)
         let placement = view.map.placement(of: pg)
         let (up, acting) = (placement.up.map(\.rawValue), placement.acting.map(\.rawValue))
@@ -207,12 +207,12 @@ enum CephPGReports {
         typealias Reply = CephReport
         static let entry = CommandEntry(
             "pg dump_stuck", "Show PGs that are inactive, unclean, undersized or degraded.", aliases: ["dump-stuck"],
-            .read(stuck))
+            .read(listStuck))
         @Argument(help: "inactive, unclean, stale, undersized or degraded. Default: unclean.") var states: [String] = []
         var arguments: [String: String] { states.isEmpty ? [:] : ["stuckops": states.joined(separator: " ")] }
     }
 
-    static func stuck(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func listStuck(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         let known = ["inactive", "unclean", "stale", "undersized", "degraded"]
         // In Ceph, a numeric argument is the time after which a PG counts as stuck. Here a PG counts as stuck
         // immediately.

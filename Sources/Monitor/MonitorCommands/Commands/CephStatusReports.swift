@@ -55,7 +55,7 @@ enum CephStatusReports {
         let degraded = data.degradedObjects == 0 ? nil : data.degradedTotal
         let misplaced = data.misplacedObjects == 0 ? nil : data.misplacedTotal
         return [
-            "pgs_by_state": states(counts), "num_pgs": counts.numPgs, "num_pools": counts.numPools,
+            "pgs_by_state": pgCountsByState(counts), "num_pgs": counts.numPgs, "num_pools": counts.numPools,
             "num_objects": data.numObjects, "data_bytes": data.dataBytes, "bytes_used": counts.bytesUsed,
             "bytes_avail": counts.bytesAvail, "bytes_total": counts.bytesTotal,
             "waiting": waiting, "degraded_objects": nonZero(data.degradedObjects), "degraded_total": degraded,
@@ -71,7 +71,7 @@ enum CephStatusReports {
 
     /// PG counts by state. Monitoring software rejects the whole reply if it does not know a state, and none knows
     /// `premerge`. So that word is left out, and a PG with no other state is reported as `peered`.
-    private static func states(_ counts: PGCounts) -> [JSONFields] {
+    private static func pgCountsByState(_ counts: PGCounts) -> [JSONFields] {
         var (order, sums) = ([String](), [String: Int]())
         for state in counts.pgsByState {
             let words = state.stateName.split(separator: "+").filter { $0 != "premerge" }

@@ -43,10 +43,10 @@ enum CephTellReports {
             return ["version": CephRelease.number, "release": CephRelease.name, "release_type": "stable"] as JSONFields
         case "status" where osd != nil: return status(osd ?? OSDID(0), view)
         case "perf dump" where osd != nil: return performance(osd ?? OSDID(0), view)
-        case "dump_ops_in_flight", "ops", "dump_blocked_ops": return operations(osd, view)
+        case "dump_ops_in_flight", "ops", "dump_blocked_ops": return slowOperations(osd, view)
         case "dump_historic_ops", "dump_historic_slow_ops":
             return ["size": 0, "duration": 0, "ops": [JSONFields]()] as JSONFields
-        case "mon_status" where osd == nil, "quorum_status" where osd == nil: return monitor(name, view, format)
+        case "mon_status" where osd == nil, "quorum_status" where osd == nil: return monitorStatus(name, view, format)
         case "config show", "config diff", "config get": return settings(of: name, view)
         default: break
         }
@@ -110,7 +110,7 @@ enum CephTellReports {
         return ["avgcount": count, "sum": sum, "avgtime": count == 0 ? 0 : sum / Double(count)]
     }
 
-    private static func operations(_ osd: OSDID?, _ view: ClusterView) -> JSONFields {
+    private static func slowOperations(_ osd: OSDID?, _ view: ClusterView) -> JSONFields {
         let slow = osd.flatMap { view.watch.reports[$0]?.statistics.performance?.slowWrites } ?? []
         let list = slow.map { write in
             let disks = write.waitingFor.map(\.description).joined(separator: ", ")
@@ -122,7 +122,7 @@ enum CephTellReports {
         return ["ops": list, "num_ops": list.count]
     }
 
-    private static func monitor(_ name: String, _ view: ClusterView, _ format: AddressFormat) -> JSONFields {
+    private static func monitorStatus(_ name: String, _ view: ClusterView, _ format: AddressFormat) -> JSONFields {
         let report = view.quorumReport, short = String(name.dropFirst(4))
         let member = report.mons.first { $0.name == short }
         return [

@@ -30,7 +30,7 @@ package enum CrashCommands {
             "crash info", "Show the report of a crash.",
             discussion: "The backtrace has names and lines if this host has the symbols of the build that crashed.",
             .read { view, arguments throws(CommandFailure) in
-                CommandResult(CephReport(JSONText(try existing(arguments, in: view.records))))
+                CommandResult(CephReport(JSONText(try existingCrash(arguments, in: view.records))))
             })
         @Argument(help: "Its id, as `crash ls` shows it.") var id: String
         package var arguments: [String: String] { ["id": id] }
@@ -51,7 +51,7 @@ package enum CrashCommands {
         static let entry = CommandEntry(
             "crash archive", "End the warning about a crash, and keep its report.",
             .change { draft, view, arguments throws(CommandFailure) in
-                archive([try existing(arguments, in: draft.records)], &draft, view)
+                archive([try existingCrash(arguments, in: draft.records)], &draft, view)
             })
         @Argument(help: "Its id, as `crash ls` shows it.") var id: String
         var arguments: [String: String] { ["id": id] }
@@ -126,7 +126,7 @@ package enum CrashCommands {
         return crashes.first { $0.archived != nil || !seen.insert($0.stackSig).inserted } ?? crashes[0]
     }
 
-    private static func existing(_ arguments: CommandArguments, in records: MonitorRecords) throws(CommandFailure)
+    private static func existingCrash(_ arguments: CommandArguments, in records: MonitorRecords) throws(CommandFailure)
         -> CrashReport
     {
         let id = try arguments.required("id")

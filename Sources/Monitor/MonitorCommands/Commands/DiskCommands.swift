@@ -24,7 +24,7 @@ enum DiskCommands {
     }
 
     /// Stores a host's report on the drive of an OSD. The input is a `DriveReport`.
-    static func report(
+    static func storeDriveReport(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         try draft.require(.diskHealth)
@@ -63,8 +63,8 @@ enum DiskCommands {
         let remaining = DrainCapacity(
             without: Set(osds), called: names,
             remedy: "add a disk of a similar size first, or use `nacre disk replace`", crush: crush, view)
-        try remaining.checkDown()
-        try remaining.check()
+        try remaining.requireDownOSDsReplaceable()
+        try remaining.requireEnoughCapacity()
         draft.setCRUSH(crush)
         return CommandResult("marked out \(names)")
     }

@@ -19,7 +19,7 @@ enum DiskKeyCommands {
 
     private static func store(_ key: DiskKey, of id: UniqueID, in draft: inout MapDraft) throws(CommandFailure) {
         try draft.require(.diskEncryption)
-        try draft.guardCapacity(for: MonitorRecords.diskKey(id), "")
+        try draft.requireRoomForRecord(for: MonitorRecords.diskKey(id), "")
         let stored = DiskKey(id: "\(id)", key: key.key, origin: Text.clean(String(key.origin.prefix(512))))
         draft.setRecord(MonitorRecords.diskKey(id), to: stored.json())
     }

@@ -21,8 +21,8 @@ struct DrainCapacity {
         self.remainingMap = rest.withRepairedPlacement(after: view.map, view.records)
     }
 
-    /// PGs need OSDs that are down until they are clean. Refuses if they could never become clean.
-    func checkDown() throws(CommandFailure) {
+    /// A down OSD is still needed until its PGs are clean. Throws if those PGs could never become clean.
+    func requireDownOSDsReplaceable() throws(CommandFailure) {
         guard osds.contains(where: { !view.map.isUp($0) && view.map.osds[$0]?.upFrom != Epoch.none }) else { return }
         for pool in view.map.poolsInOrder {
             let slots = remainingMap.placements(of: pool).map { $0.up.count { $0 != .none } }.min() ?? Int(pool.size)
@@ -38,7 +38,7 @@ struct DrainCapacity {
     }
 
     /// Refuses when some copies would have no OSD, or when OSDs would become too full.
-    func check() throws(CommandFailure) {
+    func requireEnoughCapacity() throws(CommandFailure) {
         for pool in view.map.poolsInOrder {
             for (state, after) in zip(view.states(of: pool), remainingMap.placements(of: pool)) {
                 let before = state.pg.placement.up.count { $0 != .none }, slots = after.up.count { $0 != .none }

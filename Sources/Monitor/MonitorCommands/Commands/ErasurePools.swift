@@ -84,7 +84,7 @@ enum ErasurePools {
     }
 
     /// Records how the new rule of a pool groups its shards, and checks the placement.
-    static func adoptRule(of pool: Pool, _ draft: inout MapDraft) throws(CommandFailure) {
+    static func applyRuleLayout(of pool: Pool, _ draft: inout MapDraft) throws(CommandFailure) {
         guard pool.erasure != nil else { return }
         let count = draft.map.shardsPerDomain(under: RuleID(pool.rule))
         try draft.setOption(MonitorRecords.shardsPerDomainOption, of: pool.id, to: count > 1 ? "\(count)" : nil)
@@ -119,19 +119,19 @@ enum ErasurePools {
 
     /// Answers `osd pool set` for one of `variables`. Neither can change.
     static func set(_ variable: String, to value: String, of pool: Pool) throws(CommandFailure) -> CommandResult {
-        guard let erasure = pool.erasure else { throw notApplicable(variable, to: pool, EINVAL) }
+        guard let erasure = pool.erasure else { throw notApplicableError(variable, to: pool, EINVAL) }
         if variable == "erasure_code_profile" {
             guard Name(value) == erasure.profile else {
                 throw CommandFailure(
                     EINVAL, "pool '\(pool.name)' keeps profile '\(erasure.profile)': create a pool, and move the data")
             }
-        } else if PoolOptions.flag(value) != "true" {
+        } else if PoolOptions.normalizedBoolean(value) != "true" {
             throw CommandFailure(EINVAL, "\(variable) is '\(Text.short(value))': it is always true")
         }
         return CommandResult("set pool '\(pool.name)' \(variable) to \(Text.short(value))")
     }
 
-    static func notApplicable(_ variable: String, to pool: Pool, _ errno: Int32) -> CommandFailure {
+    static func notApplicableError(_ variable: String, to pool: Pool, _ errno: Int32) -> CommandFailure {
         CommandFailure(errno, "pool '\(pool.name)' is replicated: only erasure-coded pools have \(variable)")
     }
 }

@@ -59,7 +59,7 @@ enum ErasureProfileCommands {
                 try checkUnused(name, draft.map, "its k and m cannot change, so choose another name")
             }
         }
-        try draft.guardCapacity(for: MonitorRecords.profileKey(name), name)
+        try draft.requireRoomForRecord(for: MonitorRecords.profileKey(name), name)
         draft.setErasureProfile(name, to: profile)
         let ignored = ignoredKeys.filter { profile.given[$0] != nil }.joined(separator: ", ")
         let caveat = "; without effect: \(ignored), because all pools use ISA-L's Cauchy code with chunks of 64 KiB"
@@ -170,7 +170,7 @@ enum ErasureProfileCommands {
         return profile
     }
 
-    /// Ceph's value for a key that is not set is 0.
+    /// Validates the profile's failure domain counts. As in Ceph, 0 means that a key is not set.
     private static func checkDomains(of profile: ErasureProfile) throws(CommandFailure) {
         func number(_ key: String) throws(CommandFailure) -> Int {
             try CommandArguments.number(profile.given[key] ?? "0", key, in: 0...ErasureScheme.maxPositions)

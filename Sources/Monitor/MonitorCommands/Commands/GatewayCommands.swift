@@ -7,7 +7,7 @@ import Wire
 enum GatewayCommands {
     /// Handles the report that a gateway sends every few seconds. The map changes only for facts that must survive a
     /// change of the leader.
-    static func report(
+    static func handleReport(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let report: GatewayReport

@@ -40,7 +40,7 @@ enum HealthCommands {
     static func mute(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let code = try arguments.code()
+        let code = try arguments.healthCheckCode()
         let isSticky = arguments.flag("sticky")
         let check = view.health.checks[code]
         guard check != nil || isSticky else {
@@ -74,7 +74,7 @@ enum HealthCommands {
             for code in muted { draft.setMute(code, to: nil) }
             return CommandResult("")
         }
-        let code = try arguments.code()
+        let code = try arguments.healthCheckCode()
         guard muted.contains(code) else { return CommandResult("\(code) is not muted") }
         draft.setMute(code, to: nil)
         return CommandResult("")
@@ -99,7 +99,7 @@ enum HealthCommands {
 
 extension CommandArguments {
     /// The name of a check.
-    fileprivate func code() throws(CommandFailure) -> String {
+    fileprivate func healthCheckCode() throws(CommandFailure) -> String {
         let code = try required("code")
         let isName = code.utf8.allSatisfy {
             (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) || $0 == UInt8(ascii: "_")

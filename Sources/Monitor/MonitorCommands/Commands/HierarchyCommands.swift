@@ -83,15 +83,15 @@ enum HierarchyCommands {
             id: item.rawValue,
             name: map.crush.bucket(item).map(map.crush.fullName) ?? map.crush.name(of: item) ?? item.osd?.description
                 ?? "\(item)", type: map.crush.types[type] ?? "\(type)", typeId: Int(type.rawValue),
-            crushWeight: CRUSHCommands.share(weight.rawValue), depth: depth,
+            crushWeight: CRUSHCommands.decimalFromFixedPoint(weight.rawValue), depth: depth,
             children: children.map { $0.reversed().map(\.rawValue) }, poolWeights: [:])
         guard let osd = item.osd else { return node }
         let record = map.osds[osd]
         node.deviceClass = map.crush.device(osd)?.deviceClass
         node.exists = record == nil ? 0 : 1
         node.status = record?.isUp == true ? "up" : "down"
-        node.reweight = CRUSHCommands.share(record?.reweight ?? 0)
-        node.primaryAffinity = CRUSHCommands.share(record?.primaryAffinity ?? OSDRecord.fullAffinity)
+        node.reweight = CRUSHCommands.decimalFromFixedPoint(record?.reweight ?? 0)
+        node.primaryAffinity = CRUSHCommands.decimalFromFixedPoint(record?.primaryAffinity ?? OSDRecord.fullAffinity)
         return node
     }
 
@@ -279,14 +279,15 @@ private struct UsageTable {
         var node = OSDUsage.Node(
             id: entry.item.rawValue, name: map.crush.name(of: entry.item) ?? entry.item.osd?.description ?? "",
             type: map.crush.types[type] ?? "\(type)", typeId: Int(type.rawValue),
-            crushWeight: CRUSHCommands.share(entry.weight.rawValue), depth: entry.depth, reweight: 0, kb: 0, kbUsed: 0,
+            crushWeight: CRUSHCommands.decimalFromFixedPoint(entry.weight.rawValue), depth: entry.depth, reweight: 0,
+            kb: 0, kbUsed: 0,
             kbAvail: 0, utilization: 0, var: 0, pgs: 0, idealPgs: 0, status: "",
             children: entry.children?.map(\.rawValue))
         if let osd = entry.item.osd {
             let record = map.osds[osd]
             let reported = reports[osd]?.statistics
             node.deviceClass = map.crush.device(osd)?.deviceClass
-            node.reweight = CRUSHCommands.share(record?.reweight ?? 0)
+            node.reweight = CRUSHCommands.decimalFromFixedPoint(record?.reweight ?? 0)
             node.kb = (reported?.capacity ?? 0) >> 10
             node.kbUsed = min(reported?.used ?? 0, reported?.capacity ?? 0) >> 10
             node.pgs = pgCounts[osd, default: 0]

@@ -31,14 +31,14 @@ enum HostCommands {
         let remaining = DrainCapacity(
             without: Set(host.osds), called: "host \(host.name)",
             remedy: "let another host join first (`nacre auth invite`)", crush: view.map.crush, view)
-        if !isUndone { try remaining.checkDown() }
+        if !isUndone { try remaining.requireDownOSDsReplaceable() }
         guard !osds.isEmpty else {
             return CommandResult(
                 host.osds.isEmpty
                     ? "host \(host.name) has no OSDs"
                     : "all OSDs of host \(host.name) are \(isUndone ? "in" : "out") already")
         }
-        if !isUndone { try remaining.check() }
+        if !isUndone { try remaining.requireEnoughCapacity() }
         for osd in osds {
             guard var record = draft.map.osds[osd] else { continue }
             (record.reweight, record.keptReweight) = (isUndone ? record.keptReweight ?? OSDRecord.fullReweight : 0, nil)

@@ -11,17 +11,17 @@ extension HostCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let name = try arguments.required("host")
-        guard let removal = draft.records.removal else { return try begin(&draft, view, arguments) }
+        guard let removal = draft.records.removal else { return try beginRemoval(&draft, view, arguments) }
         guard removal.host == name else {
             throw CommandFailure(
                 EBUSY, "host \(removal.host) is being removed: `nacre host rm \(removal.host)` finishes that first")
         }
-        return removal.isRenewed ? finish(removal, &draft, view) : try rotateKeys(removal, &draft, view)
+        return removal.isRenewed ? finishRemoval(removal, &draft, view) : try rotateKeys(removal, &draft, view)
     }
 
     // MARK: Revoking the host's access
 
-    private static func begin(
+    private static func beginRemoval(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let host = try view.existingHost(arguments)
@@ -37,7 +37,7 @@ extension HostCommands {
         }
         if draft.records.requiresAuth {
             try checkNoDaemonIsOffline(than: host, view)
-            if !isForced { try checkKeys(besides: host, view) }
+            if !isForced { try requireRenewableGatewayKeys(besides: host, view) }
         } else if let osd = host.osds.first(where: { view.map.isUp($0) }) {
             throw CommandFailure(
                 EBUSY,
@@ -58,7 +58,7 @@ extension HostCommands {
             draft.remove(.osd(osd.rawValue))
         }
         for name in Set(host.monitors.map(\.monitor.name) + waitingMonitor(of: host, view)).sorted() {
-            draft.setRecord(MonitorRecords.joiningMonitor(name), to: nil)
+            draft.setRecord(MonitorRecords.joiningMonitorKey(name), to: nil)
             if let monitor = EntityName.monitor(name) { draft.remove(monitor) }
         }
         if let gateway = host.gateway {
@@ -86,7 +86,7 @@ extension HostCommands {
             let spare = others.lastIndex(where: { $0.monitor.name != view.identity.name })
         {
             let monitor = others.remove(at: spare).monitor
-            draft.setRecord(MonitorRecords.joiningMonitor(monitor.name), to: Bytes("\(monitor.endpoint)"))
+            draft.setRecord(MonitorRecords.joiningMonitorKey(monitor.name), to: Bytes("\(monitor.endpoint)"))
         }
         try MonCommands.setVoters(others, &draft)
     }
@@ -152,7 +152,9 @@ extension HostCommands {
     }
 
     /// Refuses while gateways of other hosts use keys that will change, and would not learn the new ones.
-    private static func checkKeys(besides host: HostTable.Host, _ view: ClusterView) throws(CommandFailure) {
+    private static func requireRenewableGatewayKeys(besides host: HostTable.Host, _ view: ClusterView)
+        throws(CommandFailure)
+    {
         let end = ", or copy the new key there afterwards and give --yes-i-really-mean-it now"
         for (name, gateway) in view.records.gateways
         where gateway.entity == EntityName.administrator.text && gateway.silentSince == 0
@@ -193,7 +195,7 @@ extension HostCommands {
         try removeBucket(removal.host, &draft)
         removal.isRenewed = true
         draft.setRecord(HostRemoval.key, to: removal.record)
-        guard usesKeys else { return finish(removal, &draft, view) }
+        guard usesKeys else { return finishRemoval(removal, &draft, view) }
         var administrator: EntityReport?
         for var entity in draft.records.entities {
             if entity.name == .administrator {
@@ -247,7 +249,7 @@ extension HostCommands {
 
     // MARK: Finishing
 
-    private static func finish(
+    private static func finishRemoval(
         _ removal: HostRemoval, _ draft: inout MapDraft, _ view: ClusterView
     ) -> CommandResult {
         var waiting = draft.records.withFormerKeys.map { "\($0) to take its new key" }

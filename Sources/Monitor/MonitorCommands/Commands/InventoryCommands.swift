@@ -8,7 +8,7 @@ enum InventoryCommands {
     struct Find: ClusterCommand {
         typealias Reply = OSDLocation
         static let entry = CommandEntry(
-            "osd find", "Show where an OSD is.", script: CephFormat(.all, CephMapReports.find), .read(find))
+            "osd find", "Show where an OSD is.", script: CephFormat(.all, CephMapReports.findOSD), .read(find))
         @Argument(help: "A number, or osd.N.") var osd: String
         var arguments: [String: String] { ["ids": osd] }
     }

@@ -45,12 +45,12 @@ enum InvitationCommands {
 
     /// Gives an invited host the administrator's key, which makes it part of the cluster.
     static func join(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        let invitee = try view.records.existing(arguments.entity())
+        let invitee = try view.records.existingEntity(arguments.entity())
         guard invitee.name.isInvited, invitee.isStillInvited(at: view.clocks.lowerBound) else {
             throw CommandFailure(
                 ETIMEDOUT, "the invitation has expired: `nacre auth invite` on a host of the cluster gives another")
         }
-        return CommandResult(EntityReport(try view.records.existing(.administrator)))
+        return CommandResult(EntityReport(try view.records.existingEntity(.administrator)))
     }
 
     /// Returns the bootstrap state for the monitor of a newly joined host. The monitor gets a vote automatically as
@@ -67,7 +67,7 @@ enum InvitationCommands {
         // Older programs do not send the address. Without it, a host that returns is identified by its name.
         let address = arguments.optional("address")
         func isTaken(_ name: String) -> Bool {
-            if let waiting = draft.records[MonitorRecords.joiningMonitor(name)], waiting != Bytes(address ?? "") {
+            if let waiting = draft.records[MonitorRecords.joiningMonitorKey(name)], waiting != Bytes(address ?? "") {
                 return true
             }
             return view.quorum.contains { other in
@@ -78,7 +78,7 @@ enum InvitationCommands {
         while isTaken(name) { (name, number) = ("\(wanted)-\(number)", number + 1) }
         let request = CommandRequest(number: 0, words: ["auth", "monitor"], arguments: ["name": name])
         let bootstrapState = try MonCommands.bootstrapState(&draft, view, CommandArguments(request))
-        draft.setRecord(MonitorRecords.joiningMonitor(name), to: Bytes(address ?? ""))
+        draft.setRecord(MonitorRecords.joiningMonitorKey(name), to: Bytes(address ?? ""))
         return bootstrapState
     }
 }

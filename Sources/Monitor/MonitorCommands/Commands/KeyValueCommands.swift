@@ -5,7 +5,7 @@ import Wire
 /// `config-key …`: values that programs store with the monitors, such as keys of encrypted disks.
 enum KeyValueCommands {
     private static let prefix = "key/"
-    private static func record(_ arguments: CommandArguments) throws(CommandFailure) -> (name: String, key: Bytes) {
+    private static func recordKey(_ arguments: CommandArguments) throws(CommandFailure) -> (name: String, key: Bytes) {
         let name = try arguments.required("key")
         guard name.utf8.count <= 1024 else {
             throw CommandFailure(ENAMETOOLONG, "the key has \(name.utf8.count) bytes, the limit is 1024")
@@ -25,12 +25,12 @@ enum KeyValueCommands {
     static func put(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let (name, key) = try record(arguments)
+        let (name, key) = try recordKey(arguments)
         let value = arguments.optional("val").map { Bytes($0) } ?? arguments.input
         guard value.count <= maxValueBytes else {
             throw CommandFailure(EFBIG, "the value has \(value.count) bytes, the limit is \(maxValueBytes)")
         }
-        try draft.guardCapacity(for: key, "")
+        try draft.requireRoomForRecord(for: key, "")
         if draft.records[key] != value { draft.setRecord(key, to: value) }
         return CommandResult("set \(Text.short(name))")
     }
@@ -47,7 +47,7 @@ enum KeyValueCommands {
     static func remove(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let (name, key) = try record(arguments)
+        let (name, key) = try recordKey(arguments)
         guard draft.records[key] != nil else { return CommandResult("no such key '\(Text.short(name))'") }
         draft.setRecord(key, to: nil)
         return CommandResult("key deleted")
@@ -61,7 +61,7 @@ enum KeyValueCommands {
 
     static func get(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         var result = CommandResult("")
-        result.output = try existing(view, arguments)
+        result.output = try existingValue(view, arguments)
         return result
     }
 
@@ -72,12 +72,14 @@ enum KeyValueCommands {
     }
 
     static func exists(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
-        _ = try existing(view, arguments)
-        return CommandResult("key '\(Text.short(try record(arguments).name))' exists")
+        _ = try existingValue(view, arguments)
+        return CommandResult("key '\(Text.short(try recordKey(arguments).name))' exists")
     }
 
-    private static func existing(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> Bytes {
-        let (name, key) = try record(arguments)
+    private static func existingValue(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
+        -> Bytes
+    {
+        let (name, key) = try recordKey(arguments)
         guard let value = view.records[key] else {
             throw CommandFailure(ENOENT, "key '\(Text.short(name))' doesn't exist: `config-key ls` lists those that do")
         }

@@ -18,12 +18,12 @@ enum MaintenanceLockCommands {
     struct End: ClusterCommand {
         static let entry = CommandEntry(
             "turn end", "End the turn of a host, so that the next host can have it.",
-            discussion: "A turn ends by itself once all daemons of its host serve again.", .change(end))
+            discussion: "A turn ends by itself once all daemons of its host serve again.", .change(releaseLock))
         @Argument(help: "Its name, as `turn show` shows it.") var host: String
         var arguments: [String: String] { ["host": host] }
     }
 
-    static func end(
+    static func releaseLock(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let host = try arguments.required("host")
@@ -37,7 +37,7 @@ enum MaintenanceLockCommands {
 
     /// Grants a host the maintenance lock if no other host holds it, all daemons are up and all PGs are complete. The
     /// host repeats the request to renew the lock.
-    static func take(
+    static func acquireLock(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let host = try arguments.required("host"), purpose = try arguments.required("purpose")
@@ -54,7 +54,7 @@ enum MaintenanceLockCommands {
             since: view.wallSeconds)
         if arguments.flag("restarts") { lock.restartsAfter = draft.epoch.rawValue }
         if let present = draft.records.maintenanceLock {
-            guard present.hasSameHost(lock) else { return wait(for: present) }
+            guard present.hasSameHost(lock) else { return lockHeldResult(for: present) }
             lock.since = present.since
             lock.restartsAfter = lock.restartsAfter ?? present.restartsAfter
             // A daemon that is down now is still waited for.
@@ -76,7 +76,7 @@ enum MaintenanceLockCommands {
         return CommandResult(MaintenanceLockReport(isGranted: true, waiting: blockers))
     }
 
-    private static func wait(for lock: MaintenanceLock) -> CommandResult {
+    private static func lockHeldResult(for lock: MaintenanceLock) -> CommandResult {
         let line =
             "host \(lock.host) has the turn since \(Text.time(lock.since)): \(lock.purpose). If it is gone for good, "
             + "`nacre turn end \(lock.host)` ends its turn"

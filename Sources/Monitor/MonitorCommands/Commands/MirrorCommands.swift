@@ -11,28 +11,30 @@ enum MirrorCommands {
                 let function: CommandTable.Function =
                     if command.isRead {
                         .read { view, arguments throws(CommandFailure) in
-                            try reply(command, arguments, view.map, view.records).result
+                            try runVoter(command, arguments, view.map, view.records).result
                         }
                     } else {
-                        .change { draft, _, arguments throws(CommandFailure) in try change(command, arguments, &draft) }
+                        .change { draft, _, arguments throws(CommandFailure) in
+                            try executeChange(command, arguments, &draft)
+                        }
                     }
                 return (command.rawValue, function)
             })
     }
 
-    private static func change(
+    private static func executeChange(
         _ command: MirrorRequest.Command, _ arguments: CommandArguments, _ draft: inout MapDraft
     ) throws(CommandFailure) -> CommandResult {
         try draft.require(.mirroring)
-        let (result, voter) = try reply(command, arguments, draft.map, draft.records)
+        let (result, voter) = try runVoter(command, arguments, draft.map, draft.records)
         for (key, value) in voter.changes {
-            try draft.guardCapacity(for: Bytes(key), value.map { _ in "" })
+            try draft.requireRoomForRecord(for: Bytes(key), value.map { _ in "" })
             draft.setRecord(Bytes(key), to: value)
         }
         return result
     }
 
-    private static func reply(
+    private static func runVoter(
         _ command: MirrorRequest.Command, _ arguments: CommandArguments, _ map: OSDMap, _ records: MonitorRecords
     ) throws(CommandFailure) -> (result: CommandResult, voter: Voter) {
         guard let request = try? MirrorRequest(command, input: arguments.input) else {

@@ -115,7 +115,7 @@ enum MonCommands {
             deciding.append(new)
         }
         let isChange = try setVoters(deciding, &draft)
-        return CommandResult(reply(names, isChange ? "added" : "decide already:", deciding))
+        return CommandResult(voterChangeMessage(names, isChange ? "added" : "decide already:", deciding))
     }
 
     static func remove(
@@ -133,10 +133,10 @@ enum MonCommands {
             throw CommandFailure(EBUSY, "no voting monitor would be left: `mon add` another first")
         }
         try setVoters(deciding, &draft)
-        return CommandResult(reply(names, "removed", deciding))
+        return CommandResult(voterChangeMessage(names, "removed", deciding))
     }
 
-    private static func reply(_ names: [String], _ what: String, _ deciding: [QuorumMember]) -> String {
+    private static func voterChangeMessage(_ names: [String], _ what: String, _ deciding: [QuorumMember]) -> String {
         let now = deciding.count == 1 ? "one monitor decides" : "\(deciding.count) monitors decide"
         return "\(what) \(names.map { "mon.\($0)" }.joined(separator: ", ")): \(now)"
     }

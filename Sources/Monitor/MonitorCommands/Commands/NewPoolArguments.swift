@@ -14,11 +14,11 @@ struct NewPoolArguments {
 
     init(_ arguments: [String]) throws(ValidationError) {
         var rest = arguments[...]
-        if let count = try Self.number(&rest) {
+        if let count = try Self.takeLeadingNumber(&rest) {
             // `ceph` treats 0 as the default PG count.
             groupCount = count == 0 ? nil : count
             // A new pool has no data yet that a different pgp_num could keep together.
-            if let placed = try Self.number(&rest), placed != count {
+            if let placed = try Self.takeLeadingNumber(&rest), placed != count {
                 throw ValidationError("pgp_num is \(placed) and pg_num \(count): they must be equal for a new pool")
             }
         }
@@ -45,7 +45,7 @@ struct NewPoolArguments {
         }
     }
 
-    private static func number(_ arguments: inout ArraySlice<String>) throws(ValidationError) -> UInt32? {
+    private static func takeLeadingNumber(_ arguments: inout ArraySlice<String>) throws(ValidationError) -> UInt32? {
         guard let argument = arguments.first, argument.allSatisfy(\.isNumber) else { return nil }
         arguments.removeFirst()
         guard let number = UInt32(argument) else {

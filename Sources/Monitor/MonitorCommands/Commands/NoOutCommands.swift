@@ -7,36 +7,37 @@ import Wire
 enum NoOutCommands {
     struct Add: ClusterCommand {
         static let entry = CommandEntry(
-            "osd add-noout", "Keep OSDs in while they are down, as `osd set noout` does for all.", .change(change))
+            "osd add-noout", "Keep OSDs in while they are down, as `osd set noout` does for all.", .change(updateNoOut))
         @OptionGroup var osds: OSDSelector
         var arguments: [String: String] { osds.arguments.adding("set", if: true) }
     }
 
     struct Remove: ClusterCommand {
         static let entry = CommandEntry(
-            "osd rm-noout", "End `osd add-noout`: OSDs that are down for long are marked out again.", .change(change))
+            "osd rm-noout", "End `osd add-noout`: OSDs that are down for long are marked out again.",
+            .change(updateNoOut))
         @OptionGroup var osds: OSDSelector
         var arguments: [String: String] { osds.arguments }
     }
 
-    struct Group: ClusterCommand {
+    struct SetGroup: ClusterCommand {
         static let entry = CommandEntry(
             "osd set-group", "Set a flag for OSDs, buckets or device classes: `osd set-group noout HOST`.",
-            .change(change))
+            .change(updateNoOut))
         @Argument(help: "noout.") var flags: String
         @Argument(help: "OSDs, buckets such as hosts, and classes.") var names: [String]
         var arguments: [String: String] { ["flags": flags, "ids": names.joined(separator: " "), "set": "true"] }
     }
 
-    struct Ungroup: ClusterCommand {
+    struct UnsetGroup: ClusterCommand {
         static let entry = CommandEntry(
-            "osd unset-group", "Remove a flag that `osd set-group` has set.", .change(change))
+            "osd unset-group", "Remove a flag that `osd set-group` has set.", .change(updateNoOut))
         @Argument(help: "noout.") var flags: String
         @Argument(help: "OSDs, buckets such as hosts, and classes.") var names: [String]
         var arguments: [String: String] { ["flags": flags, "ids": names.joined(separator: " ")] }
     }
 
-    static func change(
+    static func updateNoOut(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         for flag in (arguments.optional("flags") ?? "noout").split(separator: ",") where flag != "noout" {
@@ -52,7 +53,7 @@ enum NoOutCommands {
                     ENOENT, "'\(Text.short(argument))' is not an OSD, bucket or class: `osd tree` lists them")
             }
             let key = MonitorRecords.noOutKey(name)
-            try draft.guardCapacity(for: key, isSet ? "" : nil)
+            try draft.requireRoomForRecord(for: key, isSet ? "" : nil)
             if (draft.records[key] != nil) != isSet { draft.setRecord(key, to: isSet ? .empty : nil) }
         }
         return CommandResult("")

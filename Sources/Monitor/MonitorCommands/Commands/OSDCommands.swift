@@ -76,7 +76,7 @@ enum OSDCommands {
         if let size = try arguments.number("size", in: 0...UInt64.max) {
             return CRUSHWeight(capacity: ByteCount(size))
         }
-        return try CRUSHCommands.weight(arguments.required("weight"))
+        return try CRUSHCommands.parseWeight(arguments.required("weight"))
     }
 
     struct Remove: ClusterCommand {
@@ -264,8 +264,9 @@ enum OSDCommands {
         let osds = view.map.osdsInOrder.map { id, record in
             MapDump.OSD(
                 osd: id.rawValue, uuid: record.uuid.description, up: record.isUp ? 1 : 0, in: record.isIn ? 1 : 0,
-                weight: CRUSHCommands.share(record.reweight),
-                primaryAffinity: CRUSHCommands.share(record.primaryAffinity), upFrom: record.upFrom.rawValue,
+                weight: CRUSHCommands.decimalFromFixedPoint(record.reweight),
+                primaryAffinity: CRUSHCommands.decimalFromFixedPoint(record.primaryAffinity),
+                upFrom: record.upFrom.rawValue,
                 upThru: record.upThru.rawValue,
                 downAt: record.downAt.rawValue, publicAddr: record.endpoint?.description ?? "")
         }
@@ -308,19 +309,20 @@ enum OSDCommands {
         var record = try draft.map.existing(id)
         (record.reweight, record.keptReweight) = (value, nil)
         if record != draft.map.osds[id] { draft.set(id, record) }
-        return CommandResult("reweighted \(id) to \(CRUSHCommands.share(value)) (\(String(value, radix: 16)))")
+        return CommandResult(
+            "reweighted \(id) to \(CRUSHCommands.decimalFromFixedPoint(value)) (\(String(value, radix: 16)))")
     }
 
     struct PrimaryAffinity: ClusterCommand {
         static let entry = CommandEntry(
             "osd primary-affinity", "Set how many of its PGs an OSD leads as primary, from 0.0 (none) to 1.0.",
-            .change(primaryAffinity))
+            .change(setPrimaryAffinity))
         @OptionGroup var share: OSDWithFraction
         var arguments: [String: String] { share.arguments }
     }
 
     /// Sets the primary affinity: the share of an OSD's PGs for which it is the primary.
-    static func primaryAffinity(
+    static func setPrimaryAffinity(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let (id, value) = try idAndShare(arguments)
@@ -328,7 +330,7 @@ enum OSDCommands {
         record.primaryAffinity = value
         if record != draft.map.osds[id] { draft.set(id, record) }
         return CommandResult(
-            "set \(id) primary-affinity to \(CRUSHCommands.share(value)) (\(String(value, radix: 16)))")
+            "set \(id) primary-affinity to \(CRUSHCommands.decimalFromFixedPoint(value)) (\(String(value, radix: 16)))")
     }
 
     /// An OSD and a number from 0 to 1, truncated to 16.16 fixed point as Ceph's tools do.

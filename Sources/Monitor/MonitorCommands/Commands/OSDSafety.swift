@@ -26,7 +26,7 @@ enum OSDSafety {
                 if let refusal = refusal(toStop: osds, state, in: pool) { throw refusal }
             }
         }
-        return CommandResult("\(list(osds)) can be stopped")
+        return CommandResult("\(formatNames(osds)) can be stopped")
     }
 
     /// The PGs of a pool that may need these OSDs.
@@ -78,7 +78,7 @@ enum OSDSafety {
         let osds = try existingOSDs(arguments, view)
         try requirePGReports(view)
         try checkNoDataRemains(osds, view)
-        return CommandResult("\(list(osds)) can be destroyed")
+        return CommandResult("\(formatNames(osds)) can be destroyed")
     }
 
     /// A new leader does not know the state of all PGs yet, but soon receives the reports.
@@ -86,7 +86,7 @@ enum OSDSafety {
         guard !view.watch.awaited.isEmpty else { return }
         throw CommandFailure(
             EAGAIN,
-            "the monitor has just become the leader and waits for the reports of \(list(view.watch.awaited)): "
+            "the monitor has just become the leader and waits for the reports of \(formatNames(view.watch.awaited)): "
                 + "try again in a few seconds")
     }
 
@@ -114,10 +114,10 @@ enum OSDSafety {
             let inside = osds.sorted().filter { map.osds[$0]?.isIn == true }
             guard !inside.isEmpty else { return "wait until it is active+clean" }
             let numbers = inside.map { "\($0.rawValue)" }.joined(separator: " ")
-            return "mark \(list(Set(inside))) out with `osd out \(numbers)`, and wait until it is active+clean"
+            return "mark \(formatNames(Set(inside))) out with `osd out \(numbers)`, and wait until it is active+clean"
         }
         return
-            "without \(list(osds)) there are \(locations) OSDs for its \(size) \(pool?.partsName ?? "copies"), so add a new "
+            "without \(formatNames(osds)) there are \(locations) OSDs for its \(size) \(pool?.partsName ?? "copies"), so add a new "
             + "OSD first, and wait until it is active+clean"
     }
 
@@ -130,7 +130,7 @@ enum OSDSafety {
         } catch {
             throw CommandFailure(
                 error.errno,
-                "\(error.message); or give up every write that only \(list(osds)) may have, with --yes-i-really-mean-it"
+                "\(error.message); or give up every write that only \(formatNames(osds)) may have, with --yes-i-really-mean-it"
             )
         }
     }
@@ -176,7 +176,7 @@ enum OSDSafety {
         return Set(osds)
     }
 
-    private static func list(_ osds: Set<OSDID>) -> String {
+    private static func formatNames(_ osds: Set<OSDID>) -> String {
         osds.sorted().map(\.description).joined(separator: ", ")
     }
 }

@@ -9,7 +9,7 @@ enum ObjectSpace {
         typealias Reply = CephReport
         static let entry = CommandEntry(
             "rados df", "Show what pools hold, and what was read and written.", wireCommand: "df", root: "stats",
-            script: CephFormat(.all), .read(SpaceCommands.free))
+            script: CephFormat(.all), .read(SpaceCommands.showUsage))
         @Option(name: .shortAndLong, help: "Only this pool.") var pool: Name?
         var arguments: [String: String] {
             var arguments = ["what": "objects"]

@@ -100,12 +100,13 @@ extension ClusterView {
         return PGCounts(
             numPools: map.pools.count, numPgs: states.count,
             pgsByState: sorted.map { PGCounts.State(stateName: $0.key, count: $0.value) },
-            waiting: waiting(states), bytesUsed: used, bytesAvail: total > used ? total - used : 0, bytesTotal: total,
+            waiting: inactiveReasons(states), bytesUsed: used, bytesAvail: total > used ? total - used : 0,
+            bytesTotal: total,
             data: DataReport(dataCounts))
     }
 
     /// The reasons why PGs are inactive, ordered by the first PG of each.
-    private func waiting(_ states: [PGState]) -> [PGCounts.Waiting] {
+    private func inactiveReasons(_ states: [PGState]) -> [PGCounts.Waiting] {
         var found: [PGCounts.Waiting] = []
         var indices: [String: Int] = [:]
         for state in states {

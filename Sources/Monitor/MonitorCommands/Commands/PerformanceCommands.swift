@@ -27,7 +27,9 @@ enum PerformanceCommands {
 
     /// Each OSD's report on the images that Ceph's clients use, unchanged. Gateways send their names, and only one of
     /// them gets the reports to export to Prometheus, so that nothing is counted twice.
-    static func images(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func imageUseReports(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure)
+        -> CommandResult
+    {
         let gateway = arguments.optional("gateway")
         guard gateway == nil || view.watch.awaited.isEmpty else {
             throw CommandFailure(EAGAIN, "some OSDs have not reported yet")

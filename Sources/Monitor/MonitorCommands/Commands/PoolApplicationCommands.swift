@@ -125,18 +125,18 @@ enum PoolApplicationCommands {
     static func get(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         guard arguments.optional("pool") != nil else {
             var all: JSONFields = [:]
-            for pool in view.map.poolsInOrder { all[pool.name.text] = purposes(of: pool, view.records) }
+            for pool in view.map.poolsInOrder { all[pool.name.text] = applicationFields(of: pool, view.records) }
             return CommandResult(CephReport(all))
         }
         let pool = try view.map.existingPool(arguments.name("pool"))
         guard let application = arguments.optional("app") else {
-            return CommandResult(CephReport(purposes(of: pool, view.records)))
+            return CommandResult(CephReport(applicationFields(of: pool, view.records)))
         }
         guard pool.application == application else {
             throw CommandFailure(ENOENT, "pool '\(pool.name)' is not for \(Text.short(application))")
         }
         guard let key = arguments.optional("key") else {
-            return CommandResult(CephReport(applications(of: pool, view.records)))
+            return CommandResult(CephReport(metadataFields(of: pool, view.records)))
         }
         guard let value = view.records.option(keyPrefix(application) + key, of: pool.id) else {
             throw CommandFailure(ENOENT, "'\(Text.short(key))' is not set on pool '\(pool.name)'")
@@ -145,11 +145,11 @@ enum PoolApplicationCommands {
     }
 
     /// A pool's application, with its key-value metadata.
-    static func purposes(of pool: Pool, _ records: MonitorRecords) -> JSONFields {
-        pool.application.isEmpty ? [:] : [pool.application: applications(of: pool, records)]
+    static func applicationFields(of pool: Pool, _ records: MonitorRecords) -> JSONFields {
+        pool.application.isEmpty ? [:] : [pool.application: metadataFields(of: pool, records)]
     }
 
-    private static func applications(of pool: Pool, _ records: MonitorRecords) -> JSONFields {
+    private static func metadataFields(of pool: Pool, _ records: MonitorRecords) -> JSONFields {
         var fields: JSONFields = [:]
         for (name, value) in records.options(of: pool.id, under: keyPrefix(pool.application)) { fields[name] = value }
         return fields

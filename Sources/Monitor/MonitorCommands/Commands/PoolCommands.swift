@@ -60,7 +60,7 @@ enum PoolCommands {
     static func create(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
-        let name = try newName(arguments.name("pool"))
+        let name = try validateNewName(arguments.name("pool"))
         let erasure = arguments.optional("pool_type") == "erasure" ? try ErasurePools.scheme(draft, arguments) : nil
         if let existing = draft.map.pool(named: name) {
             // As in Ceph, a command that names no type accepts any pool.
@@ -94,10 +94,10 @@ enum PoolCommands {
             ?? PoolDefaults.minSize(forSize: size)
         var pool = Pool(
             id: draft.map.nextPool, name: name, size: size, minSize: minSize, groupCount: pgs, rule: rule.rawValue,
-            created: draft.epoch, application: try application(arguments.optional("application") ?? ""))
+            created: draft.epoch, application: try validateApplicationName(arguments.optional("application") ?? ""))
         if let erasure { (pool.kind, pool.erasure) = (.erasure, erasure) }
         try checkRuleFits(pool, draft.map)
-        try ErasurePools.adoptRule(of: pool, &draft)
+        try ErasurePools.applyRuleLayout(of: pool, &draft)
         if let denial = draft.map.denial(toRuleOf: pool) { throw CommandFailure(EINVAL, denial) }
         draft.add(pool)
         let caveat = try PoolScaling.setInitialMode(pool, &draft, view, arguments)
@@ -182,13 +182,13 @@ enum PoolCommands {
         case "crush_rule":
             pool.rule = try draft.map.crush.existingRule(value).id.rawValue
             try checkRuleFits(pool, draft.map)
-            if pool != before { try ErasurePools.adoptRule(of: pool, &draft) }
-            if let losses = draft.map.losses(of: before, when: pool, in: draft.map) {
+            if pool != before { try ErasurePools.applyRuleLayout(of: pool, &draft) }
+            if let losses = draft.map.placementLossReason(of: before, when: pool, in: draft.map) {
                 throw CommandFailure(EINVAL, "the rule is refused: \(losses)")
             }
         case "application":
             try PoolApplicationCommands.checkSameApplication(pool, value, arguments)
-            pool.application = try application(value)
+            pool.application = try validateApplicationName(value)
             if pool != before { try draft.records.guardOutsideFileSystems(pool, "get another application") }
             if arguments.flag("enable") {
                 if pool != before { draft.set(pool) }
@@ -234,7 +234,7 @@ enum PoolCommands {
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let old = try arguments.name("srcpool")
-        let name = try newName(arguments.name("destpool"))
+        let name = try validateNewName(arguments.name("destpool"))
         if let there = draft.map.pool(named: name) {
             throw CommandFailure(EEXIST, "pool '\(there.name)' exists already: choose another name")
         }
@@ -371,7 +371,7 @@ enum PoolCommands {
     }
 
     /// Validates a new pool name, which must be usable in an image spec.
-    private static func newName(_ name: Name) throws(CommandFailure) -> Name {
+    private static func validateNewName(_ name: Name) throws(CommandFailure) -> Name {
         guard name.utf8.count <= MapLimits.name else {
             throw CommandFailure(
                 ENAMETOOLONG, "the name of the pool has \(name.utf8.count) bytes, the limit is \(MapLimits.name)")
@@ -389,7 +389,7 @@ enum PoolCommands {
         return name
     }
 
-    private static func application(_ name: String) throws(CommandFailure) -> String {
+    private static func validateApplicationName(_ name: String) throws(CommandFailure) -> String {
         let isClean = name.unicodeScalars.allSatisfy { $0.value > 0x20 && !(0x7f...0x9f).contains($0.value) }
         guard isClean, name.utf8.count <= MapLimits.name else {
             throw CommandFailure(EINVAL, "'\(Text.short(name))' cannot name an application: use up to 255 letters")

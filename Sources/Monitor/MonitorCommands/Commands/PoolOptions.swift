@@ -46,7 +46,7 @@ enum PoolOptions {
 
     static func kind(_ name: String) -> Kind? { all.first { $0.name == name }?.kind }
 
-    static func flag(_ value: String) -> String {
+    static func normalizedBoolean(_ value: String) -> String {
         switch value.lowercased() {
         case "1", "true", "yes", "on": "true"
         case "0", "false", "no", "off": "false"
@@ -61,7 +61,7 @@ enum PoolOptions {
         let done = "set pool '\(pool.name)' \(name) to \(Text.short(given))"
         switch kind {
         case .protection:
-            let value = flag(given)
+            let value = normalizedBoolean(given)
             guard ["true", "false"].contains(value) else {
                 throw CommandFailure(EINVAL, "\(name) is '\(Text.short(given))': give true or false")
             }
@@ -75,12 +75,13 @@ enum PoolOptions {
             try draft.setOption(name, of: pool.id, to: given)
             return CommandResult("\(done), which has no effect: \(reason)")
         case .fixed(let value, let reason):
-            guard flag(given) == flag(value) || given == value else {
+            guard normalizedBoolean(given) == normalizedBoolean(value) || given == value else {
                 throw CommandFailure(EOPNOTSUPP, "\(name) is always \(value) here: \(reason)")
             }
             return CommandResult(done)
         case .ineffective(let value, let reason):
-            return CommandResult(flag(given) == flag(value) ? done : "\(name) stays \(value): \(reason)")
+            return CommandResult(
+                normalizedBoolean(given) == normalizedBoolean(value) ? done : "\(name) stays \(value): \(reason)")
         }
     }
 
@@ -129,7 +130,7 @@ enum PoolOptions {
         if let profile = pool.erasure?.profile.text {
             values += [("allow_ec_overwrites", true, "true"), ("erasure_code_profile", profile, profile)]
         } else if ErasurePools.variables.contains(variable) {
-            throw ErasurePools.notApplicable(variable, to: pool, EACCES)
+            throw ErasurePools.notApplicableError(variable, to: pool, EACCES)
         }
         for (index, option) in all.enumerated() where index < shownCount || option.name == variable {
             let value = value(option.name, of: pool, view)
@@ -159,12 +160,12 @@ extension MapDraft {
     /// Sets a value of a pool, or removes it if `value` is nil.
     mutating func setOption(_ name: String, of pool: PoolID, to value: String?) throws(CommandFailure) {
         let key = MonitorRecords.key(of: name, of: pool)
-        try guardCapacity(for: key, value)
+        try requireRoomForRecord(for: key, value)
         if records[key].map({ String($0) }) != value { setRecord(key, to: value.map { Bytes($0) }) }
     }
 
     /// Refuses a new record when there are too many.
-    func guardCapacity(for key: Bytes, _ value: String?) throws(CommandFailure) {
+    func requireRoomForRecord(for key: Bytes, _ value: String?) throws(CommandFailure) {
         guard value != nil, records[key] == nil, records.count >= MonitorBounds.records else { return }
         throw CommandFailure(
             ENOSPC, "the monitors keep \(MonitorBounds.records) values, which is the limit: remove some")

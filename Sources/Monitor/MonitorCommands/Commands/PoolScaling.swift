@@ -78,7 +78,7 @@ enum PoolScaling {
         let (value, expected): (String?, String)
         switch name {
         case Autoscaler.modeOption: (value, expected) = (Autoscaler.Mode(rawValue: given)?.rawValue, "on, warn or off")
-        case "bulk": (value, expected) = (Bool(PoolOptions.flag(given)).map { "\($0)" }, "true or false")
+        case "bulk": (value, expected) = (Bool(PoolOptions.normalizedBoolean(given)).map { "\($0)" }, "true or false")
         case "target_size_bytes":
             (value, expected) = (Autoscaler.size(given).map { "\($0)" }, "a size, such as 10T")
         case "pg_num_min", "pg_num_max":

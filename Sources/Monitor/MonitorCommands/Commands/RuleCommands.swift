@@ -206,7 +206,7 @@ extension OSDMap {
                 return "rule '\(rule.name)' of pool '\(pool.name)' would be for \(rule.kind) pools of size "
                     + "\(rule.minSize) to \(rule.maxSize), the pool is \(pool.kind) of size \(pool.size)"
             }
-            if let losses = losses(of: pool, when: pool, in: next) { return losses }
+            if let losses = placementLossReason(of: pool, when: pool, in: next) { return losses }
         }
         return nil
     }
@@ -227,7 +227,7 @@ extension OSDMap {
 
     /// Why changing `pool` to `changed`, and this map to `next`, is refused: some mapped PGs would lose all their OSDs,
     /// or in an erasure-coded pool have fewer than `min_size`. Nil if there are no such PGs.
-    func losses(of pool: Pool, when changed: Pool, in next: OSDMap) -> String? {
+    func placementLossReason(of pool: Pool, when changed: Pool, in next: OSDMap) -> String? {
         var (before, after) = (PlacementBuffer(), PlacementBuffer())
         var lost = 0
         let needed = pool.erasure == nil ? 1 : Int(pool.minSize)

@@ -8,7 +8,7 @@ enum ScheduleCommands {
     private static let clockToleranceSeconds: UInt64 = 30
 
     /// The monitor keeps the report in memory. Only the fact that the pool has schedules is stored.
-    static func report(
+    static func handleReport(
         _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
     ) throws(CommandFailure) -> CommandResult {
         let pool = try arguments.pool(in: draft.map)

@@ -8,7 +8,7 @@ enum SpaceCommands {
         typealias Reply = SpaceReport
         static let entry = CommandEntry(
             "df", "Show how full the cluster and its pools are.", root: "stats",
-            script: CephFormat(.programsOfCeph, freeForScripts), .read(free))
+            script: CephFormat(.programsOfCeph, freeForScripts), .read(showUsage))
         @Argument(help: "`detail` for the quotas, and the data that is not encoded yet.") var detail: Detail?
         func text(_ report: SpaceReport) -> String { report.text(withQuotas: detail != nil) }
     }
@@ -34,7 +34,7 @@ enum SpaceCommands {
             CephReport(["stats": stats, "stats_by_class": JSONFields(classes), "pools": pools] as JSONFields))
     }
 
-    static func free(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+    static func showUsage(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
         if arguments.optional("what") == "objects" { return try ObjectSpace.show(view, arguments) }
         return CommandResult(report(view))
     }
@@ -50,7 +50,7 @@ enum SpaceCommands {
         let pools = view.map.poolsInOrder.map { pool in
             let contents = view.contents(of: pool)
             let used = contents.rawBytes
-            let available = view.available(in: pool)
+            let available = view.availableBytes(in: pool)
             let traffic = view.traffic(of: pool.id)
             let whole = Double(used) + Double(available) * pool.rawRate
             var report = SpaceReport.Pool(
@@ -72,7 +72,7 @@ enum SpaceCommands {
 
 extension ClusterView {
     /// How many bytes a pool can take before the first OSD is full, if new data is spread like its PGs.
-    fileprivate func available(in pool: Pool) -> UInt64 {
+    fileprivate func availableBytes(in pool: Pool) -> UInt64 {
         var held: [OSDID: Int] = [:]
         let all = pgs.pgs[pool.id] ?? []
         for pg in all { for osd in pg.wanted where osd != .none { held[osd, default: 0] += 1 } }

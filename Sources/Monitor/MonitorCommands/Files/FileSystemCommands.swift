@@ -51,10 +51,10 @@ package enum FileSystemCommands {
             }
             pools.append(draft.map.nextPool)
             _ = try PoolCommands.create(
-                &draft, view, .of(["pool": pool.text, "application": FileSystemPool.application]))
+                &draft, view, .makeInternal(["pool": pool.text, "application": FileSystemPool.application]))
         }
         _ = try SettingCommands.set(
-            &draft, view, .of(["who": "global", "name": DaemonOption.cephClients.name, "value": "true"]))
+            &draft, view, .makeInternal(["who": "global", "name": DaemonOption.cephClients.name, "value": "true"]))
         guard draft.records.admitsCephClients else {
             throw CommandFailure(EPERM, "ceph_clients is false for OSDs: run `nacre config rm osd ceph_clients`")
         }
@@ -91,7 +91,7 @@ package enum FileSystemCommands {
         for role in FileSystemPool.Role.allCases {
             let pool = FileSystemPool(of: name, role).name.text
             _ = try PoolCommands.delete(
-                &draft, view, .of(["pool": pool, "pool2": pool, "yes-i-really-really-mean-it": "true"]))
+                &draft, view, .makeInternal(["pool": pool, "pool2": pool, "yes-i-really-really-mean-it": "true"]))
         }
         return CommandResult("file system '\(name)' and its pools are removed")
     }
@@ -181,7 +181,7 @@ package enum FileSystemCommands {
             "mon": "allow r fsname=\(fileSystem)", "mds": paths.joined(separator: ", "),
             "osd": data.joined(separator: ", "),
         ]
-        try CommandArguments.check(capabilities)
+        try CommandArguments.validateCapabilities(capabilities)
         var entry = Keyring.Entry(name: name, secret: view.newSecret(for: name), capabilities: capabilities)
         if let existing = draft.records.entity(name) {
             guard existing.capabilities == capabilities else {
@@ -210,7 +210,7 @@ enum FileSystemArgument {
 
 extension CommandArguments {
     /// Builds the arguments for calling another command internally.
-    fileprivate static func of(_ arguments: [String: String]) -> CommandArguments {
+    fileprivate static func makeInternal(_ arguments: [String: String]) -> CommandArguments {
         CommandArguments(CommandRequest(number: 0, words: [], arguments: arguments))
     }
 

@@ -13,13 +13,15 @@ enum FileSystemReports {
         OkToStop.self,
     ]
 
-    private static func report(_ make: @escaping @Sendable (ClusterView) -> CephReport) -> CommandTable.Function {
+    private static func makeQueryHandler(_ make: @escaping @Sendable (ClusterView) -> CephReport)
+        -> CommandTable.Function
+    {
         .read { view, _ in CommandResult(make(view)) }
     }
 
     struct List: ClusterCommand {
         typealias Reply = CephReport
-        static let entry = CommandEntry("fs ls", "Show the file systems and their pools.", report(list))
+        static let entry = CommandEntry("fs ls", "Show the file systems and their pools.", makeQueryHandler(list))
     }
 
     private static func list(_ view: ClusterView) -> CephReport {
@@ -40,7 +42,7 @@ enum FileSystemReports {
         typealias Reply = CephReport
         static let entry = CommandEntry(
             "fs volume ls", "Show the names of the file systems.",
-            report { CephReport($0.records.fileSystems.map { ["name": $0.name] as JSONFields }) })
+            makeQueryHandler { CephReport($0.records.fileSystems.map { ["name": $0.name] as JSONFields }) })
     }
 
     struct VolumeInfo: ClusterCommand {
@@ -124,7 +126,7 @@ enum FileSystemReports {
         typealias Reply = CephReport
         static let entry = CommandEntry(
             "fs dump", "Show all that the monitors know of file systems and their servers.",
-            report { CephReport(dump($0)) })
+            makeQueryHandler { CephReport(dump($0)) })
     }
 
     struct Get: ClusterCommand {
@@ -187,7 +189,7 @@ enum FileSystemReports {
 
     struct Stat: ClusterCommand {
         typealias Reply = CephReport
-        static let entry = CommandEntry("mds stat", "Show the metadata servers in one line.", report(stat))
+        static let entry = CommandEntry("mds stat", "Show the metadata servers in one line.", makeQueryHandler(stat))
     }
 
     private static func stat(_ view: ClusterView) -> CephReport {
@@ -208,7 +210,7 @@ enum FileSystemReports {
         typealias Reply = CephReport
         static let entry = CommandEntry(
             "mds metadata", "Show the names and addresses of the metadata servers.", isShown: false,
-            report { view in
+            makeQueryHandler { view in
                 let servers = view.metadataServers.servers.values.map(\.beacon.server).sorted { $0.name < $1.name }
                 return CephReport(servers.map { ["name": $0.name, "addr": $0.address] as JSONFields })
             })
@@ -218,7 +220,7 @@ enum FileSystemReports {
         typealias Reply = CephReport
         static let entry = CommandEntry(
             "mds versions", "Count the metadata servers.", isShown: false,
-            report { view in
+            makeQueryHandler { view in
                 let count = view.metadataServers.servers.count
                 return CephReport(JSONFields(count == 0 ? [] : [(CephRelease.line("nacre"), count)]))
             })

@@ -66,7 +66,7 @@ package enum SubvolumeKeyCommands {
         removeGrant(subvolume, from: &key, &entry)
         key.grants.append(.init(subvolume: subvolume, rights: rights, texts: texts))
         entry.capabilities.merge(texts) { $0.isEmpty ? $1 : "\($0), \($1)" }
-        try CommandArguments.check(entry.capabilities)
+        try CommandArguments.validateCapabilities(entry.capabilities)
         try draft.createEntity(entry)
         draft.setSubvolumeKey(name, to: key)
         let secret = EntityReport(entry).key

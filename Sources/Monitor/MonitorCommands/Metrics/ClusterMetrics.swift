@@ -96,7 +96,7 @@ extension ClusterMetric {
             ("POOL_NO_REDUNDANCY", .warning),
         ] + ServiceReport.Check.allCases.map { ($0.rawValue, $0.severity) }
 
-    private static func number(_ severity: HealthReport.Severity) -> Double {
+    private static func gaugeValue(_ severity: HealthReport.Severity) -> Double {
         switch severity {
         case .ok: 0
         case .warning: 1
@@ -107,7 +107,7 @@ extension ClusterMetric {
     static let ofCluster: [ClusterMetric] =
         [
             ClusterMetric("ceph_health_status", .untyped, "0 for HEALTH_OK, 1 for HEALTH_WARN, 2 for HEALTH_ERR") {
-                number($0.health.status)
+                gaugeValue($0.health.status)
             },
             ClusterMetric("ceph_health_detail", .gauge, "1 while this health check finds a problem") {
                 metrics, text in
@@ -146,9 +146,9 @@ extension ClusterMetric {
             ClusterMetric("ceph_cluster_total_used_raw_bytes", .gauge, "The same") {
                 Double($0.space.stats.totalUsedRawBytes)
             },
-            ofClasses("ceph_cluster_by_class_total_bytes", "The size of the OSDs of a class", \.totalBytes),
-            ofClasses("ceph_cluster_by_class_total_used_bytes", "Bytes in use on them", \.totalUsedBytes),
-            ofClasses("ceph_cluster_by_class_total_used_raw_bytes", "The same", \.totalUsedRawBytes),
+            perDeviceClass("ceph_cluster_by_class_total_bytes", "The size of the OSDs of a class", \.totalBytes),
+            perDeviceClass("ceph_cluster_by_class_total_used_bytes", "Bytes in use on them", \.totalUsedBytes),
+            perDeviceClass("ceph_cluster_by_class_total_used_raw_bytes", "The same", \.totalUsedRawBytes),
             ClusterMetric("ceph_cluster_osd_blocklist_count", .gauge, "Clients on the blocklist") {
                 Double($0.view.map.blocklist.count + $0.view.map.blockedAddresses.count)
             },
@@ -183,7 +183,7 @@ extension ClusterMetric {
             ) { $0.view.map.flags.contains(flag) ? 1 : 0 }
         }
 
-    private static func ofClasses(
+    private static func perDeviceClass(
         _ name: String, _ help: String, _ value: KeyPath<SpaceReport.Raw, UInt64> & Sendable
     ) -> ClusterMetric {
         ClusterMetric(name, .gauge, help) { metrics, text in

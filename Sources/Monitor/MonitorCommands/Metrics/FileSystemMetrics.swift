@@ -3,20 +3,20 @@ import Protocol
 /// The metrics that metadata servers report.
 extension ClusterMetric {
     static let ofFileSystems: [ClusterMetric] = [
-        fileSystems("nacre_fs_clients", .gauge, "Clients that have mounted a file system") { UInt64($0.clients) },
-        fileSystems("nacre_fs_files", .gauge, "Files and directories of a file system") { $0.files },
-        fileSystems("nacre_fs_bytes", .gauge, "The sum of the sizes of all files") { $0.bytes },
-        fileSystems("nacre_fs_capabilities", .gauge, "Inodes that clients cache") { UInt64($0.capabilities) },
-        fileSystems("nacre_fs_cache_bytes", .gauge, "The size of the servers' caches") { UInt64($0.cacheBytes) },
-        fileSystems("nacre_fs_waiting_requests", .gauge, "Requests that wait for a client or for OSDs") {
+        perFileSystem("nacre_fs_clients", .gauge, "Clients that have mounted a file system") { UInt64($0.clients) },
+        perFileSystem("nacre_fs_files", .gauge, "Files and directories of a file system") { $0.files },
+        perFileSystem("nacre_fs_bytes", .gauge, "The sum of the sizes of all files") { $0.bytes },
+        perFileSystem("nacre_fs_capabilities", .gauge, "Inodes that clients cache") { UInt64($0.capabilities) },
+        perFileSystem("nacre_fs_cache_bytes", .gauge, "The size of the servers' caches") { UInt64($0.cacheBytes) },
+        perFileSystem("nacre_fs_waiting_requests", .gauge, "Requests that wait for a client or for OSDs") {
             UInt64($0.waitingRequests)
         },
-        fileSystems("nacre_fs_requests_total", .counter, "Requests that the active servers have answered") {
+        perFileSystem("nacre_fs_requests_total", .counter, "Requests that the active servers have answered") {
             $0.requests
         },
     ]
 
-    private static func fileSystems(
+    private static func perFileSystem(
         _ name: String, _ kind: MetricsText.Kind, _ help: String,
         _ value: @escaping @Sendable (MetadataBeacon.Statistics) -> UInt64
     ) -> ClusterMetric {

@@ -21,7 +21,7 @@ extension ClusterMetric {
     }
 
     /// A metric with a value for each OSD that has one.
-    private static func ofEach(
+    private static func perOSD(
         _ name: String, _ kind: MetricsText.Kind, _ help: String, _ value: @escaping @Sendable (OSD) -> Double?
     ) -> ClusterMetric {
         ClusterMetric(name, kind, help) { metrics, text in
@@ -38,7 +38,7 @@ extension ClusterMetric {
     }
 
     /// A metric with a value for each OSD whose drive provides one.
-    private static func ofDrives(_ name: String, _ help: String, _ value: @escaping @Sendable (DriveReport) -> UInt64?)
+    private static func perDrive(_ name: String, _ help: String, _ value: @escaping @Sendable (DriveReport) -> UInt64?)
         -> ClusterMetric
     {
         ClusterMetric(name, .gauge, help) { metrics, text in
@@ -51,9 +51,9 @@ extension ClusterMetric {
     }
 
     static let ofOSDs: [ClusterMetric] = [
-        ofDrives("nacre_disk_smart_passed", "0 for a disk that predicts its failure") { $0.passed.map { $0 ? 1 : 0 } },
-        ofDrives("nacre_disk_wear_percent", "The used part of a disk's rated endurance") { $0.wear },
-        ofDrives("nacre_disk_media_errors", "Uncorrected errors and bad sectors of a disk") { $0.errors },
+        perDrive("nacre_disk_smart_passed", "0 for a disk that predicts its failure") { $0.passed.map { $0 ? 1 : 0 } },
+        perDrive("nacre_disk_wear_percent", "The used part of a disk's rated endurance") { $0.wear },
+        perDrive("nacre_disk_media_errors", "Uncorrected errors and bad sectors of a disk") { $0.errors },
         ClusterMetric("nacre_osd_repairs_total", .counter, "Damaged copies on the disk of an OSD") { metrics, text in
             for osd in metrics.osds {
                 text.add(labels(of: osd, metrics.view), metrics.view.records.repairs(of: osd.id).total)
@@ -65,9 +65,9 @@ extension ClusterMetric {
                 text.add(labels(of: osd, metrics.view) + [("cause", fault.text)], UInt64(1))
             }
         },
-        ofEach("ceph_osd_up", .untyped, "1 for an OSD that is up") { $0.record.isUp ? 1 : 0 },
-        ofEach("ceph_osd_in", .untyped, "1 for an OSD that is in") { $0.record.isIn ? 1 : 0 },
-        ofEach("ceph_osd_weight", .untyped, "The share of its weight that is used") {
+        perOSD("ceph_osd_up", .untyped, "1 for an OSD that is up") { $0.record.isUp ? 1 : 0 },
+        perOSD("ceph_osd_in", .untyped, "1 for an OSD that is in") { $0.record.isIn ? 1 : 0 },
+        perOSD("ceph_osd_weight", .untyped, "The share of its weight that is used") {
             Double($0.record.reweight) / Double(OSDRecord.fullReweight)
         },
         ClusterMetric("ceph_osd_metadata", .untyped, "OSD metadata") { metrics, text in
@@ -99,37 +99,37 @@ extension ClusterMetric {
                 text.add([("ceph_daemon", names)] + disk.labels, UInt64(1))
             }
         },
-        ofEach("ceph_osd_commit_latency_ms", .gauge, "Milliseconds until a write is on its disk") {
+        perOSD("ceph_osd_commit_latency_ms", .gauge, "Milliseconds until a write is on its disk") {
             $0.reported?.performance.map { Double($0.commitMilliseconds) }
         },
-        ofEach("ceph_osd_apply_latency_ms", .gauge, "The same") {
+        perOSD("ceph_osd_apply_latency_ms", .gauge, "The same") {
             $0.reported?.performance.map { Double($0.commitMilliseconds) }
         },
-        ofEach("ceph_osd_op", .counter, "Requests of clients that read or write data") {
+        perOSD("ceph_osd_op", .counter, "Requests of clients that read or write data") {
             $0.reported?.performance.map { Double($0.traffic.reads &+ $0.traffic.writes) }
         },
-        ofEach("ceph_osd_op_r", .counter, "Reads of clients") {
+        perOSD("ceph_osd_op_r", .counter, "Reads of clients") {
             $0.reported?.performance.map { Double($0.traffic.reads) }
         },
-        ofEach("ceph_osd_op_w", .counter, "Writes of clients") {
+        perOSD("ceph_osd_op_w", .counter, "Writes of clients") {
             $0.reported?.performance.map { Double($0.traffic.writes) }
         },
-        ofEach("ceph_osd_op_r_out_bytes", .counter, "Bytes that clients have read") {
+        perOSD("ceph_osd_op_r_out_bytes", .counter, "Bytes that clients have read") {
             $0.reported?.performance.map { Double($0.traffic.readBytes) }
         },
-        ofEach("ceph_osd_op_w_in_bytes", .counter, "Bytes that clients have written") {
+        perOSD("ceph_osd_op_w_in_bytes", .counter, "Bytes that clients have written") {
             $0.reported?.performance.map { Double($0.traffic.writtenBytes) }
         },
-        ofEach("ceph_osd_op_r_latency_sum", .counter, "Seconds that reads of clients took") {
+        perOSD("ceph_osd_op_r_latency_sum", .counter, "Seconds that reads of clients took") {
             $0.reported.map { Double($0.reads.sum) / 1e6 }
         },
-        ofEach("ceph_osd_op_r_latency_count", .counter, "Reads of clients that were measured") {
+        perOSD("ceph_osd_op_r_latency_count", .counter, "Reads of clients that were measured") {
             $0.reported.map { Double($0.reads.count) }
         },
-        ofEach("ceph_osd_op_w_latency_sum", .counter, "Seconds that writes of clients took") {
+        perOSD("ceph_osd_op_w_latency_sum", .counter, "Seconds that writes of clients took") {
             $0.reported.map { Double($0.writes.sum) / 1e6 }
         },
-        ofEach("ceph_osd_op_w_latency_count", .counter, "Writes of clients that were measured") {
+        perOSD("ceph_osd_op_w_latency_count", .counter, "Writes of clients that were measured") {
             $0.reported.map { Double($0.writes.count) }
         },
         ClusterMetric("nacre_osd_op_seconds", .histogram, "How long requests of clients take") { metrics, text in
@@ -139,12 +139,12 @@ extension ClusterMetric {
                 text.add([("ceph_daemon", "\(osd.id)"), ("type", "write")], reported.writes)
             }
         },
-        ofEach("ceph_osd_recovery_ops", .counter, "Copies of objects that its PGs have recovered") {
+        perOSD("ceph_osd_recovery_ops", .counter, "Copies of objects that its PGs have recovered") {
             $0.reported.map { Double($0.recoveredObjects) }
         },
-        ofEach("ceph_osd_recovery_bytes", .counter, "Their bytes") { $0.reported.map { Double($0.recoveredBytes) } },
-        ofEach("ceph_osd_stat_bytes", .gauge, "The size of an OSD") { $0.reported.map { Double($0.capacity) } },
-        ofEach("ceph_osd_stat_bytes_used", .gauge, "Bytes in use on it") { $0.reported.map { Double($0.used) } },
+        perOSD("ceph_osd_recovery_bytes", .counter, "Their bytes") { $0.reported.map { Double($0.recoveredBytes) } },
+        perOSD("ceph_osd_stat_bytes", .gauge, "The size of an OSD") { $0.reported.map { Double($0.capacity) } },
+        perOSD("ceph_osd_stat_bytes_used", .gauge, "Bytes in use on it") { $0.reported.map { Double($0.used) } },
         ClusterMetric("ceph_osd_numpg", .gauge, "Copies of PGs that an OSD serves") { metrics, text in
             var counts: [OSDID: UInt64] = [:]
             for (_, states) in metrics.pgs {

@@ -4,7 +4,7 @@ import Wire
 
 extension ClusterMetric {
     /// A metric with a value for each pool.
-    private static func ofEach(
+    private static func perPool(
         _ name: String, _ kind: MetricsText.Kind, _ help: String,
         _ value: @escaping @Sendable (SpaceReport.Pool.Stats) -> UInt64?
     ) -> ClusterMetric {
@@ -25,27 +25,27 @@ extension ClusterMetric {
                     ], UInt64(1))
             }
         },
-        ofEach("ceph_pool_stored", .gauge, "Bytes of its objects, each counted once") { $0.stored },
-        ofEach("ceph_pool_stored_raw", .gauge, "Bytes of all copies and shards") { $0.storedRaw },
-        ofEach("ceph_pool_bytes_used", .gauge, "The same") { $0.bytesUsed },
-        ofEach("nacre_pool_stored_replicated", .gauge, "Bytes of its objects that are not encoded") {
+        perPool("ceph_pool_stored", .gauge, "Bytes of its objects, each counted once") { $0.stored },
+        perPool("ceph_pool_stored_raw", .gauge, "Bytes of all copies and shards") { $0.storedRaw },
+        perPool("ceph_pool_bytes_used", .gauge, "The same") { $0.bytesUsed },
+        perPool("nacre_pool_stored_replicated", .gauge, "Bytes of its objects that are not encoded") {
             $0.storedReplicated ?? $0.stored
         },
-        ofEach("ceph_pool_compress_bytes_used", .gauge, "0: nothing is compressed") { _ in 0 },
-        ofEach("ceph_pool_compress_under_bytes", .gauge, "0: nothing is compressed") { _ in 0 },
-        ofEach("ceph_pool_max_avail", .gauge, "Bytes that it can take before an OSD is full") { $0.maxAvail },
-        ofEach("ceph_pool_avail_raw", .gauge, "What their copies need") { $0.availRaw },
-        ofEach("ceph_pool_objects", .gauge, "Its objects") { $0.objects },
-        ofEach("ceph_pool_quota_bytes", .gauge, "Bytes that it may hold; 0 for any number") { $0.quotaBytes },
-        ofEach("ceph_pool_quota_objects", .gauge, "Objects that it may hold; 0 for any number") { $0.quotaObjects },
+        perPool("ceph_pool_compress_bytes_used", .gauge, "0: nothing is compressed") { _ in 0 },
+        perPool("ceph_pool_compress_under_bytes", .gauge, "0: nothing is compressed") { _ in 0 },
+        perPool("ceph_pool_max_avail", .gauge, "Bytes that it can take before an OSD is full") { $0.maxAvail },
+        perPool("ceph_pool_avail_raw", .gauge, "What their copies need") { $0.availRaw },
+        perPool("ceph_pool_objects", .gauge, "Its objects") { $0.objects },
+        perPool("ceph_pool_quota_bytes", .gauge, "Bytes that it may hold; 0 for any number") { $0.quotaBytes },
+        perPool("ceph_pool_quota_objects", .gauge, "Objects that it may hold; 0 for any number") { $0.quotaObjects },
         ClusterMetric("ceph_pool_percent_used", .gauge, "The used share of its space, from 0 to 1") {
             metrics, text in
             for pool in metrics.space.pools { text.add([("pool_id", "\(pool.id)")], pool.stats.percentUsed) }
         },
-        ofEach("ceph_pool_rd", .counter, "Reads of clients") { $0.rd },
-        ofEach("ceph_pool_rd_bytes", .counter, "Their bytes") { $0.rdBytes },
-        ofEach("ceph_pool_wr", .counter, "Writes of clients") { $0.wr },
-        ofEach("ceph_pool_wr_bytes", .counter, "Their bytes") { $0.wrBytes },
+        perPool("ceph_pool_rd", .counter, "Reads of clients") { $0.rd },
+        perPool("ceph_pool_rd_bytes", .counter, "Their bytes") { $0.rdBytes },
+        perPool("ceph_pool_wr", .counter, "Writes of clients") { $0.wr },
+        perPool("ceph_pool_wr_bytes", .counter, "Their bytes") { $0.wrBytes },
     ]
 
     /// One metric for each state, because a PG may be in several.

@@ -84,7 +84,7 @@ package struct Overview: Report, Hashable, Sendable {
 package enum ImageOrder: Character, CaseIterable, Sendable {
     case writes = "w", reads = "r", latency = "l", slowest = "s", name = "n"
 
-    fileprivate func value(_ image: Overview.Image) -> Double {
+    fileprivate func sortKey(_ image: Overview.Image) -> Double {
         switch self {
         case .writes: Double(image.writeOpPerSec)
         case .reads: Double(image.readOpPerSec)
@@ -95,7 +95,7 @@ package enum ImageOrder: Character, CaseIterable, Sendable {
     }
 
     fileprivate func sorted(_ images: [Overview.Image]) -> [Overview.Image] {
-        images.sorted { (value($1), $0.image) < (value($0), $1.image) }
+        images.sorted { (sortKey($1), $0.image) < (sortKey($0), $1.image) }
     }
 }
 

@@ -69,7 +69,7 @@ extension HealthReport: ReadableReport {
     }
 
     /// How a check is muted, as text before its line.
-    private func mark(_ code: String) -> String {
+    private func mutePrefix(_ code: String) -> String {
         guard let mute = mutes?.first(where: { $0.code == code }) else { return "" }
         return "(MUTED" + (mute.ttl.map { " ttl \(TextFormat.duration($0))" } ?? "") + (mute.sticky ? ", STICKY" : "")
             + ") "
@@ -84,7 +84,7 @@ extension HealthReport: ReadableReport {
                 case .warning: "[WRN]"
                 case .error: "[ERR]"
                 }
-            text += "\(self.mark(name))\(mark) \(name): \(check.summary.message)\n"
+            text += "\(self.mutePrefix(name))\(mark) \(name): \(check.summary.message)\n"
             for line in check.detail { text += "    \(line.message)\n" }
             let more = check.summary.count - check.detail.count
             if more > 0, !check.detail.isEmpty { text += "    and \(more) more\n" }

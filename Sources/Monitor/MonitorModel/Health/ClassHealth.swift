@@ -3,8 +3,9 @@ import Protocol
 import Wire
 
 extension ClusterView {
-    /// A call reaches whichever OSD is its object's primary, so all OSDs need the same loaded classes.
-    func checkClasses(_ add: AddCheck) {
+    /// Checks that all OSDs have loaded the same object classes. A class call runs on the object's primary, which can
+    /// be any OSD.
+    func checkObjectClasses(_ add: AddCheck) {
         let osds = map.osdsInOrder.compactMap { id, record -> (id: OSDID, classes: [LoadedClass])? in
             guard record.isUp, let report = watch.reports[id]?.statistics, report.incarnation == record.incarnation
             else { return nil }

@@ -9,7 +9,8 @@ extension ClusterView {
     /// Reports disks that fail, hang or return wrong data, even if their OSDs are out.
     func checkDiskFaults(_ add: AddCheck) {
         let osds = map.osdsInOrder.map(\.id)
-        let failed = osds.compactMap { osd in records.diskProblem(of: osd).map { "\(osd)\(machine(of: osd)): \($0)" }
+        let failed = osds.compactMap { osd in
+            records.diskProblem(of: osd).map { "\(osd)\(machineSuffix(of: osd)): \($0)" }
         }
         add(
             "OSD_DISK_FAILED", .warning, "\(failed.count) osd(s) have a disk that failed or hangs", failed.count, failed
@@ -18,7 +19,7 @@ extension ClusterView {
             let count = records.repairs(of: osd).total
             guard count > Self.repairWarningThreshold else { return nil }
             return
-                "\(osd)\(machine(of: osd)): its \(records.disk(of: osd)) had \(count) damaged copies, which were replaced"
+                "\(osd)\(machineSuffix(of: osd)): its \(records.disk(of: osd)) had \(count) damaged copies, which were replaced"
         }
         add(
             "OSD_TOO_MANY_REPAIRS", .warning, "Too many repaired reads on \(damaged.count) OSDs", damaged.count, damaged
@@ -35,7 +36,7 @@ extension ClusterView {
             guard let drive = records.drive(of: osd) else { continue }
             let names = [drive.model, drive.serial].compactMap(\.self).joined(separator: ", ")
             let subject =
-                "\(osd)\(machine(of: osd)): its \(records.disk(of: osd))" + (names.isEmpty ? "" : " (\(names))")
+                "\(osd)\(machineSuffix(of: osd)): its \(records.disk(of: osd))" + (names.isEmpty ? "" : " (\(names))")
             if drive.passed == false { failing.append("\(subject) fails its SMART assessment") }
             if let wear = drive.wear, wear >= Self.wearWarningThreshold {
                 worn.append("\(subject) has used \(wear) % of its endurance")
@@ -49,5 +50,5 @@ extension ClusterView {
         add("DEVICE_ERRORS", .warning, "\(faulty.count) osd(s) have a disk with media errors", faulty.count, faulty)
     }
 
-    private func machine(of osd: OSDID) -> String { map.osds[osd]?.machine.map { Text.clean(" on \($0)") } ?? "" }
+    private func machineSuffix(of osd: OSDID) -> String { map.osds[osd]?.machine.map { Text.clean(" on \($0)") } ?? "" }
 }

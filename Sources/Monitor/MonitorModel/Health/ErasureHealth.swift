@@ -7,7 +7,7 @@ import Wire
 /// The checks of erasure-coded pools.
 extension ClusterView {
     /// Reports PGs that cannot encode data. They replicate all new writes, which takes more space.
-    func checkFolds(_ add: AddCheck) {
+    func checkBlockedEncoding(_ add: AddCheck) {
         var lines: [String] = []
         for pool in map.poolsInOrder {
             guard let needed = pool.erasure.map({ $0.dataShards + 1 }) else { continue }
@@ -33,7 +33,7 @@ extension ClusterView {
     func checkShardDomains(_ add: AddCheck) {
         guard map.crush.failureDomain(of: RuleID(0)) != nil, !map.crush.isOverOSDs(RuleID(0)) else { return }
         let pools = map.poolsInOrder.filter { pool in
-            guard let profile = pool.erasure?.profile, map.sharesHosts(pool) else { return false }
+            guard let profile = pool.erasure?.profile, map.allowsShardsOnSameHost(pool) else { return false }
             return records.erasureProfile(profile.text)?.given[ErasureProfile.domainKey] == nil
         }
         add(

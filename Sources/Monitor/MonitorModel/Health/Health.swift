@@ -44,7 +44,7 @@ extension ClusterView {
         checkDiskFaults(add)
         checkDrives(add)
         checkPGCounts(add)
-        checkClasses(add)
+        checkObjectClasses(add)
         checkHistories(add)
         checkDuplicateOSDs(add)
         checkDomains(add)
@@ -66,7 +66,7 @@ extension ClusterView {
             status: worst, checks: checks, mutes: mutes.map { HealthReport.Mute($0, now: wallSeconds) }, notes: notes)
     }
 
-    /// Warns before writes fail.
+    /// Warns about pools that are near their quota, before writes fail.
     private func checkQuotas(_ add: AddCheck) {
         let near = map.poolsInOrder.compactMap { pool -> String? in
             guard let quota = pool.quota, !quota.isReached else { return nil }
@@ -117,7 +117,7 @@ extension ClusterView {
         add(
             "OSD_SLOW_PING_TIME_BACK", .warning,
             "Slow OSD heartbeats on back (longest \(slow.first?.delay ?? 0) ms)", slow.count, slow.map(\.line))
-        checkWrites(add)
+        checkSlowWrites(add)
         checkSlowOSDs(add)
     }
 
@@ -140,7 +140,7 @@ extension ClusterView {
         checkData(states, add)
         checkSpace(states, add)
         checkScrubs(states, add)
-        checkFolds(add)
+        checkBlockedEncoding(add)
         checkShardDomains(add)
     }
 

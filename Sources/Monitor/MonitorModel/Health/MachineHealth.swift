@@ -28,7 +28,8 @@ extension ClusterView {
         for (address, osds) in shared { for osd in osds { machines[osd] = address } }
         var pgs = 0
         var affected: Set<String> = []
-        for pool in map.poolsInOrder where !map.crush.isOverOSDs(RuleID(pool.rule)) && !map.sharesHosts(pool) {
+        for pool in map.poolsInOrder where !map.crush.isOverOSDs(RuleID(pool.rule)) && !map.allowsShardsOnSameHost(pool)
+        {
             for state in states(of: pool) {
                 let locations = state.pg.placement.up.compactMap { machines[$0] }
                 let several = locations.filter { location in locations.count { $0 == location } > 1 }

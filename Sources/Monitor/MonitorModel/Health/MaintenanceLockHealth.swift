@@ -16,11 +16,12 @@ extension ClusterView {
     }
 
     /// True while the host of an OSD holds the maintenance lock. It stops its daemons on purpose.
-    package func holdsLock(_ osd: OSDID) -> Bool {
+    package func isUnderMaintenance(_ osd: OSDID) -> Bool {
         records.maintenanceLock?.osds.contains(osd.rawValue) == true && lockSilence < Self.lockSilenceWarning
     }
 
-    /// Only the administrator knows whether a host is gone for good.
+    /// Warns when the host that holds the maintenance lock has stopped reporting. Only the administrator knows whether
+    /// the host is permanently gone.
     func checkLock(_ add: AddCheck) {
         guard let lock = records.maintenanceLock, lockSilence >= Self.lockSilenceWarning else { return }
         let missing = missing(of: lock)

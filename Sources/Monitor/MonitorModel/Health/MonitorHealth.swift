@@ -48,7 +48,7 @@ extension ClusterView {
             })
     }
 
-    /// A monitor stops when its disk is full.
+    /// Reports monitors that are low on disk space, because a monitor stops when its disk is full.
     private func checkDisks(_ deciding: [QuorumMember], _ add: AddCheck) {
         let low = deciding.filter { $0.diskFree.map { UInt64($0) < setting(.diskWarning) } ?? false }
         let names = low.map(\.monitor.name).joined(separator: ",")

@@ -4,7 +4,7 @@ import Wire
 
 extension ClusterView {
     /// Warns about writes that take long, and says what they wait for.
-    func checkWrites(_ add: AddCheck) {
+    func checkSlowWrites(_ add: AddCheck) {
         var (writes, oldest): (UInt64, UInt32) = (0, 0)
         var lines: [String] = []
         for (id, record) in map.osdsInOrder where record.isUp {
@@ -14,7 +14,7 @@ extension ClusterView {
             lines.append(
                 "\(id) has \(reported.slowWrites) slow ops, oldest one blocked for \(reported.oldestWrite) sec")
             for write in reported.performance?.slowWrites ?? [] where !write.waitingFor.isEmpty {
-                let others = write.waitingFor.map { "\($0)\(device(of: $0))" }.joined(separator: ", ")
+                let others = write.waitingFor.map { "\($0)\(deviceSuffix(of: $0))" }.joined(separator: ", ")
                 lines.append("pg \(write.group) on \(id): a write waits \(write.seconds) sec for the disk of \(others)")
             }
         }
@@ -23,7 +23,7 @@ extension ClusterView {
             lines)
     }
 
-    private func device(of osd: OSDID) -> String {
+    private func deviceSuffix(of osd: OSDID) -> String {
         records.storeLocation(of: osd).flatMap { $0.device.isEmpty ? nil : Text.clean(" (\($0.devicePath))") } ?? ""
     }
 

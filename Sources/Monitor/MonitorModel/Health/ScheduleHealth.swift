@@ -4,12 +4,12 @@ import Wire
 
 /// Only the fact that a pool has schedules is stored. The leader learns their progress from the reports of gateways.
 extension MonitorRecords {
-    static func schedules(_ pool: PoolID) -> Bytes { Bytes("schedules/\(pool.rawValue)") }
+    static func schedulesKey(_ pool: PoolID) -> Bytes { Bytes("schedules/\(pool.rawValue)") }
 }
 
 extension MapDraft {
     package mutating func setHasSchedules(_ hasAny: Bool, _ pool: PoolID) {
-        let key = MonitorRecords.schedules(pool)
+        let key = MonitorRecords.schedulesKey(pool)
         if (records[key] != nil) != hasAny { setRecord(key, to: hasAny ? Bytes("1") : nil) }
     }
 }
@@ -34,7 +34,7 @@ extension ClusterView {
             "\(label($0)): due at \(Text.time($0.due))"
         }
         for pool in map.poolsInOrder where leaderSince < limit && schedules[pool.id] == nil {
-            if records[MonitorRecords.schedules(pool.id)] != nil {
+            if records[MonitorRecords.schedulesKey(pool.id)] != nil {
                 late.append("no gateway runs the schedules of pool '\(pool.name)'")
             }
         }

@@ -34,7 +34,8 @@ extension ClusterView {
         if full.isEmpty, near.isEmpty { checkSpareSpace(states, add) }
     }
 
-    /// An overwrite in an erasure-coded pool needs space.
+    /// Health details for the erasure-coded pools on full OSDs. These pools refuse even overwrites, because an
+    /// overwrite needs new space.
     private func refusedOverwrites(on full: [OSDID], _ states: [PGState]) -> [String] {
         guard !full.isEmpty else { return [] }
         let affected = states.filter { $0.pg.placement.shardHolders.contains(where: full.contains) }
@@ -78,7 +79,9 @@ extension ClusterView {
         let (units, loads) = (largest(of: osds) + largest(of: buckets.filter { $0.osds.count > 1 }), poolLoads(states))
         let lines = units.compactMap { name, lost -> String? in
             var coming: [OSDID: Double] = [:]
-            for (spread, bytes) in loads { coming.merge(spread.distribute(bytes, without: lost), uniquingKeysWith: +) }
+            for (spread, bytes) in loads {
+                coming.merge(spread.estimateIncomingBytes(bytes, without: lost), uniquingKeysWith: +)
+            }
             let shares = coming.map {
                 (share: usedShare(of: $0.key, adding: UInt64(min($0.value, 0x1p62))), osd: $0.key)
             }

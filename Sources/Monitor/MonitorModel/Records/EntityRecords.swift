@@ -13,13 +13,17 @@ extension MonitorRecords {
     }
 
     /// The entity with this name; nil when there is none.
-    package func entity(_ name: EntityName) -> Keyring.Entry? { self[Self.key(of: name)].flatMap { Self.entry($0) } }
+    package func entity(_ name: EntityName) -> Keyring.Entry? {
+        self[Self.key(of: name)].flatMap { Self.decodeEntity($0) }
+    }
 
     /// All entities, by name.
-    package var entities: [Keyring.Entry] { withPrefix(Self.entityKeyPrefix).compactMap { Self.entry($0.value) } }
+    package var entities: [Keyring.Entry] {
+        withPrefix(Self.entityKeyPrefix).compactMap { Self.decodeEntity($0.value) }
+    }
 
-    /// This should not fail: the checksum was correct, and only monitors write these records.
-    private static func entry(_ value: Bytes) -> Keyring.Entry? { (try? Keyring(String(value)))?.entries.first }
+    /// Decodes a stored entity. This should not fail: the checksum was correct, and only monitors write these records.
+    private static func decodeEntity(_ value: Bytes) -> Keyring.Entry? { (try? Keyring(String(value)))?.entries.first }
 }
 
 extension MapDraft {

@@ -36,7 +36,7 @@ extension MapDraft {
     package mutating func forgetFormerKey(of name: EntityName) {
         guard records.formerKey(of: name) != nil else { return }
         setRecord(MonitorRecords.formerKeyRecord(name), to: nil)
-        renewGateways(of: name)
+        markGatewayKeysCurrent(of: name)
     }
 }
 

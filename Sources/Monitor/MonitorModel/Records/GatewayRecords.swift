@@ -44,18 +44,18 @@ extension MonitorRecords {
     }
 
     /// The checksum of an entity's current key; 0 if it has none.
-    package func keyMark(of entity: String) -> UInt32 {
+    package func keyChecksum(of entity: String) -> UInt32 {
         guard let secret = EntityName(entity).flatMap({ self.entity($0) })?.secret else { return 0 }
         return max(1, Checksum.crc32c(secret.bytes))
     }
 
     /// Whether the monitors refuse a gateway because its key was replaced.
     package func refuses(_ gateway: GatewayRecord) -> Bool {
-        !gateway.entity.isEmpty && gateway.keyMark != keyMark(of: gateway.entity)
+        !gateway.entity.isEmpty && gateway.keyMark != keyChecksum(of: gateway.entity)
             && EntityName(gateway.entity).flatMap { formerKey(of: $0) } == nil
     }
 
-    fileprivate static func change(_ name: String, _ gateway: GatewayRecord?) -> (Bytes, Bytes?) {
+    fileprivate static func gatewayRecordChange(_ name: String, _ gateway: GatewayRecord?) -> (Bytes, Bytes?) {
         (key(ofGateway: name), gateway?.encoded)
     }
 }
@@ -63,15 +63,15 @@ extension MonitorRecords {
 extension MapDraft {
     /// Stores the record of a gateway, or removes it if `gateway` is nil.
     package mutating func setGateway(_ name: String, to gateway: GatewayRecord?) {
-        let (key, value) = MonitorRecords.change(name, gateway)
+        let (key, value) = MonitorRecords.gatewayRecordChange(name, gateway)
         if records[key] != value { setRecord(key, to: value) }
     }
 
     /// Records that the gateways that use this entity's key have received its new one.
-    mutating func renewGateways(of entity: EntityName) {
+    mutating func markGatewayKeysCurrent(of entity: EntityName) {
         for (name, gateway) in records.gateways where gateway.entity == entity.text {
             var gateway = gateway
-            gateway.keyMark = records.keyMark(of: entity.text)
+            gateway.keyMark = records.keyChecksum(of: entity.text)
             setGateway(name, to: gateway)
         }
     }

@@ -44,13 +44,13 @@ extension MonitorRecords {
         Bytes("log/\(channel.rawValue)/\(number % MonitorBounds.logLines)")
     }
 
-    private func count(_ channel: LogLine.Channel) -> UInt64 {
+    private func lineCount(_ channel: LogLine.Channel) -> UInt64 {
         self[Self.lineCountKey(channel)].flatMap { UInt64(String($0)) } ?? 0
     }
 
     /// The newest lines of a channel, the oldest first.
     package func log(_ channel: LogLine.Channel) -> [LogLine] {
-        let count = count(channel)
+        let count = lineCount(channel)
         let first = count - min(count, MonitorBounds.logLines)
         return (first..<count).compactMap { number in
             self[Self.logKey(channel, number)].flatMap { try? LogLine(decoding: $0, number: number) }
@@ -77,7 +77,7 @@ extension MapDraft {
 
 extension MonitorRecords {
     fileprivate func nextLine(_ channel: LogLine.Channel) -> (place: Bytes, lineCountKey: Bytes, next: UInt64) {
-        let count = count(channel)
+        let count = lineCount(channel)
         return (Self.logKey(channel, count), Self.lineCountKey(channel), count &+ 1)
     }
 }

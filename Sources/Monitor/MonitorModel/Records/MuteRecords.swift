@@ -35,7 +35,7 @@ extension MonitorRecords {
         withPrefix(Self.muteKeyPrefix).compactMap { try? HealthMute(String($0.key), decoding: $0.value) }
     }
 
-    fileprivate static func change(_ code: String, _ mute: HealthMute?) -> (Bytes, Bytes?) {
+    fileprivate static func muteRecordChange(_ code: String, _ mute: HealthMute?) -> (Bytes, Bytes?) {
         (key(ofMute: code), mute?.encoded)
     }
 }
@@ -43,7 +43,7 @@ extension MonitorRecords {
 extension MapDraft {
     /// Mutes a check, or unmutes it if `mute` is nil.
     package mutating func setMute(_ code: String, to mute: HealthMute?) {
-        let (key, value) = MonitorRecords.change(code, mute)
+        let (key, value) = MonitorRecords.muteRecordChange(code, mute)
         if records[key] != value { setRecord(key, to: value) }
     }
 }

@@ -10,7 +10,7 @@ extension MonitorRecords {
     package var keptIn: [String] { withPrefix(Bytes(Self.keptIn)).map { String($0.key) } }
 
     /// Whether an OSD stays in while it is down.
-    package func keepsIn(_ osd: OSDID, _ map: OSDMap) -> Bool {
+    package func hasNoOutFlag(_ osd: OSDID, _ map: OSDMap) -> Bool {
         keptIn.contains { map.osds(called: $0)?.contains(osd) == true }
     }
 }

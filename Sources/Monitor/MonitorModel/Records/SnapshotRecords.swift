@@ -64,8 +64,8 @@ extension MonitorRecords {
 }
 
 extension MapDraft {
-    /// Records the namespace of a snapshot, or removes that if `namespace` is nil. If there is no space for it, it is
-    /// not recorded.
+    /// Records the namespace of a snapshot, or removes the entry if `namespace` is nil. A namespace that does not fit
+    /// into the records is not stored.
     package mutating func setNamespace(_ snap: SnapID, of pool: PoolID, in namespace: Name?) {
         let isNoted = (namespace?.utf8.count ?? 0) <= MapLimits.name && records.count < MonitorBounds.records / 2
         var locations = records.snapshotNamespaces(around: snap, of: pool)

@@ -58,7 +58,7 @@ struct AddressFence {
     }
 
     /// Whether the requests of an instance have come from a blocklisted address.
-    func blocks(_ client: UInt64) -> Bool {
+    func isBlocklisted(_ client: UInt64) -> Bool {
         guard !entries.isEmpty, let origin = recent[client] ?? older[client] else { return false }
         if origin.verdict.version != version {
             let isBlocked = entries.contains { entry in origin.addresses.contains { entry.contains($0) } }

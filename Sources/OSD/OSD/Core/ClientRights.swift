@@ -39,7 +39,7 @@ struct ClientRights {
     mutating func denial(to request: OperationRequest, on session: SessionID, in map: OSDMap?) -> String? {
         guard let client = clients[session] else { return nil }
         if client.instance != request.id.client {
-            guard instances.belongs(request.id.client, to: client.peer.entity) else {
+            guard instances.bindInstance(request.id.client, to: client.peer.entity) else {
                 return "\(client.peer.entity) uses the instance id of another client"
             }
             client.instance = request.id.client
@@ -79,7 +79,7 @@ private struct KnownInstances {
     /// One ring per entity, so that no entity can evict the instances of others.
     private var rings: [String: Ring] = [:]
 
-    mutating func belongs(_ run: UInt64, to entity: String) -> Bool {
+    mutating func bindInstance(_ run: UInt64, to entity: String) -> Bool {
         if let owner = owners[run] { return owner == entity }
         owners[run] = entity
         var ring = rings.removeValue(forKey: entity) ?? Ring()

@@ -26,7 +26,7 @@ extension OSDCore {
         guard !isPaused else { return }
         for (held, mayResumeReading) in early.takeRequests(through: epoch) {
             if mayResumeReading { environment.setReading(true, from: held.session) }
-            receive(held.request, held.session, after: environment.nowMilliseconds - held.since)
+            acceptRequest(held.request, held.session, after: environment.nowMilliseconds - held.since)
         }
     }
 
@@ -50,7 +50,7 @@ extension OSDCore {
     func limitWaitingRequests() {
         var waiting: [SessionID: Int] = [:]
         for pg in hosted.all {
-            pg.countWaiting { client, bytes in
+            pg.reportWaitingRequests { client, bytes in
                 waiting[client, default: 0] += max(bytes, OSDLimits.minBytesPerWaitingRequest)
             }
         }
@@ -58,7 +58,7 @@ extension OSDCore {
         if waiting.values.reduce(0, +) > OSDLimits.maxWaitingRequestBytes {
             let share = OSDLimits.maxWaitingRequestBytes / waiting.count
             // A disconnected client is not read from anyway.
-            heavy = Set(waiting.filter { $0.value >= share && sessions.name(on: $0.key) != nil }.keys)
+            heavy = Set(waiting.filter { $0.value >= share && sessions.peerName(on: $0.key) != nil }.keys)
         }
         let (stopped, resumed) = early.setThrottled(heavy)
         for session in stopped { environment.setReading(false, from: session) }

@@ -10,8 +10,8 @@ extension OSDCore {
     /// While the disk hangs, this OSD answers no heartbeats and does not report that it is alive. So the OSD is marked
     /// down, and its PGs continue on other OSDs. It rejoins automatically when the disk responds. If it stayed up, it
     /// would block writes to its PGs, and also reads after the next acting set change.
-    func watchDisk() {
-        let operation = environment.store.hangingOperation()
+    func checkForHangingDisk() {
+        let operation = environment.store.checkForHungOperation()
         // Reported on every call, because the previous report may have been lost with the monitor connection.
         if let operation { sendToMonitor(DiskFault(.hangs, operation)) }
         guard isDiskHanging != (operation != nil) else { return }

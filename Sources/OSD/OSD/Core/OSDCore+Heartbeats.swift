@@ -49,10 +49,10 @@ extension OSDCore {
             heartbeats.peers[osd] = HeartbeatTable.Peer(incarnation: record.incarnation, lastHeard: now)
             isNew = true
         }
-        if isNew { ping() }
+        if isNew { pingPeers() }
     }
 
-    private func ping() {
+    private func pingPeers() {
         guard let map, !isDiskHanging else { return }
         let now = environment.nowMilliseconds
         heartbeats.lastPing = now
@@ -74,13 +74,13 @@ extension OSDCore {
         }
         heartbeats.lastTick = now
         guard now - heartbeats.lastPing >= environment.times.heartbeat else { return }
-        ping()
+        pingPeers()
         // Monitors ignore failure reports from an OSD that is down.
         guard isUpInMap else { return }
         for (osd, peer) in heartbeats.peers.sorted(by: { $0.key < $1.key })
         where now - peer.lastHeard >= environment.times.heartbeatTimeout {
             heartbeats.peers[osd]?.isReported = true
-            sendToMonitor(.failure(report(osd, peer, silence: now - peer.lastHeard)))
+            sendToMonitor(.failure(makeFailureReport(osd, peer, silence: now - peer.lastHeard)))
         }
     }
 
@@ -88,7 +88,7 @@ extension OSDCore {
         now - heartbeats.lastTick > environment.times.heartbeat * 2
     }
 
-    private func report(_ osd: OSDID, _ peer: HeartbeatTable.Peer, silence: UInt64) -> OSDFailure {
+    private func makeFailureReport(_ osd: OSDID, _ peer: HeartbeatTable.Peer, silence: UInt64) -> OSDFailure {
         OSDFailure(
             reporter: id, target: osd, incarnation: peer.incarnation,
             evidence: .silent(milliseconds: UInt32(clamping: silence)))
@@ -124,7 +124,7 @@ extension OSDCore {
         }
         if peer.isReported {
             peer.isReported = false
-            sendToMonitor(.failureWithdrawn(report(osd, peer, silence: 1)))
+            sendToMonitor(.failureWithdrawn(makeFailureReport(osd, peer, silence: 1)))
         }
         heartbeats.peers[osd] = peer
         for pg in hosted.all where pg.isPrimary {
@@ -133,8 +133,9 @@ extension OSDCore {
         }
     }
 
-    /// A lease from an OSD with a newer map says nothing about the intervals that this OSD knows. It is valid once this
-    /// OSD has that map, too, and the PG's interval still continues.
+    /// When the read leases from `members` expire. A lease from an OSD with a newer map does not count yet, because
+    /// that map may have ended the PG's interval. The lease becomes valid once this OSD has the same map, if the
+    /// interval continues.
     public func leaseEnd(from members: [OSDID]) -> UInt64 {
         guard let epoch = map?.epoch, !hasLeft else { return 0 }
         var end = UInt64.max

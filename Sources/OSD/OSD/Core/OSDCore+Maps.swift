@@ -56,8 +56,8 @@ extension OSDCore {
             if let increment { recordLostEpoch(increment, after: before) }
             for pool in next.poolsInOrder {
                 guard let old = before.pools[pool.id] else { continue }
-                if old.groupCount < pool.groupCount { split(old, into: pool, at: next.epoch) }
-                if old.groupCount > pool.groupCount { merge(old, into: pool, at: next.epoch) }
+                if old.groupCount < pool.groupCount { splitPGs(old, into: pool, at: next.epoch) }
+                if old.groupCount > pool.groupCount { mergePGs(old, into: pool, at: next.epoch) }
             }
         } else {
             stored = Set(readOrStop { () throws(StoreError) in try environment.store.groups() } ?? [])
@@ -75,9 +75,9 @@ extension OSDCore {
         fence.apply(next)
         hasBlocklist = !blocklist.isEmpty || !fence.isEmpty
         if let before, increment?.mayMoveGroups(after: before) == false {
-            skipEpoch(next)
+            advanceWithoutMoves(next)
         } else {
-            movePGs(next, after: before, increment)
+            advanceMovedPGs(next, after: before, increment)
         }
         if isServing, let reason = reasonToStop { return stop(because: reason) }
         if !isServing, isUpInMap { beginService() }
@@ -116,7 +116,7 @@ extension OSDCore {
 
     /// Handles an epoch that moves no PG. PGs that have not started skip it: they get all changes with the epoch that
     /// marks this OSD up. So years of snapshot history do not delay startup.
-    private func skipEpoch(_ next: OSDMap) {
+    private func advanceWithoutMoves(_ next: OSDMap) {
         guard isServing else { return }
         for id in hosted.ids.sorted() { advanceUnmovedPG(id, next) }
     }
@@ -129,23 +129,23 @@ extension OSDCore {
 
     // MARK: PGs that move
 
-    private func movePGs(_ next: OSDMap, after before: OSDMap?, _ increment: OSDMap.Increment?) {
+    private func advanceMovedPGs(_ next: OSDMap, after before: OSDMap?, _ increment: OSDMap.Increment?) {
         let moves = placements.moves(from: before, to: next, by: increment)
         var buffer = OSDMap.PlacementBuffer()
         for pool in next.poolsInOrder where moves.pools.contains(pool.id) {
-            for id in pool.groups { move(id, pool, next, after: before, &buffer) }
+            for id in pool.groups { advancePG(id, pool, next, after: before, &buffer) }
         }
         for id in moves.groups.union(hosted.ids).sorted() where !moves.pools.contains(id.pool) {
             guard moves.groups.contains(id), let pool = next.pools[id.pool] else {
                 advanceUnmovedPG(id, next)
                 continue
             }
-            move(id, pool, next, after: before, &buffer)
+            advancePG(id, pool, next, after: before, &buffer)
         }
     }
 
     /// Advances a PG, perhaps a new one, to an epoch that may have moved it.
-    private func move(
+    private func advancePG(
         _ id: PGID, _ pool: Pool, _ next: OSDMap, after before: OSDMap?, _ buffer: inout OSDMap.PlacementBuffer
     ) {
         placements.place(id, in: pool, of: next, into: &buffer)
@@ -158,10 +158,10 @@ extension OSDCore {
             if isServing, !pg.hasStarted { pg.begin() }
             return
         }
-        unhosted.apply(id, pool, placement, next, after: before)
+        unhosted.advanceHistory(id, pool, placement, next, after: before)
         let isHere = isUpInMap && (placement.up.contains(self.id) || placement.acting.contains(self.id))
         guard isHere || stored.contains(id) else { return }
-        let pg = host(id, pool)
+        let pg = startHostingPG(id, pool)
         if isServing { pg.begin() }
     }
 
@@ -169,7 +169,7 @@ extension OSDCore {
 
     /// Starts hosting a PG for which only the intervals were tracked so far.
     @discardableResult
-    private func host(_ id: PGID, _ pool: Pool) -> PG {
+    private func startHostingPG(_ id: PGID, _ pool: Pool) -> PG {
         guard var intervals = unhosted[id] else { preconditionFailure("group \(id) is in no map") }
         if let map { intervals.extend(upThru: map.upThru(of: intervals.current.primary)) }
         let pg = PG(id: id, slot: hosted.nextSlot, pool: pool, intervals: intervals, host: self)
@@ -180,7 +180,7 @@ extension OSDCore {
     /// Hosts a PG that is mapped to other OSDs, in order to answer a peering query.
     func hostForQuery(_ id: PGID, in interval: Epoch) -> PG? {
         guard let pool = map?.pools[id.pool], unhosted[id]?.current.first == interval else { return nil }
-        let pg = host(id, pool)
+        let pg = startHostingPG(id, pool)
         pg.begin()
         return pg
     }
@@ -204,7 +204,7 @@ extension OSDCore {
             }
             guard next.osds[osd]?.uuid != record.uuid || next.osds[osd]?.lostAt != record.lostAt else { continue }
             for pg in hosted.all { pg.forgetWitness(osd) }
-            unhosted.forgetWitness(osd)
+            unhosted.forgetLostOSD(osd)
             // Every startup processes all relevant epochs again, and gets the same result.
             guard next.osds[osd]?.uuid != record.uuid else { continue }
             let wereDead = removed[osd]?.isDead ?? true
@@ -219,13 +219,13 @@ extension OSDCore {
             for id in hosted.ids.filter({ $0.pool == pool.id }).sorted() {
                 hosted.markRemovedFromMap(id)?.poolDeleted()
             }
-            unhosted.remove(pool.id, from: 0)
+            unhosted.removePGs(pool.id, from: 0)
             if pool.erasure != nil { shards.deletedPools.append(pool.id) }
         }
     }
 
     /// Splits PGs when `pg_num` grows. Each child takes its part of the parent's local data.
-    private func split(_ old: Pool, into pool: Pool, at epoch: Epoch) {
+    private func splitPGs(_ old: Pool, into pool: Pool, at epoch: Epoch) {
         var parts: [PGID: [PG]] = [:]
         for seed in old.groupCount..<pool.groupCount {
             let id = PGID(pool: pool.id, seed: seed)
@@ -235,14 +235,14 @@ extension OSDCore {
             unhosted.append(id, intervals)
             let isCut = hosted[whole]?.isCut(before: epoch) == true
             guard isCut || stored.contains(id) else { continue }
-            let part = host(id, pool)
+            let part = startHostingPG(id, pool)
             if isCut { parts[whole, default: []].append(part) }
         }
         for (id, parts) in parts.sorted(by: { $0.key < $1.key }) { hosted[id]?.split(into: parts, pool, at: epoch) }
     }
 
     /// Merges PGs when `pg_num` shrinks. Each target PG takes over the local data of its source PGs.
-    private func merge(_ old: Pool, into pool: Pool, at epoch: Epoch) {
+    private func mergePGs(_ old: Pool, into pool: Pool, at epoch: Epoch) {
         guard let merge = pool.merge, merge.epoch == epoch else {
             return stop(because: "\(id) has no map that shows how the PGs of pool \(pool.id) are merged")
         }
@@ -253,9 +253,9 @@ extension OSDCore {
         for (taker, sources) in sources.sorted(by: { $0.key < $1.key }) {
             let all = [taker] + sources
             guard all.contains(where: { hosted[$0] != nil }) else { continue }
-            for id in all where hosted[id] == nil { host(id, old) }
+            for id in all where hosted[id] == nil { startHostingPG(id, old) }
             hosted[taker]?.merge(sources.compactMap { hosted.markRemovedFromMap($0) }, pool, merge)
         }
-        unhosted.remove(pool.id, from: pool.groupCount)
+        unhosted.removePGs(pool.id, from: pool.groupCount)
     }
 }

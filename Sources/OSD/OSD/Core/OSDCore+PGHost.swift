@@ -17,7 +17,7 @@ extension OSDCore: PGHost {
 
     public var classes: ObjectClasses { environment.classes }
 
-    public func isBlocklisted(_ client: UInt64) -> Bool { blocklist[client] != nil || fence.blocks(client) }
+    public func isBlocklisted(_ client: UInt64) -> Bool { blocklist[client] != nil || fence.isBlocklisted(client) }
 
     public func sendEvent(_ event: WatchEvent, to client: SessionID) {
         send(.watchEvent(event), to: client)
@@ -46,7 +46,7 @@ extension OSDCore: PGHost {
         guard let pg = hosted[pg] else { return nil }
         guard !pg.isPrimary, let incoming = sessions.sessionForReplies(to: osd) else { return session(to: osd) }
         // A stray reports without being asked, so the session may be left from the primary's previous incarnation.
-        guard pg.phase == .stray, case .osd(_, let incarnation)? = sessions.name(on: incoming) else {
+        guard pg.phase == .stray, case .osd(_, let incarnation)? = sessions.peerName(on: incoming) else {
             return incoming
         }
         return map?.osds[osd]?.incarnation == incarnation ? incoming : session(to: osd)
@@ -75,18 +75,18 @@ extension OSDCore: PGHost {
     }
 
     public func name(of client: SessionID) -> String? {
-        if case .client(let name)? = sessions.name(on: client) { name } else { nil }
+        if case .client(let name)? = sessions.peerName(on: client) { name } else { nil }
     }
 
     public func commit(_ transaction: Transaction, for pg: PGSlot) {
-        submit { $0.submit(transaction, token: UInt64(pg.index)) }
+        submitToStore { $0.submit(transaction, token: UInt64(pg.index)) }
     }
 
     public func commit(_ change: Overwrite, for pg: PGSlot) {
-        submit { $0.submit(change, token: UInt64(pg.index)) }
+        submitToStore { $0.submit(change, token: UInt64(pg.index)) }
     }
 
-    private func submit(_ body: (ObjectStore<Environment.Device, Environment.Keys>) -> Void) {
+    private func submitToStore(_ body: (ObjectStore<Environment.Device, Environment.Keys>) -> Void) {
         guard !hasStopped else { return }
         pace.recordSubmission(now: environment.nowMilliseconds)
         body(environment.store)

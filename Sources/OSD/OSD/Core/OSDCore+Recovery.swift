@@ -4,13 +4,13 @@ import Wire
 
 /// The OSD's limits on how much its PGs recover at a time, so that clients keep their share.
 struct RecoveryReservations {
-    private struct Side {
+    private struct ReservationQueue {
         var waiting: [PGSlot] = []
         var granted: Set<PGSlot> = []
     }
 
     /// Indexed by reservation kind.
-    private var sides = [Side](repeating: Side(), count: ReservationKind.allCases.count)
+    private var sides = [ReservationQueue](repeating: ReservationQueue(), count: ReservationKind.allCases.count)
     /// True when no PG holds or wants a reservation.
     private var isIdle = true
     private var inProgress = 0
@@ -27,7 +27,7 @@ struct RecoveryReservations {
         clientOperations = 0
     }
 
-    private subscript(kind: ReservationKind) -> Side {
+    private subscript(kind: ReservationKind) -> ReservationQueue {
         get { sides[Int(kind.rawValue)] }
         set { sides[Int(kind.rawValue)] = newValue }
     }
@@ -46,8 +46,8 @@ struct RecoveryReservations {
         isIdle = sides.allSatisfy { $0.granted.isEmpty && $0.waiting.isEmpty }
     }
 
-    /// The PGs that get a reservation now.
-    mutating func grant(_ kind: ReservationKind) -> [PGSlot] {
+    /// Grants reservations to waiting PGs, up to the limit. Returns those PGs.
+    mutating func grantWaiting(_ kind: ReservationKind) -> [PGSlot] {
         var result: [PGSlot] = []
         let limit =
             switch kind {
@@ -63,7 +63,7 @@ struct RecoveryReservations {
         return result
     }
 
-    mutating func begin(_ slot: PGSlot) -> Bool {
+    mutating func tryBeginRecovery(_ slot: PGSlot) -> Bool {
         guard inProgress < (isBusy ? settings.recoveries.busy : settings.recoveries.idle) else {
             if !starved.contains(slot) { starved.append(slot) }
             return false
@@ -78,7 +78,7 @@ struct RecoveryReservations {
     }
 
     /// PGs that were refused because of the limit, and may try again.
-    mutating func takeStarved() -> [PGSlot] {
+    mutating func takePGsToRetry() -> [PGSlot] {
         guard !starved.isEmpty, inProgress < (isBusy ? settings.recoveries.busy : settings.recoveries.idle) else {
             return []
         }
@@ -88,7 +88,8 @@ struct RecoveryReservations {
     }
 }
 
-/// The acting sets (`pg_temp`) that this OSD's PGs request, each until an interval with that set begins.
+/// The acting sets (`pg_temp`) that this OSD's PGs have requested. A request is kept until an interval with that set
+/// begins.
 struct ActingRequests {
     var wanted: [PGID: [OSDID]] = [:]
     /// False while a change has not been sent to the monitor.
@@ -116,7 +117,7 @@ extension OSDCore {
 
     public func requestReservation(_ kind: ReservationKind, for pg: PGSlot) { reservations.request(kind, pg) }
     public func releaseReservation(_ kind: ReservationKind, for pg: PGSlot) { reservations.release(kind, pg) }
-    public func beginRecovery(for pg: PGSlot) -> Bool { reservations.begin(pg) }
+    public func beginRecovery(for pg: PGSlot) -> Bool { reservations.tryBeginRecovery(pg) }
     public func endRecovery() { reservations.end() }
 
     public var areClientsIdle: Bool { !reservations.isBusy }
@@ -149,11 +150,11 @@ extension OSDCore {
         for kind in ReservationKind.allCases where kind != .removing || !reservations.isBusy {
             grantReservations(of: kind)
         }
-        for slot in reservations.takeStarved() { hosted[slot]?.recoveryMayResume() }
+        for slot in reservations.takePGsToRetry() { hosted[slot]?.recoveryMayResume() }
         runScrubSteps()
     }
 
     func grantReservations(of kind: ReservationKind) {
-        for slot in reservations.grant(kind) { hosted[slot]?.reservationGranted(kind) }
+        for slot in reservations.grantWaiting(kind) { hosted[slot]?.reservationGranted(kind) }
     }
 }

@@ -1,7 +1,7 @@
 import Wire
 
 /// How an OSD comes up again after it was marked down while it was alive.
-struct Rejoining {
+struct RejoinState {
     /// The OSDs that this one shared PGs with until it was marked down.
     var peers: Set<OSDID> = []
     /// When a map last showed this OSD up, and when one last showed it down.

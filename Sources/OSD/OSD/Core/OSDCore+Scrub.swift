@@ -2,7 +2,8 @@ import PlacementGroup
 import Protocol
 import Wire
 
-/// PGs that have work to do in steps, so that no turn of the event loop takes long.
+/// The PGs that have a step of background work to run, such as a scrub. This work runs in short steps, so that no turn
+/// of the event loop takes long.
 struct ScrubSteps {
     /// PGs that continue in the next turn, because writes may wait for them.
     var urgent: [PGSlot] = []

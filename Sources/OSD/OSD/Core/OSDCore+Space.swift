@@ -21,10 +21,10 @@ extension OSDCore {
 
     /// Also counts the space that unfinished pushes to this OSD still need.
     public func mayRecover(_ bytes: Int, usingReserve: Bool) -> Bool {
-        guard bytes > 0 else { return environment.store.admits(0, as: .recovery) }
+        guard bytes > 0 else { return environment.store.isWithinLimit(0, as: .recovery) }
         let needed = hosted.all.reduce(bytes) { $0 + $1.arrivingBytes }
-        guard !usingReserve else { return environment.store.admits(needed, as: .recovery) }
-        return environment.store.admits(needed + OSDLimits.headroomBytes + 2 * StoreLimits.unitSize, as: .client)
+        guard !usingReserve else { return environment.store.isWithinLimit(needed, as: .recovery) }
+        return environment.store.isWithinLimit(needed + OSDLimits.headroomBytes + 2 * StoreLimits.unitSize, as: .client)
     }
 
     /// A shard counts as one write. Rounding each of its chunks up to whole units would give several times its size.

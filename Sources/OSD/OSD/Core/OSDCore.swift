@@ -78,7 +78,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     var pace = PerformanceTracker()
     var requests = RequestClock()
     var heartbeats = HeartbeatTable()
-    var rejoining = Rejoining()
+    var rejoining = RejoinState()
     /// True once this OSD has announced its shutdown. It answers no more requests.
     private(set) var hasLeft = false
     /// True once this OSD cannot continue: it sends and writes nothing more. The process takes a moment to exit, and
@@ -99,7 +99,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
     var lostSince: Epoch?
     private var lastPGTick: UInt64 = 0
     private var lastSecond: UInt64 = 0
-    /// See `watchDisk`.
+    /// See `checkForHangingDisk`.
     var isDiskHanging = false
     /// The number of damaged copies that this incarnation has found on its disk.
     var repairs: UInt64 = 0
@@ -191,7 +191,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
             let endpoint = record.clusterEndpoint ?? record.endpoint
         else { return nil }
         let session = environment.connect(to: endpoint, osd: osd, incarnation: record.incarnation)
-        sessions.open(session, to: osd, record.incarnation)
+        sessions.addOutgoing(session, to: osd, record.incarnation)
         return session
     }
 
@@ -204,14 +204,14 @@ public final class OSDCore<Environment: OSDEnvironment> {
     ) {
         guard sessions.target(of: session) == nil else { return }
         if let authenticatedPeer { rights.opened(session, by: authenticatedPeer) }
-        let other = osd(of: peer, authenticatedPeer)
-        sessions.opened(session, by: peer, as: other)
+        let other = authorizedOSD(of: peer, authenticatedPeer)
+        sessions.addIncoming(session, by: peer, as: other)
         // An OSD is also a client when it does a lookup for a Ceph client.
         if other == nil, authenticatedPeer?.entity.hasPrefix("osd.") != true { fence.opened(session, at: addresses) }
     }
 
-    /// The OSD that a peer may act as. Only that OSD itself may use its name.
-    private func osd(of peer: PeerName, _ authenticatedPeer: AuthenticatedPeer?) -> OSDID? {
+    /// The OSD identity that the peer is authorized to use, if any. A peer cannot act under the name of another OSD.
+    private func authorizedOSD(of peer: PeerName, _ authenticatedPeer: AuthenticatedPeer?) -> OSDID? {
         guard case .osd(let osd, _) = peer, osd != id else { return nil }
         return authenticatedPeer.map { $0.entity == EntityName.osd(osd.rawValue).text } ?? true ? osd : nil
     }
@@ -221,7 +221,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         early.closed(session)
         rights.closed(session)
         fence.closed(session)
-        sessions.closed(session)
+        sessions.removeIncoming(session)
     }
 
     /// The other end of a session that this OSD opened has lost its state: messages in progress are lost.
@@ -247,7 +247,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
             guard isServing, request.epoch <= epoch, !isPaused else {
                 return request.isForReplica ? replyMisdirected(request, session) : hold(request, session)
             }
-            receive(request, session)
+            acceptRequest(request, session)
         case .group(let message):
             guard let osd = sessions.sender(on: session) else { return }
             guard isServing, message.interval <= epoch else { return early.hold(.group(message), session) }
@@ -269,14 +269,14 @@ public final class OSDCore<Environment: OSDEnvironment> {
     }
 
     /// Accepts a request that was held for `milliseconds`.
-    func receive(_ request: OperationRequest, _ session: SessionID, after milliseconds: UInt64 = 0) {
+    func acceptRequest(_ request: OperationRequest, _ session: SessionID, after milliseconds: UInt64 = 0) {
         // A client resends a request that it sent under a map older than the PG's interval. Executing the stale copy
         // now could reorder it with newer requests.
         guard !hasLeft else { return }
         if hasLoadedClasses, let steps = classes.correctingWriteFlags(request.steps) {
             var request = request
             request.steps = steps
-            return receive(request, session, after: milliseconds)
+            return acceptRequest(request, session, after: milliseconds)
         }
         if !rights.isEmpty, let denial = rights.denial(to: request, on: session, in: map) {
             let reply = OperationReply(
@@ -291,7 +291,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
         // method returns.
         if request.isForReplica, !pg.readAsReplica(request, from: session) { return }
         reservations.clientOperations += 1
-        if let isWrite = pace.count(request.steps, in: request.group.pool) {
+        if let isWrite = pace.recordRequest(request.steps, in: request.group.pool) {
             requests.recordStart(request.id.number, on: session, isWrite: isWrite, environment.nowMicroseconds)
             if milliseconds > 0 { requests.recordArrival(milliseconds * 1000, ago: request.id.number, on: session) }
         }
@@ -400,7 +400,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
             environment.store.secondPassed()
             maintainStore()
             pace.secondPassed(now: now)
-            watchDisk()
+            checkForHangingDisk()
         }
         if isServing, now - lastStatistics >= OSDLimits.statisticsInterval { sendStatistics() }
     }
@@ -426,7 +426,7 @@ public final class OSDCore<Environment: OSDEnvironment> {
 
     /// The newest epoch that an earlier incarnation received, with its checksum.
     private var storedContent: KnownEpoch? {
-        let stored = readOrStop { () throws(StoreError) in try environment.store.rememberedContent() }
+        let stored = readOrStop { () throws(StoreError) in try environment.store.rememberedEpochAndChecksum() }
         guard let stored, let checksum = stored.checksum else { return nil }
         return KnownEpoch(epoch: stored.epoch, checksum: checksum)
     }
@@ -455,10 +455,10 @@ public final class OSDCore<Environment: OSDEnvironment> {
     package func intervals(of pg: PGID) -> IntervalHistory? { hosted[pg]?.intervals ?? unhosted[pg] }
 
     /// Whether this OSD is the PG's primary.
-    func leads(_ pg: PGID) -> Bool { isUpInMap && hosted[pg]?.isPrimary == true }
+    func isPrimaryOf(_ pg: PGID) -> Bool { isUpInMap && hosted[pg]?.isPrimary == true }
 
     /// The first epoch of a PG's current interval, if this OSD is its primary; otherwise nil.
-    func interval(ofLed pg: PGID) -> Epoch? { leads(pg) ? hosted[pg]?.intervals.current.first : nil }
+    func interval(ofLed pg: PGID) -> Epoch? { isPrimaryOf(pg) ? hosted[pg]?.intervals.current.first : nil }
 
     /// The number of hosted PGs, for tests.
     package var hostedCount: Int { hosted.all.count }

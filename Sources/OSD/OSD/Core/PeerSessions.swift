@@ -36,7 +36,7 @@ struct PeerSessions {
     }
 
     /// The name of the peer that opened the session; nil when the session is gone.
-    func name(on session: SessionID) -> PeerName? { names[session] }
+    func peerName(on session: SessionID) -> PeerName? { names[session] }
 
     /// True when an OSD is at the other end.
     func isOSD(_ session: SessionID) -> Bool { osds[session] != nil }
@@ -44,7 +44,7 @@ struct PeerSessions {
     // MARK: Sessions begin and end
 
     /// This OSD opens a session to an incarnation of a peer.
-    mutating func open(_ session: SessionID, to osd: OSDID, _ incarnation: UInt64) {
+    mutating func addOutgoing(_ session: SessionID, to osd: OSDID, _ incarnation: UInt64) {
         outgoing[osd] = (session, incarnation)
         osds[session] = osd
     }
@@ -61,7 +61,7 @@ struct PeerSessions {
     }
 
     /// Records an incoming session. `osd` is nil unless the peer is authorized to act as an OSD.
-    mutating func opened(_ session: SessionID, by peer: PeerName, as osd: OSDID?) {
+    mutating func addIncoming(_ session: SessionID, by peer: PeerName, as osd: OSDID?) {
         names[session] = peer
         guard let osd else { return }
         unused.insert(session)
@@ -69,7 +69,7 @@ struct PeerSessions {
     }
 
     /// A session that a peer opened to this OSD is gone.
-    mutating func closed(_ session: SessionID) {
+    mutating func removeIncoming(_ session: SessionID) {
         guard case .osd(let osd, _)? = names.removeValue(forKey: session) else { return }
         osds[session] = nil
         unused.remove(session)

@@ -55,13 +55,13 @@ struct PerformanceTracker {
     }
 
     /// Counts a request that reads or writes data. True for a write, false for a read, nil for neither.
-    mutating func count(_ steps: [ObjectOperation], in pool: PoolID) -> Bool? {
-        traffic[pool, default: .init()].count(steps)
+    mutating func recordRequest(_ steps: [ObjectOperation], in pool: PoolID) -> Bool? {
+        traffic[pool, default: .init()].recordRequest(steps)
     }
 }
 
 extension OSDPerformance.ClientTraffic {
-    fileprivate mutating func count(_ steps: [ObjectOperation]) -> Bool? {
+    fileprivate mutating func recordRequest(_ steps: [ObjectOperation]) -> Bool? {
         var isRead = false, isWrite = false
         for step in steps {
             switch step {

@@ -34,7 +34,7 @@ package struct RequestClock {
         Int(truncatingIfNeeded: number &+ session.rawValue &* 0x9e37_79b9) & (Self.slotCount - 1)
     }
 
-    private mutating func time(_ clock: () -> UInt64) -> UInt64 {
+    private mutating func cachedTime(_ clock: () -> UInt64) -> UInt64 {
         if now == 0 { now = max(1, clock()) }
         return now
     }
@@ -45,7 +45,7 @@ package struct RequestClock {
         _ number: UInt64, on session: SessionID, isWrite: Bool, _ clock: @autoclosure () -> UInt64
     ) {
         slots[index(session, number)] = Slot(
-            session: session, number: number, since: time(clock), isWrite: isWrite)
+            session: session, number: number, since: cachedTime(clock), isWrite: isWrite)
     }
 
     /// The slot of a request that is being measured.
@@ -66,7 +66,7 @@ package struct RequestClock {
     /// Records that a request's wait ends now.
     package mutating func begins(_ number: UInt64, on session: SessionID, _ clock: @autoclosure () -> UInt64) {
         guard let index = slotIndex(number, on: session) else { return }
-        let now = time(clock)
+        let now = cachedTime(clock)
         slots[index].waited = UInt32(clamping: now - min(now, slots[index].since))
     }
 
@@ -83,7 +83,7 @@ package struct RequestClock {
         _ reply: OperationReply, to session: SessionID, at osd: OSDID, _ clock: @autoclosure () -> UInt64
     ) -> RequestTimes? {
         guard let index = slotIndex(reply.number, on: session) else { return nil }
-        let now = time(clock), time = now - min(now, slots[index].since)
+        let now = cachedTime(clock), time = now - min(now, slots[index].since)
         defer { slots[index].since = 0 }
         if slots[index].isWrite { writes.add(time) } else { reads.add(time) }
         guard time >= Self.slowThresholdMicroseconds else { return nil }

@@ -23,14 +23,14 @@ struct UnhostedPGs {
     }
 
     /// Forgets the PGs of a pool whose seed is `count` or higher.
-    mutating func remove(_ pool: PoolID, from count: UInt32) {
+    mutating func removePGs(_ pool: PoolID, from count: UInt32) {
         let known = histories[pool]?.count ?? 0
         histories[pool]?.removeLast(max(0, known - Int(count)))
         if count == 0 { histories[pool] = nil }
     }
 
-    /// Advances a PG, perhaps a new one, to an epoch that may have moved it.
-    mutating func apply(
+    /// Advances the interval history of a PG to an epoch that may have changed its placement. The PG may be new.
+    mutating func advanceHistory(
         _ id: PGID, _ pool: Pool, _ placement: OSDMap.Placement, _ map: OSDMap, after before: OSDMap?
     ) {
         let (seed, upThru) = (Int(id.seed), map.upThru(of: placement.primary))
@@ -45,7 +45,7 @@ struct UnhostedPGs {
     }
 
     /// The disk of an OSD is permanently gone.
-    mutating func forgetWitness(_ osd: OSDID) {
+    mutating func forgetLostOSD(_ osd: OSDID) {
         for pool in histories.keys {
             for seed in histories[pool, default: []].indices { histories[pool]?[seed].forgetWitness(osd) }
         }

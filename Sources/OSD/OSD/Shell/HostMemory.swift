@@ -3,7 +3,7 @@ import Glibc
 /// The memory that the processes of this host may use.
 enum HostMemory {
     /// The host's memory in bytes, or the container's limit if that is lower.
-    static func read() -> UInt64 {
+    static func readUsableBytes() -> UInt64 {
         let physical = UInt64(max(0, sysconf(Int32(_SC_PHYS_PAGES)))) * UInt64(max(0, sysconf(Int32(_SC_PAGESIZE))))
         guard let file = fopen("/sys/fs/cgroup/memory.max", "r") else { return physical }
         defer { fclose(file) }

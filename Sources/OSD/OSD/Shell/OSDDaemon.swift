@@ -102,7 +102,7 @@ public final class OSDDaemon: Sendable {
         _ configuration: OSDConfiguration, on loop: any EventLoop, logger: Logger
     ) async throws -> OSDDaemon {
         do {
-            return try await open(configuration, on: loop, logger: logger)
+            return try await openStoreAndJoin(configuration, on: loop, logger: logger)
         } catch let error as StoreError {
             throw OSDError(error.description, status: error.status)
         }
@@ -110,13 +110,13 @@ public final class OSDDaemon: Sendable {
 
     /// Registers and creates the store of a new OSD, without starting it. An existing store is not changed.
     package static func create(_ configuration: OSDConfiguration, on loop: any EventLoop, logger: Logger) async throws {
-        do { _ = try await prepare(configuration, on: loop, logger: logger) } catch let error as StoreError {
+        do { _ = try await prepareDirectory(configuration, on: loop, logger: logger) } catch let error as StoreError {
             throw OSDError(error.description, status: error.status)
         }
     }
 
     /// Locks the directory, and creates a store if it has none.
-    private static func prepare(
+    private static func prepareDirectory(
         _ configuration: OSDConfiguration, on loop: any EventLoop, logger: Logger
     ) async throws -> (StoreDirectory, StoreOptions) {
         // Everything that uses the disk runs on the OSD's own event loop. If it hangs, it must not block one of the few
@@ -137,7 +137,7 @@ public final class OSDDaemon: Sendable {
             guard try !directory.isFormatted() else { return (directory, nil) }
             // Check before the OSD is registered.
             try directory.checkFileSystems(options: options)
-            return (directory, try directory.reservedID())
+            return (directory, try directory.reserveStoreID())
         }.get()
         if let reserved {
             if configuration.disk != nil { options.neighbours = UInt64(max(1, configuration.neighbours)) }
@@ -148,10 +148,10 @@ public final class OSDDaemon: Sendable {
         return (directory, options)
     }
 
-    private static func open(
+    private static func openStoreAndJoin(
         _ configuration: OSDConfiguration, on loop: any EventLoop, logger: Logger
     ) async throws -> OSDDaemon {
-        let (directory, options) = try await prepare(configuration, on: loop, logger: logger)
+        let (directory, options) = try await prepareDirectory(configuration, on: loop, logger: logger)
         let bound = try await loop.submit {
             // The ring belongs to the thread that first submits to it, so the store is opened on its event loop.
             let store = try directory.openStore(options: options) {
@@ -164,10 +164,10 @@ public final class OSDDaemon: Sendable {
             return NIOLoopBound(
                 try OSDShell(loop: loop, store: store, directory: directory, logger: logger), eventLoop: loop)
         }.get()
-        return try await join(bound, configuration, loop, logger)
+        return try await joinCluster(bound, configuration, loop, logger)
     }
 
-    private static func join(
+    private static func joinCluster(
         _ shell: NIOLoopBound<OSDShell>, _ configuration: OSDConfiguration, _ loop: any EventLoop, _ logger: Logger
     ) async throws -> OSDDaemon {
         var random = SystemRandomNumberGenerator()
@@ -182,7 +182,7 @@ public final class OSDDaemon: Sendable {
             }
             return shell.value.start(incarnation: incarnation, configuration)
         }.get()
-        let events = try await watch(shell, on: loop)
+        let events = try await watchDeviceCompletions(shell, on: loop)
         let identity = try await loop.submit { shell.value.store.identity }.get()
         try await serving.futureResult.get()
         return OSDDaemon(
@@ -203,7 +203,9 @@ public final class OSDDaemon: Sendable {
     }
 
     /// The completions of the device arrive on the same loop as the network.
-    private static func watch(_ shell: NIOLoopBound<OSDShell>, on loop: any EventLoop) async throws -> any Channel {
+    private static func watchDeviceCompletions(_ shell: NIOLoopBound<OSDShell>, on loop: any EventLoop) async throws
+        -> any Channel
+    {
         let descriptor = try await loop.submit { dup(shell.value.store.eventDescriptor) }.get()
         return try await NIOPipeBootstrap(group: loop)
             .channelOption(.maxMessagesPerRead, value: 1)
@@ -234,7 +236,7 @@ public final class OSDDaemon: Sendable {
             }
             var arguments = [
                 "uuid": "\(uuid)", "machine": configuration.machine,
-                "weight": weight(configuration.capacity ?? capacityShare(configuration)),
+                "weight": crushWeight(configuration.capacity ?? capacityShare(configuration)),
             ]
             arguments["host"] = configuration.host
             arguments["disk"] = configuration.disk
@@ -283,7 +285,7 @@ public final class OSDDaemon: Sendable {
         guard let name = EntityName("osd.new"), let drawn = Secret(.unguessable(Secret.standardSize)) else {
             preconditionFailure("a name and a key that are always good")
         }
-        if let there = try keyring.entry(of: name)?.secret { return there.text }
+        if let there = try keyring.readEntry(of: name)?.secret { return there.text }
         try keyring.write(Keyring([Keyring.Entry(name: name, secret: drawn)]).text)
         return drawn.text
     }
@@ -297,14 +299,14 @@ public final class OSDDaemon: Sendable {
     }
 
     /// The weight in the CRUSH map: TiB, with enough digits for small disks.
-    private static func weight(_ capacity: ByteCount) -> String {
+    private static func crushWeight(_ capacity: ByteCount) -> String {
         let millionths = max(1, capacity.rawValue / ((1 << 40) / 1_000_000))
         let fraction = String(millionths % 1_000_000)
         return "\(millionths / 1_000_000)." + String(repeating: "0", count: 6 - fraction.count) + fraction
     }
 
     /// Returns the reason when the OSD cannot continue.
-    public func whenFailed() async throws -> String { try await failure.get() }
+    public func waitForFailure() async throws -> String { try await failure.get() }
 
     /// Notifies the cluster and closes every session. The store needs no clean shutdown: everything acknowledged is in
     /// its journal.
@@ -329,7 +331,7 @@ private final class DeviceEvents: ChannelInboundHandler {
         reader = DirectReader(descriptor) { [shell, descriptor] in
             var count: UInt64 = 0
             guard read(descriptor, &count, 8) == 8 else { return false }
-            shell.deviceReady()
+            shell.handleDeviceCompletions()
             return true
         }
     }
@@ -339,5 +341,5 @@ private final class DeviceEvents: ChannelInboundHandler {
         reader = nil
     }
 
-    func channelRead(context: ChannelHandlerContext, data: NIOAny) { shell.deviceReady() }
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) { shell.handleDeviceCompletions() }
 }

@@ -42,12 +42,12 @@ final class OSDShell {
     var whenStopped: ((String) -> Void)?
     private(set) var isStopped = false
     var probes: LinkProbes
-    let hostMemory: UInt64? = HostMemory.read()
+    let hostMemory: UInt64? = HostMemory.readUsableBytes()
 
     /// Throws when the OSD's key cannot be read.
     init(loop: any EventLoop, store: DiskStore, directory: StoreDirectory, logger: Logger) throws(OSDError) {
         keyring = OSDKeyring(directory: directory.path)
-        authenticator = TicketAuthenticator(try keyring.entry(of: .osd(store.identity.osd.rawValue)))
+        authenticator = TicketAuthenticator(try keyring.readEntry(of: .osd(store.identity.osd.rawValue)))
         probes = LinkProbes(of: store.identity.osd)
         self.loop = loop
         self.store = store
@@ -68,7 +68,7 @@ final class OSDShell {
         let identity = store.identity
         classes = configuration.classes
         lookups = configuration.makeLookups?(identity.osd) { [keyring] in
-            try? keyring.entry(of: .osd(identity.osd.rawValue))
+            try? keyring.readEntry(of: .osd(identity.osd.rawValue))
         }
         messenger = Messenger(
             identity: Identity(cluster: identity.cluster, entity: .osd(identity.osd), incarnation: incarnation),
@@ -103,7 +103,7 @@ final class OSDShell {
 
     private func tick() {
         // Poll the device, so that the OSD does not wait forever if the kernel fails to signal a completion.
-        deviceReady()
+        handleDeviceCompletions()
         guard !isStopped else { return }
         core.tick()
         ceph?.tick()
@@ -116,7 +116,7 @@ final class OSDShell {
     }
 
     /// The device may have completed operations.
-    func deviceReady() {
+    func handleDeviceCompletions() {
         guard !isStopped else { return }
         store.collect()
         core.storeCompleted()
@@ -128,17 +128,17 @@ final class OSDShell {
         guard !isStopped else { return loop.makeSucceededVoidFuture() }
         core.announceShutdown()
         let ended = loop.makePromise(of: Void.self)
-        end(ended, looks: 20)
+        finishShutdown(ended, looks: 20)
         return ended.futureResult
     }
 
     /// Completes `ended` when the messages have had time to leave and the store is done. Gives up after a number of
     /// checks, because a hanging disk must not keep its OSD from stopping.
-    private func end(_ ended: EventLoopPromise<Void>, looks: Int) {
+    private func finishShutdown(_ ended: EventLoopPromise<Void>, looks: Int) {
         store.requestCommitPoint()
         messenger.requestTurnEnd()
         loop.assumeIsolated().scheduleTask(in: .milliseconds(50)) { [self] in
-            guard isStopped || store.isMarked || looks == 1 else { return end(ended, looks: looks - 1) }
+            guard isStopped || store.isMarked || looks == 1 else { return finishShutdown(ended, looks: looks - 1) }
             isStopped = true
             ceph?.close()
             monitor.stop()
@@ -326,7 +326,7 @@ extension OSDShell: MonitorClientEnvironment {
         return true
     }
 
-    func reloadKey() -> Keyring.Entry? { try? keyring.entry(of: .osd(store.identity.osd.rawValue)) }
+    func reloadKey() -> Keyring.Entry? { try? keyring.readEntry(of: .osd(store.identity.osd.rawValue)) }
 
     /// Called when all monitors have refused this OSD. That is permanent if they belong to another cluster or reject
     /// the OSD's identity. But a single refusal may be spurious: during key rotation, monitors check the old and the

@@ -25,7 +25,7 @@ struct ImportCheck {
         self.path = path
     }
 
-    mutating func read(_ stream: ExportStream.Reader) throws(StoreError) {
+    mutating func scanStream(_ stream: ExportStream.Reader) throws(StoreError) {
         var stream = stream
         guard stream.cluster == identity.cluster else {
             throw StoreError(
@@ -68,23 +68,23 @@ struct ImportCheck {
                 sharedBits = min(sharedBits, (found.hash ^ pg.seed).trailingZeroBitCount)
             case .data(let offset, let bytes):
                 guard object != nil else { throw Self.outOfOrder("data") }
-                measure(offset..<offset + UInt64(bytes.count))
+                recordSpaceNeeded(offset..<offset + UInt64(bytes.count))
             case .zeros(let range):
                 guard object != nil else { throw Self.outOfOrder("zeros") }
-                measure(range)
+                recordSpaceNeeded(range)
             case .hole:
                 guard object != nil else { throw Self.outOfOrder("a hole") }
             case .omap(let entries):
                 guard object != nil, pg != nil else { throw Self.outOfOrder("omap keys") }
-                measure(entries)
+                recordSpaceNeeded(entries)
             case .keys(let entries):
                 guard let found = pg else { throw Self.outOfOrder("keys") }
-                measure(entries)
+                recordSpaceNeeded(entries)
                 // Exports by earlier releases do not record the PG's range. The range must at least cover the exported
                 // objects.
                 let said = entries.first { $0.key == ObjectRange.groupKey }
                 ranges.append(
-                    try said.map { entry throws(StoreError) in try Self.range(of: found, entry.value) }
+                    try said.map { entry throws(StoreError) in try Self.decodeRange(of: found, entry.value) }
                         ?? ObjectRange(pool: found.pool, seed: found.seed, bits: sharedBits))
                 pg = nil
                 object = nil
@@ -98,7 +98,7 @@ struct ImportCheck {
     }
 
     /// Counts the space of a range of the present object.
-    private mutating func measure(_ range: Range<UInt64>) {
+    private mutating func recordSpaceNeeded(_ range: Range<UInt64>) {
         let unitSize = UInt64(StoreLimits.unitSize)
         let first = range.lowerBound / unitSize, last = (range.upperBound - 1) / unitSize
         if let small {
@@ -111,7 +111,7 @@ struct ImportCheck {
         lastUnit = last
     }
 
-    private mutating func measure(_ entries: [KeyValue]) {
+    private mutating func recordSpaceNeeded(_ entries: [KeyValue]) {
         // Each key also takes space for its length fields and the store's key prefix.
         largestStep = max(largestStep, entries.reduce(0) { $0 + $1.key.count + $1.value.count + 32 })
     }
@@ -120,7 +120,7 @@ struct ImportCheck {
         StoreError(.foreign, "the export is invalid: \(what) is out of order")
     }
 
-    static func range(of pg: PGID, _ value: Bytes) throws(StoreError) -> ObjectRange {
+    static func decodeRange(of pg: PGID, _ value: Bytes) throws(StoreError) -> ObjectRange {
         do throws(WireError) {
             return try ObjectRange(of: pg, decoding: value)
         } catch {
@@ -134,7 +134,7 @@ struct ImportCheck {
     ///
     /// PGs from earlier releases have no recorded range. They are assumed to cover the widest range that their seed
     /// allows.
-    private func compareRanges(with store: DiskStore, _ present: [PGID], _ path: String) throws(StoreError) {
+    private func requireNoOverlap(with store: DiskStore, _ present: [PGID], _ path: String) throws(StoreError) {
         for other in present {
             let said = try store.recordedRange(of: other)
             let covered = said ?? PGOwnership.range(of: other)
@@ -148,12 +148,12 @@ struct ImportCheck {
     }
 
     /// Throws when the store cannot take the PGs.
-    func compare(with store: DiskStore, _ path: String) throws(StoreError) {
+    func requireCompatible(with store: DiskStore, _ path: String) throws(StoreError) {
         let present = try store.groups()
         if let pg = pgs.first(where: { present.contains($0) }) {
             throw StoreError(.exists, "the store in \(path) has group \(pg) already")
         }
-        try compareRanges(with: store, present, path)
+        try requireNoOverlap(with: store, present, path)
         let limit = StoreLimits.largestTransaction(journal: store.journalLength)
         guard largestStep < limit else {
             throw StoreError(

@@ -24,7 +24,7 @@ struct PGImport {
             let frame = try stream.next()
             switch frame {
             case .data, .zeros, .hole: break
-            default: if let complete = shard.take() { try publish(complete) }
+            default: if let complete = shard.take() { try renameCompletedShard(complete) }
             }
             switch frame {
             case .base(let found): base = found
@@ -33,7 +33,7 @@ struct PGImport {
                 shard = ShardID(stored: named)
                 let id = shard.map(Self.partialName) ?? named
                 object = id
-                try begin(id, size: size, from: base.take())
+                try initializeObject(id, size: size, from: base.take())
                 var rest = attributes[...]
                 while !rest.isEmpty {
                     try owner.submit(
@@ -67,14 +67,14 @@ struct PGImport {
                 summary.groups += 1
                 pg = nil
             case .end:
-                try owner.finish()
+                try owner.commitAndCheckpoint()
                 return summary
             }
         }
     }
 
     /// Initializes the object as a clone of `base`, or as holes. This replaces any leftovers of an interrupted import.
-    private mutating func begin(_ object: ObjectID, size: UInt64, from base: ObjectID?) throws(StoreError) {
+    private mutating func initializeObject(_ object: ObjectID, size: UInt64, from base: ObjectID?) throws(StoreError) {
         var steps: [Transaction.Operation] = [.remove(object)]
         if let base {
             steps = [.clone(base, to: object), .clearOmap(object)]
@@ -83,13 +83,14 @@ struct PGImport {
         try owner.submit(Transaction(steps + [.truncate(object, size: size)]))
     }
 
-    /// A shard is written under a temporary name: the missing part of a shard that was cut off would read as zeros.
+    /// The temporary name of a shard during its import. Under its final name, a partly imported shard would look
+    /// complete, and its missing part would read as zeros.
     private static func partialName(of shard: ShardID) -> ObjectID {
         ShardID(shard.object, shard.base, position: shard.position, isPartial: true).stored
     }
 
     /// Gives a complete shard its final name. An existing shard of that name is replaced, because it may be damaged.
-    private mutating func publish(_ shard: ShardID) throws(StoreError) {
+    private mutating func renameCompletedShard(_ shard: ShardID) throws(StoreError) {
         let partial = Self.partialName(of: shard)
         try owner.submit(Transaction([.clone(partial, to: shard.stored), .remove(partial)]))
         summary.shards += 1

@@ -69,9 +69,9 @@ extension StoreDirectory {
         // been read.
         let identity = try identity()
         var check = ImportCheck(identity: identity, path: path)
-        try check.read(try ExportStream.Reader(try open()))
+        try check.scanStream(try ExportStream.Reader(try open()))
         let store = try openStore()
-        try check.compare(with: store, path)
+        try check.requireCompatible(with: store, path)
         var pgImport = PGImport(owner: OfflineStoreDriver(store: store))
         return try pgImport.run(try ExportStream.Reader(try open()), progress)
     }
@@ -81,7 +81,7 @@ extension DiskStore {
     /// The object range of a PG in the store; nil if none is recorded.
     func recordedRange(of pg: PGID) throws(StoreError) -> ObjectRange? {
         guard let value = try pgValue(pg, ObjectRange.groupKey) else { return nil }
-        return try ImportCheck.range(of: pg, value)
+        return try ImportCheck.decodeRange(of: pg, value)
     }
 }
 
@@ -95,7 +95,7 @@ struct OfflineStoreDriver {
 
     init(store: DiskStore) { self.store = store }
 
-    private mutating func wait(_ body: (Completion) -> Void = { _ in }) throws(StoreError) {
+    private mutating func waitForCompletions(_ body: (Completion) -> Void = { _ in }) throws(StoreError) {
         var failure: StoreError?
         func drain() {
             store.drainCompletions { completion in
@@ -121,15 +121,15 @@ struct OfflineStoreDriver {
         submitted += 1
         store.submit(transaction, token: submitted)
         store.endOfTurn()
-        while submitted - committed > Self.depth { try wait() }
+        while submitted - committed > Self.depth { try waitForCompletions() }
     }
 
     /// Waits until everything is durable and a checkpoint has covered it.
-    mutating func finish() throws(StoreError) {
-        while committed < submitted { try wait() }
+    mutating func commitAndCheckpoint() throws(StoreError) {
+        while committed < submitted { try waitForCompletions() }
         store.requestCheckpoint()
         store.endOfTurn()
-        while store.isCheckpointing { try wait() }
+        while store.isCheckpointing { try waitForCompletions() }
     }
 
     mutating func read(_ object: ObjectID, _ offset: UInt64, _ length: Int) throws(StoreError) -> Bytes {
@@ -140,7 +140,7 @@ struct OfflineStoreDriver {
             if case .read(_, let found) = completion { result = found }
         }
         store.drainCompletions(keepResult)
-        while result == nil { try wait(keepResult) }
+        while result == nil { try waitForCompletions(keepResult) }
         switch result {
         case .success(let bytes): return bytes
         case .failure(let error): throw error

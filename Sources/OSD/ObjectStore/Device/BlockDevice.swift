@@ -15,7 +15,7 @@ public final class BlockBuffer {
     init(count: Int, from pool: BufferPool?) {
         precondition(count > 0 && count % StoreLimits.blockSize == 0, "a buffer of \(count) bytes")
         self.count = count
-        if let pool, let size = BufferPool.size(count) {
+        if let pool, let size = BufferPool.allocationSize(count) {
             self.pool = pool
             base = pool.take(size)
         } else {
@@ -25,7 +25,11 @@ public final class BlockBuffer {
     }
 
     deinit {
-        if let pool, let size = BufferPool.size(count) { pool.recycle(base, size: size) } else { base.deallocate() }
+        if let pool, let size = BufferPool.allocationSize(count) {
+            pool.recycle(base, size: size)
+        } else {
+            base.deallocate()
+        }
     }
 
     /// The bytes of block `index`.

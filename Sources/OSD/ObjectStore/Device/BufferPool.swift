@@ -14,7 +14,7 @@ final class BufferPool {
     }
 
     /// The allocation size for `count` bytes; nil if buffers of that size are not pooled.
-    static func size(_ count: Int) -> Int? {
+    static func allocationSize(_ count: Int) -> Int? {
         guard count <= StoreLimits.maxPooledBufferBytes else { return nil }
         return count <= 1 ? 1 : 1 << (Int.bitWidth - (count - 1).leadingZeroBitCount)
     }

@@ -65,7 +65,7 @@ public final class FileDevice: BlockDevice {
         throws(DeviceError)
     {
         let opened = nacre_open_direct(path, create ? 1 : 0)
-        guard opened >= 0 else { throw .system("cannot open \(path)") }
+        guard opened >= 0 else { throw .fromErrno("cannot open \(path)") }
         try self.init(
             opened: opened, path: path, journal: journal, unsafeNoFlush: unsafeNoFlush, withoutRing: withoutRing)
     }
@@ -78,22 +78,22 @@ public final class FileDevice: BlockDevice {
         let events = fstat(opened, &info) == 0 ? nacre_eventfd() : -1
         guard events >= 0 else {
             defer { close(opened) }
-            throw .system("cannot use \(path)")
+            throw .fromErrno("cannot use \(path)")
         }
         var error: Int32 = 0
         if withoutRing {
-            engine = .threads(FileOperation.threads(eventDescriptor: events))
+            engine = .threads(FileOperation.makeThreadPool(eventDescriptor: events))
             fallbackReason = "it is switched off"
         } else if let reason = FileSpace(descriptor: opened, path: path).ringUnsafeReason
             ?? journal.flatMap({ FileSpace(descriptor: $0.descriptor, path: $0.path).ringUnsafeReason })
         {
-            engine = .threads(FileOperation.threads(eventDescriptor: events))
+            engine = .threads(FileOperation.makeThreadPool(eventDescriptor: events))
             fallbackReason = reason
         } else if let ring = nacre_ring_create(Self.entries, events, &error) {
             engine = .ring(ring)
             fallbackReason = nil
         } else {
-            engine = .threads(FileOperation.threads(eventDescriptor: events))
+            engine = .threads(FileOperation.makeThreadPool(eventDescriptor: events))
             fallbackReason =
                 "\(String(cString: strerror(error))); allow it with sysctl kernel.io_uring_disabled=0, or in the "
                 + "container's seccomp profile"
@@ -123,7 +123,7 @@ public final class FileDevice: BlockDevice {
         for file in descriptors where flock(file, LOCK_EX | LOCK_NB) != 0 {
             beforeWaiting()
             while flock(file, LOCK_EX) != 0 {
-                guard errno == EINTR else { throw .system("cannot lock \(path)") }
+                guard errno == EINTR else { throw .fromErrno("cannot lock \(path)") }
             }
         }
     }
@@ -132,7 +132,7 @@ public final class FileDevice: BlockDevice {
 
     /// Maps a device offset to a file and an offset in that file. No operation spans two files.
     @inline(__always)
-    private func locate(_ offset: UInt64) -> (file: Int32, offset: UInt64) {
+    private func fileAndOffset(_ offset: UInt64) -> (file: Int32, offset: UInt64) {
         guard let journal, journal.range.contains(offset) else { return (descriptor, offset) }
         return (journal.descriptor, offset - journal.range.lowerBound)
     }
@@ -144,17 +144,17 @@ public final class FileDevice: BlockDevice {
     /// Ensures that writes to allocated space cannot fail for lack of space, or throws. Call this while the file is
     /// empty.
     func prepareFile() throws(DeviceError) {
-        try space.prepare()
+        try space.prepareEmptyFile()
         guard let end = journal?.range.upperBound else { return }
-        guard ftruncate(descriptor, off_t(end)) == 0 else { throw .system("cannot extend \(path)") }
+        guard ftruncate(descriptor, off_t(end)) == 0 else { throw .fromErrno("cannot extend \(path)") }
         size = end
     }
 
-    /// Checks whether writes to allocated space can fail, because a snapshot or reflink copy shares the space. If so,
-    /// up to `journal` bytes are kept free: that much may still have to be written after client writes are stopped.
-    /// Reserving all shared bytes would make OSDs full that have enough space.
-    func checkFile(journal: UInt64) {
-        let found = space.inspect()
+    /// Checks whether a snapshot or reflink copy shares the file's space, because writes to allocated space can then
+    /// fail. If so, up to `journal` bytes are kept free: that much may still have to be written after client writes are
+    /// stopped. Reserving all shared bytes would mark OSDs as full even though they have enough space.
+    func checkForSharedSpace(journal: UInt64) {
+        let found = space.inspectCopyOnWrite()
         (warnings, reservedBytes) = (found.warnings, min(found.shared, journal))
     }
 
@@ -195,7 +195,7 @@ public final class FileDevice: BlockDevice {
     public func write(_ parts: [UnsafeRawBufferPointer], at offset: UInt64, durable: Bool, tag: IOTag) {
         let sync: Int32 = durable && !unsafeNoFlush ? 1 : 0
         if parts.count == 1 { return write(parts[0], at: offset, durable: durable, tag: tag) }
-        let (file, offset) = locate(offset)
+        let (file, offset) = fileAndOffset(offset)
         guard case .ring(let ring) = engine else {
             return queue(.write(parts, offset: offset, durable: sync != 0), on: file, tag: tag)
         }
@@ -210,7 +210,7 @@ public final class FileDevice: BlockDevice {
     /// Queues a write of one buffer.
     public func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64, durable: Bool, tag: IOTag) {
         let sync: Int32 = durable && !unsafeNoFlush ? 1 : 0
-        let (file, offset) = locate(offset)
+        let (file, offset) = fileAndOffset(offset)
         switch engine {
         case .ring(let ring):
             checkQueueResult(nacre_ring_write(ring, file, bytes.baseAddress, UInt32(bytes.count), offset, sync, tag))
@@ -220,7 +220,7 @@ public final class FileDevice: BlockDevice {
 
     /// Queues a read.
     public func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, tag: IOTag) {
-        let (file, offset) = locate(offset)
+        let (file, offset) = fileAndOffset(offset)
         switch engine {
         case .ring(let ring):
             checkQueueResult(nacre_ring_read(ring, file, buffer.baseAddress, UInt32(buffer.count), offset, tag))
@@ -232,7 +232,7 @@ public final class FileDevice: BlockDevice {
     public func flush(tag: IOTag) {
         if unsafeNoFlush {
             ready.append(IOCompletion(tag: tag, result: 0))
-            wake()
+            signalEventDescriptor()
             return
         }
         switch engine {
@@ -281,17 +281,17 @@ public final class FileDevice: BlockDevice {
         completions.append(contentsOf: ready)
         ready.removeAll(keepingCapacity: true)
         switch engine {
-        case .threads(let threads): threads.reap { complete(tag: $0.tag, result: $0.result, &completions) }
+        case .threads(let threads): threads.reap { recordCompletion(tag: $0.tag, result: $0.result, &completions) }
         case .ring(let ring):
             while true {
                 let count = Int(nacre_ring_reap(ring, reaped, UInt32(Self.reapLimit)))
-                for n in 0..<count { complete(tag: reaped[n].tag, result: reaped[n].result, &completions) }
+                for n in 0..<count { recordCompletion(tag: reaped[n].tag, result: reaped[n].result, &completions) }
                 if count < Self.reapLimit { return }
             }
         }
     }
 
-    private func complete(tag: IOTag, result: Int64, _ completions: inout [IOCompletion]) {
+    private func recordCompletion(tag: IOTag, result: Int64, _ completions: inout [IOCompletion]) {
         if let growth = growing, growth.tag == tag {
             growing = nil
             if result >= 0 { size = growth.size }
@@ -299,19 +299,19 @@ public final class FileDevice: BlockDevice {
         completions.append(IOCompletion(tag: tag, result: result))
     }
 
-    private func wake() {
+    private func signalEventDescriptor() {
         var one: UInt64 = 1
         _ = Glibc.write(eventDescriptor, &one, 8)
     }
 
     /// Reads by plain system calls.
     public func readNow(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(DeviceError) {
-        let (file, offset) = locate(offset), path = path(of: file)
+        let (file, offset) = fileAndOffset(offset), path = path(of: file)
         var done = 0
         while done < buffer.count {
             let count = pread(file, buffer.baseAddress! + done, buffer.count - done, off_t(offset) + off_t(done))
             if count < 0 && errno == EINTR { continue }
-            guard count >= 0 else { throw .system("cannot read \(path) at \(offset)") }
+            guard count >= 0 else { throw .fromErrno("cannot read \(path) at \(offset)") }
             guard count > 0 else {
                 throw DeviceError(code: EIO, "\(path) ends within \(offset)+\(buffer.count): truncated?")
             }
@@ -321,12 +321,12 @@ public final class FileDevice: BlockDevice {
 
     /// Writes by plain system calls, extending the file if necessary.
     public func writeNow(_ buffer: UnsafeRawBufferPointer, at offset: UInt64) throws(DeviceError) {
-        let (file, start) = locate(offset), path = path(of: file)
+        let (file, start) = fileAndOffset(offset), path = path(of: file)
         var done = 0
         while done < buffer.count {
             let count = pwrite(file, buffer.baseAddress! + done, buffer.count - done, off_t(start) + off_t(done))
             if count < 0 && errno == EINTR { continue }
-            guard count > 0 else { throw .system("cannot write \(path) at \(offset)") }
+            guard count > 0 else { throw .fromErrno("cannot write \(path) at \(offset)") }
             done += count
         }
         size = max(size, offset + UInt64(buffer.count))
@@ -337,7 +337,7 @@ public final class FileDevice: BlockDevice {
         guard !writes.isEmpty else { return }
         // Uses the same open file, which has the lock, so that the next process waits for these writes too.
         let same = fcntl(descriptor, F_DUPFD_CLOEXEC, 0)
-        guard same >= 0 else { throw .system("cannot use \(path)") }
+        guard same >= 0 else { throw .fromErrno("cannot use \(path)") }
         let other = try FileDevice(
             opened: same, path: path, journal: journal, unsafeNoFlush: unsafeNoFlush, withoutRing: fallbackReason != nil
         )
@@ -352,7 +352,7 @@ public final class FileDevice: BlockDevice {
             }
             // Even after a failure, the memory must stay until the last write has ended.
             try other.submit()
-            try other.wait()
+            try other.waitForCompletion()
             completions.removeAll(keepingCapacity: true)
             other.poll(&completions)
             inFlight -= completions.count
@@ -370,7 +370,7 @@ public final class FileDevice: BlockDevice {
     /// Flushes by a plain system call.
     public func flushNow() throws(DeviceError) {
         for file in descriptors where !unsafeNoFlush && fdatasync(file) != 0 {
-            throw .system("cannot flush \(path(of: file))")
+            throw .fromErrno("cannot flush \(path(of: file))")
         }
     }
 
@@ -386,7 +386,7 @@ public final class FileDevice: BlockDevice {
     /// Punches a hole by a plain system call.
     public func punchNow(at offset: UInt64, count: Int) throws(DeviceError) {
         guard nacre_punch_hole(descriptor, offset, UInt64(count)) == 0 else {
-            throw .system("cannot punch a hole into \(path) at \(offset)")
+            throw .fromErrno("cannot punch a hole into \(path) at \(offset)")
         }
     }
 
@@ -396,7 +396,7 @@ public final class FileDevice: BlockDevice {
     }
 
     /// Waits until something is complete.
-    private func wait() throws(DeviceError) {
+    private func waitForCompletion() throws(DeviceError) {
         let result: Int32
         switch engine {
         case .ring(let ring): result = nacre_ring_wait(ring)
@@ -410,19 +410,19 @@ public final class FileDevice: BlockDevice {
         let before = size
         while growing != nil {
             try submit()
-            try wait()
+            try waitForCompletion()
             var taken: [IOCompletion] = []
             poll(&taken)
             ready.append(contentsOf: taken)
         }
-        wake()
+        signalEventDescriptor()
         guard size > before else { throw DeviceError(code: ENOSPC, "cannot grow \(path)") }
     }
 }
 
 extension DeviceError {
     /// The failure of the last system call.
-    static func system(_ context: String) -> DeviceError {
+    static func fromErrno(_ context: String) -> DeviceError {
         let code = errno
         return DeviceError(code: code, "\(context): \(String(cString: strerror(code)))")
     }

@@ -35,7 +35,7 @@ struct FileSpace {
     }
 
     /// Prepares a new, empty file. Throws if its space would not be safe.
-    func prepare() throws(DeviceError) {
+    func prepareEmptyFile() throws(DeviceError) {
         switch kind {
         case .copying(let name):
             throw DeviceError(
@@ -43,7 +43,7 @@ struct FileSpace {
                 "\(name) writes every change to new space, and may have none left for it: use ext4, XFS or btrfs")
         case .btrfs:
             guard nacre_write_in_place(descriptor) == 0 else {
-                throw .system("cannot switch off copy-on-write for \(path)")
+                throw .fromErrno("cannot switch off copy-on-write for \(path)")
             }
         case .xfs, .other: break
         }
@@ -52,7 +52,7 @@ struct FileSpace {
 
     /// Examines the file of an existing store. Returns one-line warnings, and how many bytes need new space when they
     /// are overwritten.
-    func inspect() -> (warnings: [String], shared: UInt64) {
+    func inspectCopyOnWrite() -> (warnings: [String], shared: UInt64) {
         var warnings: [String] = []
         var shared: UInt64 = 0
         switch kind {

@@ -34,7 +34,7 @@ enum FileOperation {
     }
 
     /// Creates threads for these operations. The caller keeps ownership of the descriptor.
-    static func threads(eventDescriptor: Int32) -> IOThreads {
+    static func makeThreadPool(eventDescriptor: Int32) -> IOThreads {
         IOThreads(limit: 16, eventDescriptor: eventDescriptor) {
             IOCompletion(tag: $0.tag, result: $0.operation.perform(on: $0.file))
         }

@@ -12,15 +12,15 @@ final class JournalFile {
     /// Opens the file. With `length`, it is created with that size, and must not exist.
     init(path: String, creating length: UInt64? = nil) throws(DeviceError) {
         let descriptor = nacre_open_direct(path, length == nil ? 0 : 1)
-        guard descriptor >= 0 else { throw .system("cannot open \(path)") }
+        guard descriptor >= 0 else { throw .fromErrno("cannot open \(path)") }
         var info = stat()
         do throws(DeviceError) {
             if let length {
                 let space = FileSpace(descriptor: descriptor, path: path)
-                try space.prepare()
+                try space.prepareEmptyFile()
                 try space.allocate(at: 0, count: Int(length))
             }
-            guard fstat(descriptor, &info) == 0 else { throw .system("cannot use \(path)") }
+            guard fstat(descriptor, &info) == 0 else { throw .fromErrno("cannot use \(path)") }
         } catch {
             close(descriptor)
             throw error

@@ -7,9 +7,9 @@ extension ObjectStore {
     /// Describes the operation on which the device has made no progress for too long; nil if the device works or has
     /// failed. Call this once a second. Seconds are counted by calls, not by the clock, so time during which the
     /// process was stopped or the machine slept does not count.
-    public func hangingOperation() -> String? {
+    public func checkForHungOperation() -> String? {
         guard stopReason == nil else { return nil }
-        if let work = deviceTracker.secondPassed(deviceWork) {
+        if let work = deviceTracker.tickAndFindStalledWork(deviceWork) {
             return "a \(work.name) operation has not completed for \(work.timeoutSeconds) s"
         }
         // A retried read still counts as hanging. Otherwise the OSD would come back for a few seconds, and then hang on
@@ -64,7 +64,7 @@ struct DeviceTracker {
 
     /// Takes the current work of the device, one second after the last call. Returns work without progress for too
     /// long.
-    mutating func secondPassed(_ now: [DeviceWork]) -> DeviceWork? {
+    mutating func tickAndFindStalledWork(_ now: [DeviceWork]) -> DeviceWork? {
         seconds += 1
         let before = works
         works = now.map { work in

@@ -67,7 +67,7 @@ package struct DeferredBlocks {
     /// The newest content of the block is at `journalIndex` from now on.
     mutating func put(_ finalBlock: UInt64, at journalIndex: UInt64) {
         remove(finalBlock)
-        let index = index(of: journalIndex / Self.length), slot = Int(journalIndex % Self.length)
+        let index = findOrAddSegment(of: journalIndex / Self.length), slot = Int(journalIndex % Self.length)
         // Another block can be listed at this journal index only if the metadata store is damaged.
         let before = segments[index].finalBlocks[slot]
         if before != 0 { journalIndices.removeValue(for: before) }
@@ -77,7 +77,7 @@ package struct DeferredBlocks {
         journalIndices[finalBlock] = journalIndex
     }
 
-    /// The block is at its final location, or is no longer needed.
+    /// Stops tracking a block that has been written back or is no longer needed.
     mutating func remove(_ finalBlock: UInt64) {
         guard !journalIndices.isEmpty, let journalIndex = journalIndices.removeValue(for: finalBlock) else { return }
         let index = Int(journalIndex / Self.length - first)
@@ -94,7 +94,7 @@ package struct DeferredBlocks {
     }
 
     /// The index in `segments` of a segment, which is created if necessary.
-    private mutating func index(of segment: UInt64) -> Int {
+    private mutating func findOrAddSegment(of segment: UInt64) -> Int {
         if segments.isEmpty { first = segment }
         while segment < first {
             segments.prepend(Segment())
@@ -137,7 +137,7 @@ package struct DeferredBlocks {
         do throws(KeyValueError) {
             try keys.scan(from: tag, to: StoreKeys.end(ofPrefix: tag)) { key, value in
                 do throws(WireError) {
-                    try result.add(key: key, value: value, within: range, finalBlocks)
+                    try result.addStoredSegment(key: key, value: value, within: range, finalBlocks)
                 } catch {
                     failure = "\(error)"
                 }
@@ -154,10 +154,12 @@ package struct DeferredBlocks {
         return result
     }
 
-    private mutating func add(key: Bytes, value: Bytes, within range: Range<UInt64>, _ finalBlocks: Range<UInt64>)
+    private mutating func addStoredSegment(
+        key: Bytes, value: Bytes, within range: Range<UInt64>, _ finalBlocks: Range<UInt64>
+    )
         throws(WireError)
     {
-        let segment = try StoreKeys.number(key)
+        let segment = try StoreKeys.decodeNumber64(key)
         var reader = ByteReader(value)
         guard segment < .max / Self.length, reader.remaining == 8 * StoreLimits.blocksPerSegment else {
             throw WireError("a list of \(reader.remaining) bytes of blocks in the journal")

@@ -70,7 +70,7 @@ struct Journal {
 
     /// The batch that collects transactions. Begins one if there is none.
     @inline(__always)
-    mutating func openBatch(nextObject: UInt64) -> Batch { currentBatch ?? beginBatch(nextObject: nextObject) }
+    mutating func currentOrNewBatch(nextObject: UInt64) -> Batch { currentBatch ?? beginBatch(nextObject: nextObject) }
 
     private mutating func beginBatch(nextObject: UInt64) -> Batch {
         let batch = Batch(lsn: nextLSN)
@@ -91,17 +91,17 @@ struct Journal {
     @inline(__always)
     var isBatchDue: Bool {
         guard let currentBatch else { return false }
-        return mayBegin(currentBatch)
+        return canStartWriting(currentBatch)
     }
 
     /// Whether the batch is still gathering, and would be written at once if it were closed.
     @inline(__always)
-    func mayBeginEarly(_ batch: Batch) -> Bool { currentBatch === batch && waiting.isEmpty && mayBegin(batch) }
+    func mayBeginEarly(_ batch: Batch) -> Bool { currentBatch === batch && waiting.isEmpty && canStartWriting(batch) }
 
     /// Whether one more batch may be in flight. Small transactions collect in the meantime, so they form fewer batches.
     /// Twice as many large batches may be in flight, to keep the device busy.
     @inline(__always)
-    private func mayBegin(_ batch: Batch) -> Bool {
+    private func canStartWriting(_ batch: Batch) -> Bool {
         let isLarge = batch.directBytes >= StoreLimits.largeBatchBytes
         return inFlight.count < maxBatchesInFlight * (isLarge ? 2 : 1)
     }
@@ -111,7 +111,7 @@ struct Journal {
     /// The oldest closed batch, if one more may be in flight.
     @inline(__always)
     var nextToWrite: Batch? {
-        guard let batch = waiting.first, mayBegin(batch) else { return nil }
+        guard let batch = waiting.first, canStartWriting(batch) else { return nil }
         return batch
     }
 
@@ -133,7 +133,7 @@ struct Journal {
         head = batch.end
         waiting.popFirst()
         inFlight.append(batch)
-        preparation.endIdle()
+        preparation.stopIdlePreparation()
     }
 
     /// The oldest record that the device is writing.
@@ -184,7 +184,7 @@ struct Journal {
     var isCommitPointDue: Bool { durableCommitPoint < wantedCommitPoint && wantedCommitPoint < committed.lsn }
 
     /// The next superblock, with the current commit point and preparation progress. Replay will begin at `position`.
-    func superblock(after last: Superblock, position: JournalPosition) -> Superblock {
+    func nextSuperblock(after last: Superblock, position: JournalPosition) -> Superblock {
         var next = last
         next.generation += 1
         next.position = position
@@ -217,21 +217,21 @@ struct Journal {
 
     /// Gives priority to a read: for the rest of the second, only the pieces that records will soon need are prepared.
     @inline(__always)
-    mutating func yieldToRead() { preparation.endIdle() }
+    mutating func yieldToRead() { preparation.stopIdlePreparation() }
 
     /// The next piece to fill with zeros, if one is due.
     @inline(__always)
     mutating func nextPieceToPrepare(_ superblock: Superblock) -> Range<UInt64>? {
-        preparation.next(from: head.offset, superblock)
+        preparation.nextPiece(from: head.offset, superblock)
     }
 
-    /// Zeros are being written to the piece. No record may reach it before `endPreparing`.
-    mutating func beginPreparing(_ piece: Range<UInt64>, with zeros: BlockBuffer) {
-        preparation.begin(at: piece.lowerBound, zeros)
+    /// Records that zeros are being written to the piece. No journal record may be written there before `endZeroFill`.
+    mutating func beginZeroFill(_ piece: Range<UInt64>, with zeros: BlockBuffer) {
+        preparation.beginPiece(at: piece.lowerBound, zeros)
     }
 
     /// The write of the zeros has ended.
-    mutating func endPreparing() { preparation.endPiece() }
+    mutating func endZeroFill() { preparation.endPiece() }
 
     /// The piece that the device is filling with zeros.
     var preparingWrite: DeviceWork? { preparation.inProgress.map { DeviceWork(kind: .prepare, number: $0.start) } }

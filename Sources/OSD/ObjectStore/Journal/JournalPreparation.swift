@@ -12,7 +12,7 @@ struct JournalPreparation {
     /// The next piece to fill with zeros, if one is due.
     ///
     /// - Parameter head: where the next record goes.
-    mutating func next(from head: UInt64, _ superblock: Superblock) -> Range<UInt64>? {
+    mutating func nextPiece(from head: UInt64, _ superblock: Superblock) -> Range<UInt64>? {
         let length = superblock.journalLength, last = superblock.ringLength
         guard inProgress == nil, end < last, idlePieces > 0 || end < head + length / 2 else { return nil }
         // Records may reach this offset in the meantime.
@@ -28,7 +28,7 @@ struct JournalPreparation {
     }
 
     /// Zeros are being written from an offset on.
-    mutating func begin(at start: UInt64, _ zeros: BlockBuffer) { inProgress = (start, zeros) }
+    mutating func beginPiece(at start: UInt64, _ zeros: BlockBuffer) { inProgress = (start, zeros) }
 
     mutating func endPiece() { inProgress = nil }
 
@@ -40,5 +40,5 @@ struct JournalPreparation {
 
     /// Stops idle preparation, because a read or write has arrived that would wait behind the zeros. Otherwise every
     /// second would count as quiet for a guest that writes little.
-    mutating func endIdle() { idlePieces = 0 }
+    mutating func stopIdlePreparation() { idlePieces = 0 }
 }

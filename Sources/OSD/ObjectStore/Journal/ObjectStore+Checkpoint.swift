@@ -125,7 +125,7 @@ extension ObjectStore {
 
     /// Starts writing the next superblock, with the current state.
     private func writeSuperblock(position: JournalPosition) -> Superblock {
-        var next = journal.superblock(after: superblock, position: position)
+        var next = journal.nextSuperblock(after: superblock, position: position)
         if allocator.conversion.isVersionWriteDue { next.version = Superblock.newestVersion }
         let buffer = BlockBuffer(count: StoreLimits.blockSize, from: buffers)
         next.encode(into: buffer.bytes)
@@ -135,7 +135,7 @@ extension ObjectStore {
         return next
     }
 
-    func completeSuperblock() {
+    func completeSuperblockWrite() {
         superblockBuffer = nil
         // The other superblock copy was written earlier, and the version never decreases.
         if superblock.version == Superblock.newestVersion { allocator.markVersionWritten() }
@@ -149,8 +149,8 @@ extension ObjectStore {
             journal.markDurable(next)
             checkpoint = .idle
             ownCounters.checkpoints += 1
-            allocator.refreshGrowable()
-            chooseHoles()
+            allocator.refreshGrowthLimit()
+            chooseAndLogHoles()
         case .idle, .writingBack, .flushingDevice, .flushingKeys:
             preconditionFailure("a superblock completes while the checkpoint is \(checkpoint)")
         }

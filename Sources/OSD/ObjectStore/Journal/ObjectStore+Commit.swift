@@ -10,7 +10,7 @@ extension ObjectStore {
 
     /// Writes the oldest closed batch as the next record. False when the journal has no space for it yet, or too many
     /// keys are in memory.
-    func seal(_ batch: Batch) -> Bool {
+    func trySealAndWrite(_ batch: Batch) -> Bool {
         guard journal.hasSpace(for: batch, superblock), !hasTooManyKeys(batch) else {
             ownCounters.journalFull += 1
             return false
@@ -19,12 +19,12 @@ extension ObjectStore {
         journal.seal(batch, into: meta, superblock)
         ownCounters.records += 1
         ownCounters.journalBytes += UInt64(batch.recordBytes)
-        writeToRing(batch, parts: parts(of: batch, meta))
+        writeToRing(batch, parts: recordBuffers(of: batch, meta))
         return true
     }
 
     /// The record's buffers in order. Adjacent blocks are merged into one part.
-    private func parts(of batch: Batch, _ meta: BlockBuffer) -> [UnsafeRawBufferPointer] {
+    private func recordBuffers(of batch: Batch, _ meta: BlockBuffer) -> [UnsafeRawBufferPointer] {
         var parts = [UnsafeRawBufferPointer(meta.bytes)]
         for block in batch.blocks { parts.append(joining: UnsafeRawBufferPointer(block.content.bytes)) }
         return parts
@@ -66,18 +66,18 @@ extension ObjectStore {
     /// A write of the record, or one of its direct writes, is complete.
     func completeBatchWrite(_ lsn: UInt64) {
         journal.completeWrite(of: lsn)
-        while stopReason == nil, let batch = journal.commitNext() { commit(batch) }
+        while stopReason == nil, let batch = journal.commitNext() { handleCommittedBatch(batch) }
     }
 
     /// The record and everything before it are durable. Notifies the owner, and makes its keys and blocks eligible for
     /// checkpoint and writeback.
-    private func commit(_ batch: Batch) {
+    private func handleCommittedBatch(_ batch: Batch) {
         for token in batch.tokens { completions.append(.committed(token)) }
-        metadata.committed(batch)
-        recent.committed(batch)
-        writeback.committed(batch)
+        metadata.recordCommit(batch)
+        recent.trimAfterCommit(batch)
+        writeback.addCommittedBlocks(batch)
         for extent in batch.freed { invalidate(extent) }
-        allocator.committed(batch)
+        allocator.recordCommit(batch)
     }
 
     /// Drops the content of a freed extent.

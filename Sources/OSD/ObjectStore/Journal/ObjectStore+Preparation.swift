@@ -6,11 +6,11 @@
 /// the next read. The superblock records the progress. If that value is too high, only performance suffers.
 extension ObjectStore {
     /// Begins to prepare the next piece, if one is due.
-    func prepareJournal() {
+    func zeroNextJournalPiece() {
         guard let piece = journal.nextPieceToPrepare(superblock) else { return }
         let zeros = BlockBuffer(count: piece.count, from: buffers)
         _ = zeros.bytes.initializeMemory(as: UInt8.self, repeating: 0)
-        journal.beginPreparing(piece, with: zeros)
+        journal.beginZeroFill(piece, with: zeros)
         ownCounters.preparations += 1
         device.write(
             [UnsafeRawBufferPointer(zeros.bytes)], at: StoreLimits.journalStart + piece.lowerBound, durable: false,

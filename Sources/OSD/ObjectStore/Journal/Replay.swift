@@ -65,13 +65,13 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Replays, and returns the superblock with which the store continues, written durably.
     package mutating func run() throws(StoreError) -> Superblock {
-        try checkBinding()
+        try verifyMetadataBinding()
         let records = try readCompleteRecords()
         let end = records.last?.end ?? superblock.position
         counters.replayedRecords = UInt64(records.count)
         if let last = records.last {
             // The records must be on disk before a commit point covers them, or the metadata store gets their keys.
-            try attempt { () throws(DeviceError) in try device.flushNow() }
+            try mappingDeviceErrors { () throws(DeviceError) in try device.flushNow() }
             superblock.nextObject = last.header.nextObject
             superblock.commitPoint = end.lsn - 1
             try writeSuperblock()
@@ -82,7 +82,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
             (superblock.position.offset - min(superblock.position.offset, superblock.deferredLength)) / blockSize
         deferred = try .load(
             in: keys, within: oldest..<end.offset / blockSize, firstDataBlock: superblock.dataStart / blockSize)
-        findBlocks(of: records)
+        indexJournalledBlocks(of: records)
         // The extents of these blocks were freed. Writing there would take space that may not be available.
         for (finalBlock, _) in deferred.all
         where holes.contains(unit(of: finalBlock) / UInt32(StoreLimits.unitsPerHole)) {
@@ -93,15 +93,15 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         let leaving = deferred.blocks(
             in: oldest..<(end.offset - min(end.offset, superblock.deferredLength)) / blockSize)
         try writeBack(leaving)
-        try attempt { () throws(DeviceError) in try device.flushNow() }
+        try mappingDeviceErrors { () throws(DeviceError) in try device.flushNow() }
         for (finalBlock, _) in leaving { deferred.remove(finalBlock) }
         let isNew = superblock.incarnation == 1 && superblock.version == Superblock.newestVersion
-        try write { writer in
+        try writeKeys { writer in
             // A new store's unit map is empty, so it needs no conversion.
             if isNew { writer.put(StoreKeys.conversion, conversion.recordProgress(before: 0, of: 0, lsn: 0)) }
             deferred.writeChanges(into: &writer)
             // Record the losses, because these journal records are never replayed again.
-            for block in lostBlocks.sorted() { writer.put(StoreKeys.lost(block), .empty) }
+            for block in lostBlocks.sorted() { writer.put(StoreKeys.lostBlock(block), .empty) }
             writer.put(StoreKeys.binding, Binding(store: superblock.identity.store, lsn: end.lsn).encoded())
         }
         do throws(KeyValueError) {
@@ -126,7 +126,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// Records where the newest content of each journalled block is.
-    private mutating func findBlocks(of records: [Record]) {
+    private mutating func indexJournalledBlocks(of records: [Record]) {
         for record in records {
             // A directly written unit was new, so blocks that the same record journals for it are newer.
             for entry in record.direct {
@@ -149,13 +149,13 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
 
     // MARK: - Keys
 
-    private func write(_ body: (inout KeyBatchWriter) -> Void) throws(StoreError) {
+    private func writeKeys(_ body: (inout KeyBatchWriter) -> Void) throws(StoreError) {
         var writer = KeyBatchWriter()
         body(&writer)
-        try write(writer.finish())
+        try writeKeys(writer.finish())
     }
 
-    private func write(_ batch: KeyBatch) throws(StoreError) {
+    private func writeKeys(_ batch: KeyBatch) throws(StoreError) {
         do throws(KeyValueError) {
             try keys.write([batch], .atFlush)
         } catch {
@@ -169,12 +169,12 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         var holes = try storedHoles()
         var gathered = LoggedKeys()
         for record in records {
-            let batch = try keys(of: record)
+            let batch = try readKeys(of: record)
             var failure: WireError?
             batch.forEach { key, value in
                 guard key.first == StoreKeys.holeTag else { return }
                 do throws(WireError) {
-                    let hole = try StoreKeys.shortNumber(Bytes(copying: key))
+                    let hole = try StoreKeys.decodeNumber32(Bytes(copying: key))
                     if value == nil { holes.remove(hole) } else { holes.insert(hole) }
                 } catch {
                     failure = error
@@ -184,10 +184,10 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
             if let failure { throw StoreError(.failed, "record \(record.header.lsn) of the journal: \(failure)") }
             gathered.append(batch)
             guard gathered.bytes >= keyBytesPerSort else { continue }
-            try write(gathered.inOrder())
+            try writeKeys(gathered.inOrder())
             gathered = LoggedKeys()
         }
-        try write(gathered.inOrder())
+        try writeKeys(gathered.inOrder())
         return holes
     }
 
@@ -200,7 +200,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
                 found.append(key)
                 return true
             }
-            for key in found { result.insert(try StoreKeys.shortNumber(key)) }
+            for key in found { result.insert(try StoreKeys.decodeNumber32(key)) }
         } catch {
             throw StoreError(.failed, "metadata store: \(error)")
         }
@@ -208,9 +208,9 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// The keys of a record that was verified before.
-    private func keys(of record: Record) throws(StoreError) -> KeyBatch {
+    private func readKeys(of record: Record) throws(StoreError) -> KeyBatch {
         let count = Int(record.header.keyBytes)
-        let found = try ringBytes(record.header.offset + UInt64(RecordHeader.size), count)
+        let found = try readRingBytes(record.header.offset + UInt64(RecordHeader.size), count)
         do throws(WireError) {
             return try withExtendedLifetime(found.copy) { () throws(WireError) in
                 try KeyBatch(checking: Bytes(copying: found.bytes))
@@ -226,7 +226,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Checks that the metadata store has everything that the superblock says it has. It is empty before the first
     /// startup.
-    private func checkBinding() throws(StoreError) {
+    private func verifyMetadataBinding() throws(StoreError) {
         var found: Binding?
         do {
             if let bytes = try keys.value(StoreKeys.binding) { found = try Binding(bytes) }
@@ -253,13 +253,13 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         let buffer = BlockBuffer(count: StoreLimits.blockSize)
         superblock.encode(into: buffer.bytes)
         let offset = superblock.offset
-        try attempt { () throws(DeviceError) in
+        try mappingDeviceErrors { () throws(DeviceError) in
             try device.writeNow(UnsafeRawBufferPointer(buffer.bytes), at: offset)
             try device.flushNow()
         }
     }
 
-    private func attempt(_ body: () throws(DeviceError) -> Void) throws(StoreError) {
+    private func mappingDeviceErrors(_ body: () throws(DeviceError) -> Void) throws(StoreError) {
         do throws(DeviceError) {
             try body()
         } catch {
@@ -273,13 +273,13 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         var records: [Record] = []
         var position = superblock.position
         var commitPoint = superblock.commitPoint
-        while let record = try record(at: position) {
+        while let record = try readRecord(at: position) {
             records.append(record)
             commitPoint = max(commitPoint, record.header.commitPoint)
             position = record.end
         }
-        guard commitPoint < position.lsn else { throw damage(at: position, commitPoint: commitPoint) }
-        if let later = try laterCommitPoint(position) { throw damage(at: position, commitPoint: later) }
+        guard commitPoint < position.lsn else { throw damageError(at: position, commitPoint: commitPoint) }
+        if let later = try laterCommitPoint(position) { throw damageError(at: position, commitPoint: later) }
         // Only above the commit point may blocks be missing because their record was never complete.
         for (n, record) in records.enumerated() where record.header.lsn > commitPoint {
             guard record.damaged.isEmpty, try areDirectWritesComplete(record) else { return Array(records[0..<n]) }
@@ -287,7 +287,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         return records
     }
 
-    private func damage(at position: JournalPosition, commitPoint: UInt64) -> StoreError {
+    private func damageError(at position: JournalPosition, commitPoint: UInt64) -> StoreError {
         StoreError(
             .failed,
             "the journal is damaged at record \(position.lsn) (offset "
@@ -295,14 +295,14 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
                 + "to \(commitPoint) were committed. Recreate this OSD from its peers")
     }
 
-    private func record(at position: JournalPosition) throws(StoreError) -> Record? {
-        let first = try ringBytes(position.offset, StoreLimits.blockSize)
+    private func readRecord(at position: JournalPosition) throws(StoreError) -> Record? {
+        let first = try readRingBytes(position.offset, StoreLimits.blockSize)
         guard let (header, checksum) = RecordHeader.decode(first.bytes),
             header.store == superblock.journalID, header.incarnation == superblock.incarnation,
             header.lsn == position.lsn, header.offset == position.offset, header.previous == position.previous,
             UInt64(header.totalBytes) <= superblock.journalLength
         else { return nil }
-        let found = try ringBytes(position.offset, header.totalBytes)
+        let found = try readRingBytes(position.offset, header.totalBytes)
         defer { withExtendedLifetime(found.copy) {} }
         let whole = found.bytes
         let body = UnsafeRawBufferPointer(rebasing: whole[RecordHeader.size..<RecordHeader.size + header.bodyBytes])
@@ -336,7 +336,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
     private func laterCommitPoint(_ position: JournalPosition) throws(StoreError) -> UInt64? {
         let end = superblock.position.offset + superblock.journalLength
         for at in stride(from: position.offset, to: end, by: UInt64.Stride(StoreLimits.blockSize)) {
-            let block = try ringBytes(at, StoreLimits.blockSize)
+            let block = try readRingBytes(at, StoreLimits.blockSize)
             guard let (header, _) = RecordHeader.decode(block.bytes), header.store == superblock.journalID,
                 header.offset == at
             else { continue }
@@ -360,14 +360,16 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         for entry in record.direct {
             let offset = entry.block * UInt64(StoreLimits.blockSize)
             guard offset + UInt64(StoreLimits.blockSize) <= device.size else { return false }
-            try attempt { () throws(DeviceError) in try device.readZeroingBadBlocks(into: buffer.bytes, at: offset) }
+            try mappingDeviceErrors { () throws(DeviceError) in
+                try device.readZeroingBadBlocks(into: buffer.bytes, at: offset)
+            }
             guard Checksum.crc32c(UnsafeRawBufferPointer(buffer.bytes)) == entry.checksum else { return false }
         }
         return true
     }
 
     /// Reads bytes of the ring, wrapping around its end. Unreadable blocks are returned as zeros.
-    private func ringBytes(_ offset: UInt64, _ count: Int) throws(StoreError) -> (
+    private func readRingBytes(_ offset: UInt64, _ count: Int) throws(StoreError) -> (
         bytes: UnsafeRawBufferPointer, copy: BlockBuffer?
     ) {
         do throws(DeviceError) {
@@ -386,7 +388,7 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
         guard let last = blocks.last else { return }
         let end = (last.finalBlock + 1) * UInt64(blockSize)
         if end > device.size { try keys.recordTruncation(at: device.size) }
-        try attempt { () throws(DeviceError) in try device.growNow(to: end) }
+        try mappingDeviceErrors { () throws(DeviceError) in try device.growNow(to: end) }
         var writes: [PositionedWrite] = []
         var start = 0
         while start < blocks.count {
@@ -395,12 +397,12 @@ package struct Replay<Device: BlockDevice, Keys: KeyValueStore> {
                 blocks[start].finalBlock * UInt64(blockSize) == write.offset + UInt64(write.parts.count * blockSize)
             {
                 // A block never wraps around the end of the ring.
-                write.parts.append(try ringBytes(blocks[start].journalIndex * UInt64(blockSize), blockSize).bytes)
+                write.parts.append(try readRingBytes(blocks[start].journalIndex * UInt64(blockSize), blockSize).bytes)
                 start += 1
             }
             writes.append(write)
         }
-        try attempt { () throws(DeviceError) in try device.writeNow(writes) }
+        try mappingDeviceErrors { () throws(DeviceError) in try device.writeNow(writes) }
         withExtendedLifetime(ring) {}
     }
 }

@@ -37,7 +37,7 @@ final class Writeback<Device: BlockDevice> {
 
     /// Records the journal locations of the batch's blocks.
     @inline(__always)
-    func committed(_ batch: Batch) {
+    func addCommittedBlocks(_ batch: Batch) {
         // The blocks are at the end of the record.
         let first = batch.end.offset / UInt64(StoreLimits.blockSize) - UInt64(batch.blocks.count)
         for index in batch.blocks.indices { deferred.put(batch.blocks[index].entry.block, at: first + UInt64(index)) }

@@ -45,10 +45,10 @@ final class CachedObject {
     }
 
     /// Sets the record as read from the metadata store; nil if there is none.
-    func load(_ stored: ObjectRecord?) {
+    func setLoaded(_ stored: ObjectRecord?) {
         (record, isLoaded) = (stored, true)
         // No unit is beyond the object's end.
-        storedUnitsEnd = Self.units(offset: 0, length: stored?.size ?? 0).upperBound
+        storedUnitsEnd = Self.unitIndices(offset: 0, length: stored?.size ?? 0).upperBound
         unloaded = storedUnitsEnd
     }
 
@@ -58,10 +58,10 @@ final class CachedObject {
     // MARK: Units
 
     /// The indices that the units of any object can have.
-    static let allUnits = units(offset: 0, length: StorageLimits.objectSize)
+    static let allUnits = unitIndices(offset: 0, length: StorageLimits.objectSize)
 
     /// The indices of the units that a range of bytes touches.
-    static func units(offset: UInt64, length: UInt64) -> Range<Int> {
+    static func unitIndices(offset: UInt64, length: UInt64) -> Range<Int> {
         let size = UInt64(StoreLimits.unitSize), start = min(offset, StorageLimits.objectSize)
         let end = start + min(length, StorageLimits.objectSize - start)
         return Int(start / size)..<Int(end > start ? (end + size - 1) / size : start / size)
@@ -92,7 +92,7 @@ final class CachedObject {
 
     /// Adds a unit read from the metadata store; nil for a hole. An already loaded unit is kept, because it may be
     /// newer.
-    func load(_ index: Int, _ unit: UnitRecord?) {
+    func setLoaded(_ index: Int, _ unit: UnitRecord?) {
         guard !hasLoaded(index) else { return }
         put(unit, at: index)
         unloaded -= 1

@@ -15,12 +15,12 @@ struct KeyGeneration {
     /// All changes.
     private(set) var logged = LoggedKeys()
     /// The newest change of each key of one kind, from the batches sorted so far.
-    private struct Ordered {
+    private struct SortedChanges {
         var newest = KeyTable()
         var batches = 0
     }
     /// By the first byte of the keys.
-    private var kinds: [UInt8: Ordered] = [:]
+    private var kinds: [UInt8: SortedChanges] = [:]
     /// The newest change of each record of an object or unit, from the first `hashedBatches`.
     private var records = NewestChanges()
     private var hashedBatches = 0
@@ -39,7 +39,7 @@ struct KeyGeneration {
 
     /// The newest change of each key that begins with `kind`.
     mutating func table(of kind: UInt8) -> KeyTable {
-        var ordered = kinds.removeValue(forKey: kind) ?? Ordered()
+        var ordered = kinds.removeValue(forKey: kind) ?? SortedChanges()
         for batch in logged.batches[ordered.batches...] { ordered.newest.apply(batch, to: kind) }
         ordered.batches = logged.batches.count
         kinds[kind] = ordered
@@ -48,7 +48,7 @@ struct KeyGeneration {
 
     /// The newest change of an object's or a unit's record. It ignores removals of ranges, which concern only the units
     /// of objects that no longer exist.
-    mutating func change(ofRecord key: Bytes) -> KeyChange? {
+    mutating func newestChange(ofRecord key: Bytes) -> KeyChange? {
         for batch in logged.batches[hashedBatches...] {
             batch.forEach { key, value in
                 if key.first == StoreKeys.objectTag || key.first == StoreKeys.unitTag { records.put(key, value) }

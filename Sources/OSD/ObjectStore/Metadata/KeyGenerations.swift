@@ -42,7 +42,7 @@ struct KeyGenerations {
     }
 
     /// The newest change of a key; nil when the metadata store has its current state.
-    mutating func change(of key: Bytes) -> KeyChange? {
+    mutating func newestChange(of key: Bytes) -> KeyChange? {
         if let change = active.table(of: key[0]).change(of: key) { return change }
         for index in ended.indices.reversed() {
             if let change = ended[index].table(of: key[0]).change(of: key) { return change }
@@ -50,11 +50,11 @@ struct KeyGenerations {
         return nil
     }
 
-    /// The newest change of an object or unit record. Much faster than `change(of:)`.
-    mutating func change(ofRecord key: Bytes) -> KeyChange? {
-        if let change = active.change(ofRecord: key) { return change }
+    /// The newest change of an object or unit record. Much faster than `newestChange(of:)`.
+    mutating func newestChange(ofRecord key: Bytes) -> KeyChange? {
+        if let change = active.newestChange(ofRecord: key) { return change }
         for index in ended.indices.reversed() {
-            if let change = ended[index].change(ofRecord: key) { return change }
+            if let change = ended[index].newestChange(ofRecord: key) { return change }
         }
         return nil
     }
@@ -67,7 +67,7 @@ struct KeyGenerations {
     // MARK: Generations
 
     /// Ends the active generation, unless it is empty. Its last batch must be closed.
-    mutating func end(committed: JournalPosition) {
+    mutating func sealActiveGeneration(committed: JournalPosition) {
         guard let last = active.lastLSN else { return }
         if committed.lsn == last + 1 { active.end = committed }
         ended.append(active)
@@ -75,14 +75,15 @@ struct KeyGenerations {
     }
 
     /// A record is committed.
-    mutating func committed(_ lsn: UInt64, end: JournalPosition) {
+    mutating func recordCommit(_ lsn: UInt64, end: JournalPosition) {
         for index in ended.indices where ended[index].lastLSN == lsn { ended[index].end = end }
     }
 
     /// Adds the checkpoint's own keys to the first generation, which it writes.
     mutating func addToOldestGeneration(_ keys: KeyBatch) { ended[0].append(keys) }
 
-    /// The first generation, for a checkpoint to write. The thread that writes it must free `before`.
+    /// Returns the oldest generation's changes, for a checkpoint to write. `before` is the previously written
+    /// generation, which the writing thread must free.
     mutating func beginWriting() -> (changes: LoggedKeys, before: KeyGeneration?) {
         defer { written = nil }
         return (ended[0].logged, written)

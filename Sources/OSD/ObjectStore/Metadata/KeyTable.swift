@@ -49,7 +49,7 @@ package struct KeyTable: Sendable {
 
 /// Combines several tables, each newer than the one before, for a range of keys: the newest change of each key, in
 /// order. A caller that stops early pays only for what it has read.
-package struct NewerChanges {
+package struct MergedChangeCursor {
     private struct Source {
         let table: KeyTable
         /// The cursor and key of the table's next change; the key is nil when none is left in the range.
@@ -59,10 +59,10 @@ package struct NewerChanges {
         init(_ table: KeyTable, from lower: Bytes, to upper: Bytes) {
             self.table = table
             cursor = table.changes.cursor(of: lower)
-            peek(before: upper)
+            refreshKey(before: upper)
         }
 
-        mutating func peek(before upper: Bytes) {
+        mutating func refreshKey(before upper: Bytes) {
             key = table.changes[cursor].flatMap { $0.key < upper ? $0.key : nil }
         }
     }
@@ -85,7 +85,7 @@ package struct NewerChanges {
         guard let key = first?.key else { return }
         for index in sources.indices where sources[index].key == key {
             sources[index].cursor = sources[index].table.changes.cursor(after: sources[index].cursor)
-            sources[index].peek(before: upper)
+            sources[index].refreshKey(before: upper)
         }
         findFirst()
     }
@@ -108,7 +108,7 @@ package struct NewerChanges {
             }
             // Skip the whole range, which a newer table has removed. It may hold many more keys.
             sources[index].cursor = sources[index].table.changes.cursor(of: newer.upper)
-            sources[index].peek(before: upper)
+            sources[index].refreshKey(before: upper)
         }
     }
 

@@ -55,7 +55,7 @@ package struct LoggedKeys: Sendable {
         }
         var changes = newest.changes
         var sortKeys = changes.enumerated().map { index, change in
-            SortKey(order: Self.order(change.key), count: UInt32(change.key.count), index: UInt32(index))
+            SortKey(order: Self.sortPrefix(change.key), count: UInt32(change.key.count), index: UInt32(index))
         }
         // The keys point into the batches' memory, which must stay alive until the end.
         return withExtendedLifetime(batches) {
@@ -75,7 +75,7 @@ package struct LoggedKeys: Sendable {
 
     private static let ordered = 32
 
-    private static func order(_ key: UnsafeRawBufferPointer) -> (UInt64, UInt64, UInt64, UInt64) {
+    private static func sortPrefix(_ key: UnsafeRawBufferPointer) -> (UInt64, UInt64, UInt64, UInt64) {
         var order: (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
         withUnsafeMutableBytes(of: &order) {
             $0.copyMemory(from: UnsafeRawBufferPointer(rebasing: key.prefix(ordered)))

@@ -33,12 +33,12 @@ final class MetadataView<Keys: KeyValueStore> {
     func recordClosedBatch(_ batch: Batch) { changes.recordClosedBatch(batch) }
 
     @inline(__always)
-    func committed(_ batch: Batch) { changes.committed(batch.lsn, end: batch.end) }
+    func recordCommit(_ batch: Batch) { changes.recordCommit(batch.lsn, end: batch.end) }
 
     // MARK: - Checkpoints
 
     /// Ends the active generation, unless it is empty. Its last batch must be closed.
-    func endGeneration(committed: JournalPosition) { changes.end(committed: committed) }
+    func endGeneration(committed: JournalPosition) { changes.sealActiveGeneration(committed: committed) }
 
     /// Adds the checkpoint's own keys to the generation that it writes.
     func addToOldestGeneration(_ keys: KeyBatch) { changes.addToOldestGeneration(keys) }
@@ -58,10 +58,10 @@ final class MetadataView<Keys: KeyValueStore> {
     // MARK: - Reading keys
 
     /// The pending change of an object or unit record; nil if the metadata store has the current value.
-    func change(ofRecord key: Bytes) -> KeyChange? { changes.change(ofRecord: key) }
+    func pendingChange(ofRecord key: Bytes) -> KeyChange? { changes.newestChange(ofRecord: key) }
 
     func value(_ key: Bytes) throws(StoreError) -> Bytes? {
-        if let change = changes.change(of: key) { return change.value }
+        if let change = changes.newestChange(of: key) { return change.value }
         do throws(KeyValueError) {
             return try keys.value(key)
         } catch {
@@ -69,12 +69,12 @@ final class MetadataView<Keys: KeyValueStore> {
         }
     }
 
-    /// Scans the metadata store, merged with the pending key changes. The range must contain keys of one kind. With
-    /// `removedSingly`, none of its keys was removed as part of a range.
+    /// Scans the metadata store, merged with the pending key changes. The range must contain keys of one kind. Pass
+    /// `removedSingly` only if none of these keys was deleted by a range removal.
     func scan(
         from lower: Bytes, to upper: Bytes, removedSingly: Bool = false, _ body: (Bytes, Bytes) -> Bool
     ) throws(StoreError) {
-        var newer = NewerChanges(changes.tables(of: lower[0]), from: lower, to: upper)
+        var newer = MergedChangeCursor(changes.tables(of: lower[0]), from: lower, to: upper)
         var shouldContinue = true
         var from: Bytes? = lower
         while shouldContinue, let start = from, start < upper {
@@ -243,7 +243,7 @@ final class MetadataView<Keys: KeyValueStore> {
         }
     }
 
-    func groups() throws(StoreError) -> [PGID] {
+    func listPGs() throws(StoreError) -> [PGID] {
         let all = Bytes([StoreKeys.pgTag])
         let end = StoreKeys.end(ofPrefix: all)
         var from = all

@@ -18,7 +18,7 @@ extension ObjectStore {
 
     /// Stores the next pages of the unit map, once the previous ones are committed.
     @inline(__always)
-    func convert() {
+    func advanceConversion() {
         guard allocator.conversion.isAllowed, allocator.conversion.hasNewVersion, !allocator.conversion.isComplete,
             allocator.conversion.lastLSN <= journal.committedLSN
         else { return }
@@ -26,7 +26,7 @@ extension ObjectStore {
     }
 
     private func takeConversionStep() {
-        log { batch, writer in allocator.storePages(atMost: options.pagesPerConversionStep, batch, &writer) }
+        logKeyChanges { batch, writer in allocator.storePages(atMost: options.pagesPerConversionStep, batch, &writer) }
         closeBatchIfFull()
     }
 }

@@ -6,43 +6,43 @@ extension ObjectStore {
     /// candidate wins a tie.
     public func delta(of id: ObjectID, fromClosestOf candidates: [ObjectID]) throws(StoreError) -> ObjectDelta? {
         guard !candidates.isEmpty, let size = try stat(id) else { return nil }
-        let own = try units(of: id)
+        let own = try loadAllUnits(of: id)
         var best: (id: ObjectID, units: [UnitRecord?], shared: Int)?
         for candidate in candidates {
-            let baseUnits = try units(of: candidate)
+            let baseUnits = try loadAllUnits(of: candidate)
             var shared = 0
             for index in 0..<min(own.count, baseUnits.count) {
                 if let unit = own[index], let other = baseUnits[index] {
-                    shared += unit.blocks(sharedWith: other).nonzeroBitCount
+                    shared += unit.blockMask(sharedWith: other).nonzeroBitCount
                 }
             }
             if shared > best?.shared ?? 0 { best = (candidate, baseUnits, shared) }
         }
-        return best.map { ObjectDelta(base: $0.id, differences: Self.differences(own, $0.units, upTo: size)) }
+        return best.map { ObjectDelta(base: $0.id, differences: Self.differingRanges(own, $0.units, upTo: size)) }
     }
 
     /// The units and parts of units that these objects use together. What they share counts once.
     package func extentCount(of ids: [ObjectID]) throws(StoreError) -> Int {
         var extents: Set<UnitExtent> = []
         for id in ids {
-            for unit in try units(of: id) { unit?.forEachExtent { extents.insert($0) } }
+            for unit in try loadAllUnits(of: id) { unit?.forEachExtent { extents.insert($0) } }
         }
         return extents.count
     }
 
-    private func units(of id: ObjectID) throws(StoreError) -> [UnitRecord?] {
-        let object = try workingSet.cached(id, offset: 0, length: StorageLimits.objectSize)
+    private func loadAllUnits(of id: ObjectID) throws(StoreError) -> [UnitRecord?] {
+        let object = try workingSet.loadObject(id, offset: 0, length: StorageLimits.objectSize)
         return (0..<object.unitCount).map(object.unit)
     }
 
-    private static func differences(_ own: [UnitRecord?], _ baseUnits: [UnitRecord?], upTo size: UInt64) -> [Range<
+    private static func differingRanges(_ own: [UnitRecord?], _ baseUnits: [UnitRecord?], upTo size: UInt64) -> [Range<
         UInt64
     >] {
         var ranges: [Range<UInt64>] = []
         for index in 0..<max(own.count, baseUnits.count) {
             let (unit, other) = (index < own.count ? own[index] : nil, index < baseUnits.count ? baseUnits[index] : nil)
             var blocks = (unit?.present ?? 0) | (other?.present ?? 0)
-            if let unit, let other { blocks &= ~unit.blocks(sharedWith: other) }
+            if let unit, let other { blocks &= ~unit.blockMask(sharedWith: other) }
             while blocks != 0 {
                 let start = UInt64(index * StoreLimits.unitSize + blocks.trailingZeroBitCount * StoreLimits.blockSize)
                 guard start < size else { return ranges }

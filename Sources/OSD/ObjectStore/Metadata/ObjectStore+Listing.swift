@@ -45,7 +45,7 @@ extension ObjectStore {
     public func extents(
         _ object: ObjectID, offset: UInt64 = 0, length: UInt64 = StorageLimits.objectSize
     ) throws(StoreError) -> [Range<UInt64>] {
-        let object = try workingSet.cached(object, offset: offset, length: length)
+        let object = try workingSet.loadObject(object, offset: offset, length: length)
         guard let size = object.record?.size, offset < size, length > 0 else { return [] }
         let end = length < size - offset ? offset + length : size
         let unitSize = UInt64(StoreLimits.unitSize), blockSize = UInt64(StoreLimits.blockSize)

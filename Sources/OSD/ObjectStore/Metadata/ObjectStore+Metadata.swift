@@ -5,16 +5,18 @@ import Wire
 /// Metadata reads. They are synchronous, and see everything submitted, committed or not.
 extension ObjectStore {
     /// The object's size; nil when it does not exist.
-    public func stat(_ object: ObjectID) throws(StoreError) -> UInt64? { try workingSet.cached(object).record?.size }
+    public func stat(_ object: ObjectID) throws(StoreError) -> UInt64? {
+        try workingSet.loadObject(object).record?.size
+    }
 
     /// An attribute's value; nil when there is none, or no object.
     public func attribute(_ object: ObjectID, _ name: Name) throws(StoreError) -> Bytes? {
-        try workingSet.cached(object).record?.attribute(name)
+        try workingSet.loadObject(object).record?.attribute(name)
     }
 
     /// All attributes, by name; empty when there is no object.
     public func attributes(_ object: ObjectID) throws(StoreError) -> [(name: Name, value: Bytes)] {
-        (try workingSet.cached(object).record?.attributes ?? []).map { ($0.name, $0.value) }.sorted { $0.0 < $1.0 }
+        (try workingSet.loadObject(object).record?.attributes ?? []).map { ($0.name, $0.value) }.sorted { $0.0 < $1.0 }
     }
 
     /// Up to `limit` entries of the object's omap from key `from` on, in order. Stops after the entry that brings the
@@ -22,7 +24,7 @@ extension ObjectStore {
     public func omap(
         _ object: ObjectID, from: Bytes = .empty, limit: Int, bytes: Int = .max
     ) throws(StoreError) -> [KeyValue] {
-        guard let record = try workingSet.cached(object).record, record.mayHaveOmap else { return [] }
+        guard let record = try workingSet.loadObject(object).record, record.mayHaveOmap else { return [] }
         let end = StoreKeys.end(ofPrefix: StoreKeys.omap(record.number, .empty))
         return try metadata.entries(
             from: StoreKeys.omap(record.number, from), to: end, prefix: StoreKeys.omapPrefixLength, limit: limit,
@@ -33,7 +35,7 @@ extension ObjectStore {
     /// object logs this much, and 120 bytes more for every 64 KiB of data. Callers keep clones below
     /// `StoreLimits.largestTransaction`.
     public func omapSize(_ object: ObjectID, limit: Int) throws(StoreError) -> Int {
-        guard let record = try workingSet.cached(object).record, record.mayHaveOmap else { return 0 }
+        guard let record = try workingSet.loadObject(object).record, record.mayHaveOmap else { return 0 }
         let prefix = StoreKeys.omap(record.number, .empty)
         var size = 0
         try metadata.scan(from: prefix, to: StoreKeys.end(ofPrefix: prefix)) { key, value in
@@ -45,7 +47,7 @@ extension ObjectStore {
 
     /// One value of the object's omap.
     public func omapValue(_ object: ObjectID, _ key: Bytes) throws(StoreError) -> Bytes? {
-        guard let record = try workingSet.cached(object).record, record.mayHaveOmap else { return nil }
+        guard let record = try workingSet.loadObject(object).record, record.mayHaveOmap else { return nil }
         return try metadata.value(StoreKeys.omap(record.number, key))
     }
 
@@ -65,13 +67,13 @@ extension ObjectStore {
 
     /// The PGs that have keys, in order.
     public func groups() throws(StoreError) -> [PGID] {
-        try metadata.groups()
+        try metadata.listPGs()
     }
 
     // MARK: - The owner's epoch
 
-    /// Remembers the newest epoch that the owner knows, the checksum of its content, and its level. No write waits for
-    /// this: the next record includes it, or after a second (`secondPassed`) a record of its own.
+    /// Remembers the owner's newest epoch, with its content checksum and level. No write waits for this. The values are
+    /// logged with the next journal record. If there is none within a second, `secondPassed` writes a record for them.
     public func remember(_ epoch: Epoch, checksum: UInt32, level: FormatLevel) {
         unloggedEpoch = (epoch, checksum, level)
     }
@@ -81,10 +83,10 @@ extension ObjectStore {
     public var journalEnd: UInt64 { journal.committedLSN }
 
     /// The newest epoch that a record has stored; `.none` if the store was never given one.
-    public func rememberedEpoch() throws(StoreError) -> Epoch { try rememberedContent().epoch }
+    public func rememberedEpoch() throws(StoreError) -> Epoch { try rememberedEpochAndChecksum().epoch }
 
     /// The newest stored epoch with its checksum. Releases before 0.2 neither write nor read the checksum.
-    public func rememberedContent() throws(StoreError) -> (epoch: Epoch, checksum: UInt32?) {
+    public func rememberedEpochAndChecksum() throws(StoreError) -> (epoch: Epoch, checksum: UInt32?) {
         guard let stored = try metadata.value(StoreKeys.epoch) else { return (.none, nil) }
         do throws(WireError) {
             var reader = ByteReader(stored)
@@ -110,6 +112,6 @@ extension ObjectStore {
             writer.writeU32(checksum)
             if level.supports(.deltaTransfers) { writer.writeU8(level.rawValue) }
         }
-        log { _, writer in writer.put(StoreKeys.epoch, value) }
+        logKeyChanges { _, writer in writer.put(StoreKeys.epoch, value) }
     }
 }

@@ -1,7 +1,7 @@
 import Wire
 
-/// A sorted map, in pieces of limited length. An insertion moves only what follows in its piece, and reading a range
-/// costs only what is in it.
+/// A sorted map, stored in pieces of limited length. An insertion moves only the later entries of one piece. The cost
+/// of reading a range is proportional to the number of entries in the range.
 struct OrderedKeys<Value: Sendable>: Sendable {
     struct Entry: Sendable {
         fileprivate let keyPrefix: KeyPrefix

@@ -46,7 +46,7 @@ package enum StoreKeys {
         pgTag, pageTag, coalescingTag, conversionTag,
     ]
 
-    private static func tagged(_ tag: UInt8, _ capacity: Int, _ body: (inout ByteWriter) -> Void) -> Bytes {
+    private static func makeKey(_ tag: UInt8, _ capacity: Int, _ body: (inout ByteWriter) -> Void) -> Bytes {
         Bytes.encoding(capacity: capacity) { writer in
             writer.writeU8(tag)
             body(&writer)
@@ -59,7 +59,7 @@ package enum StoreKeys {
     }
 
     static func object(_ id: ObjectID) -> Bytes {
-        tagged(objectTag, 32 + id.name.bytes.count) { writer in
+        makeKey(objectTag, 32 + id.name.bytes.count) { writer in
             write(id.pool, into: &writer)
             writer.writeU32(id.reversedHash.byteSwapped)
             if id.name.bytes.contains(0) {
@@ -109,15 +109,15 @@ package enum StoreKeys {
 
     /// The first key that an object of the range can have, and the first after all of them.
     static func bounds(_ range: ObjectRange) -> (Bytes, Bytes) {
-        let lower = tagged(objectTag, 16) { writer in
+        let lower = makeKey(objectTag, 16) { writer in
             write(range.pool, into: &writer)
             writer.writeU32(range.firstReversedHash.byteSwapped)
         }
         let last = range.lastReversedHash
         guard last < .max else {
-            return (lower, end(ofPrefix: tagged(objectTag, 16) { write(range.pool, into: &$0) }))
+            return (lower, end(ofPrefix: makeKey(objectTag, 16) { write(range.pool, into: &$0) }))
         }
-        let upper = tagged(objectTag, 16) { writer in
+        let upper = makeKey(objectTag, 16) { writer in
             write(range.pool, into: &writer)
             writer.writeU32((last + 1).byteSwapped)
         }
@@ -148,14 +148,14 @@ package enum StoreKeys {
         return try reader.readU64().byteSwapped
     }
 
-    static func references(_ extent: UnitExtent) -> Bytes {
-        tagged(referencesTag, 6) { writer in
+    static func referenceCount(_ extent: UnitExtent) -> Bytes {
+        makeKey(referencesTag, 6) { writer in
             writer.writeU32(extent.unit.byteSwapped)
             if extent.isPart { writer.writeU8(extent.part) }
         }
     }
 
-    /// The extent in a key built by `references`.
+    /// The extent in a key built by `referenceCount`.
     package static func referencedExtent(_ key: Bytes) throws(WireError) -> UnitExtent {
         var reader = ByteReader(key)
         _ = try reader.readU8()
@@ -174,35 +174,35 @@ package enum StoreKeys {
     }
 
     /// Builds the key from the object key of the removed version. `objectID` decodes both kinds.
-    static func coalescing(_ object: Bytes) -> Bytes {
-        tagged(coalescingTag, object.count) { $0.writeRaw(object[1..<object.count]) }
+    static func coalescingJob(_ object: Bytes) -> Bytes {
+        makeKey(coalescingTag, object.count) { $0.writeRaw(object[1..<object.count]) }
     }
 
     static func hole(_ hole: UInt32) -> Bytes {
-        tagged(holeTag, 5) { $0.writeU32(hole.byteSwapped) }
+        makeKey(holeTag, 5) { $0.writeU32(hole.byteSwapped) }
     }
 
     static func segment(_ number: UInt64) -> Bytes {
-        tagged(segmentTag, 9) { $0.writeU64(number.byteSwapped) }
+        makeKey(segmentTag, 9) { $0.writeU64(number.byteSwapped) }
     }
 
-    static func lost(_ block: UInt64) -> Bytes {
-        tagged(lostTag, 9) { $0.writeU64(block.byteSwapped) }
+    static func lostBlock(_ block: UInt64) -> Bytes {
+        makeKey(lostTag, 9) { $0.writeU64(block.byteSwapped) }
     }
 
     static func truncation(_ block: UInt64) -> Bytes {
-        tagged(truncationTag, 9) { $0.writeU64(block.byteSwapped) }
+        makeKey(truncationTag, 9) { $0.writeU64(block.byteSwapped) }
     }
 
-    /// The number in a key built by `segment`, `lost` or `truncation`.
-    static func number(_ key: Bytes) throws(WireError) -> UInt64 {
+    /// The number in a key built by `segment`, `lostBlock` or `truncation`.
+    static func decodeNumber64(_ key: Bytes) throws(WireError) -> UInt64 {
         var reader = ByteReader(key)
         _ = try reader.readU8()
         return try reader.readU64().byteSwapped
     }
 
     /// The number in a key built by `hole` or `page`.
-    package static func shortNumber(_ key: Bytes) throws(WireError) -> UInt32 {
+    package static func decodeNumber32(_ key: Bytes) throws(WireError) -> UInt32 {
         var reader = ByteReader(key)
         _ = try reader.readU8()
         return try reader.readU32().byteSwapped

@@ -45,14 +45,14 @@ package struct UnitRecord: Equatable {
 
     package func has(_ block: Int) -> Bool { present & (1 << UInt16(block)) != 0 }
 
-    /// The block is written to the unit's own extent.
-    mutating func set(_ block: Int, checksum: UInt32) {
-        if !layers.isEmpty { clear(block) }
+    /// Records that the block has been written to the unit's own extent.
+    mutating func markWritten(_ block: Int, checksum: UInt32) {
+        if !layers.isEmpty { clearBlock(block) }
         present |= 1 << UInt16(block)
         checksums[block] = checksum
     }
 
-    mutating func clear(_ block: Int) {
+    mutating func clearBlock(_ block: Int) {
         present &= ~(1 << UInt16(block))
         for index in layers.indices { layers[index].blocks &= present }
     }
@@ -69,14 +69,16 @@ package struct UnitRecord: Equatable {
     private var ownBlocks: UInt16 { layers.reduce(present) { $0 & ~$1.blocks } }
 
     /// The mask of the blocks that are stored in `unit`.
-    func blocks(in unit: UInt32) -> UInt16 {
+    func blockMask(in unit: UInt32) -> UInt16 {
         unit == extent.unit ? ownBlocks : layers.first { $0.unit == unit }?.blocks ?? 0
     }
 
     /// The mask of the blocks that both records have at the same location.
-    func blocks(sharedWith other: UnitRecord) -> UInt16 {
+    func blockMask(sharedWith other: UnitRecord) -> UInt16 {
         guard !extent.isPart, !other.extent.isPart else { return extent == other.extent ? present & other.present : 0 }
-        return layers.reduce(ownBlocks & other.blocks(in: extent.unit)) { $0 | $1.blocks & other.blocks(in: $1.unit) }
+        return layers.reduce(ownBlocks & other.blockMask(in: extent.unit)) {
+            $0 | $1.blocks & other.blockMask(in: $1.unit)
+        }
     }
 
     /// Passes each extent to `body`. The record holds one reference to each.
@@ -105,8 +107,8 @@ package struct UnitRecord: Equatable {
     }
 
     /// Reassigns the blocks in unit `source` to unit `target`, which may already hold some blocks.
-    mutating func move(from source: UInt32, to target: UInt32) {
-        let moved = blocks(in: source) | blocks(in: target)
+    mutating func reassignBlocks(from source: UInt32, to target: UInt32) {
+        let moved = blockMask(in: source) | blockMask(in: target)
         layers.removeAll { $0.unit == source || $0.unit == target }
         if extent.unit == source || extent.unit == target {
             extent = UnitExtent(unit: target)
@@ -157,7 +159,7 @@ package struct UnitRecord: Equatable {
         repeat {
             let layer = Layer(unit: try reader.readU32(), blocks: try reader.readU16())
             guard layer.blocks != 0, layer.blocks & ~ownBlocks == 0, layer.blocks != ownBlocks,
-                blocks(in: layer.unit) == 0
+                blockMask(in: layer.unit) == 0
             else { throw WireError("unit \(layer.unit) cannot be a layer of unit \(extent)") }
             layers.append(layer)
         } while reader.remaining > 0

@@ -26,14 +26,14 @@ final class BlockCache {
         changes = Array(repeating: 0, count: self.sets)
     }
 
-    private func set(of block: UInt64) -> Int {
+    private func setIndex(of block: UInt64) -> Int {
         Int(truncatingIfNeeded: (block &* 0x9e37_79b9_7f4a_7c15) >> 20) & (sets - 1)
     }
 
     /// The cached bytes of a block, valid until the next call.
     func find(_ block: UInt64) -> UnsafeRawBufferPointer? {
         guard let memory else { return nil }
-        let set = set(of: block)
+        let set = setIndex(of: block)
         for way in 0..<Self.ways where blocks[set * Self.ways + way] == block {
             marks[set] |= 1 << UInt8(way)
             return UnsafeRawBufferPointer(memory.block(set * Self.ways + way))
@@ -43,26 +43,26 @@ final class BlockCache {
 
     /// Drops a block that is overwritten or freed.
     func invalidate(_ block: UInt64) {
-        let set = set(of: block)
+        let set = setIndex(of: block)
         changes[set] &+= 1
         guard memory != nil, let way = wayHolding(block, in: set) else { return }
         blocks[set * Self.ways + way] = 0
     }
 
     /// A counter that changes when the block is invalidated.
-    func state(of block: UInt64) -> UInt32 { changes[set(of: block)] }
+    func invalidationCount(of block: UInt64) -> UInt32 { changes[setIndex(of: block)] }
 
-    /// Caches a copy of a block, unless it may have changed since its read began. `state` is the value of `state(of:)`
-    /// at that time.
+    /// Caches a copy of a block, unless it may have changed since its read began. `state` is the value of
+    /// `invalidationCount(of:)` at that time.
     func insert(_ block: UInt64, _ bytes: UnsafeRawBufferPointer, readIn state: UInt32) {
-        guard state == self.state(of: block) else { return }
+        guard state == self.invalidationCount(of: block) else { return }
         if memory == nil {
             // A store that is never read needs no memory for the cache. Pages are allocated as blocks are added.
             memory = BlockBuffer(count: sets * Self.ways * StoreLimits.blockSize)
             blocks = Array(repeating: 0, count: sets * Self.ways)
             marks = Array(repeating: 0, count: sets)
         }
-        let set = set(of: block)
+        let set = setIndex(of: block)
         let way = wayHolding(block, in: set) ?? wayHolding(0, in: set) ?? wayToEvict(in: set)
         blocks[set * Self.ways + way] = block
         memory?.block(set * Self.ways + way).copyMemory(from: bytes)

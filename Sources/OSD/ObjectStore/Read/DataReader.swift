@@ -56,7 +56,7 @@ final class DataReader<Device: BlockDevice> {
 
     /// Records that the device's queue was submitted.
     @inline(__always)
-    func queueSubmitted() { readsQueued = 0 }
+    func resetQueuedReadCount() { readsQueued = 0 }
 
     /// Drops the cached content and the read failures of a block.
     @inline(__always)
@@ -98,7 +98,7 @@ final class DataReader<Device: BlockDevice> {
             guard let found = run else { return }
             let target = UnsafeMutableRawBufferPointer(
                 start: buffer.base + found.index * StoreLimits.blockSize, count: found.count * StoreLimits.blockSize)
-            begin(read, into: target, at: found.address)
+            issueDeviceRead(read, into: target, at: found.address)
             run = nil
         }
         for index in 0..<count {
@@ -113,7 +113,7 @@ final class DataReader<Device: BlockDevice> {
             let address = geometry.finalBlock(of: within, in: unit)
             let plain = unit.checksums[within] ^ UnitRecord.seed(object: number, block: block)
             if !read.isCached { read.checksums.append(plain) }
-            if let content = recent.newest(address) {
+            if let content = recent.newestContent(address) {
                 buffer.block(index).copyMemory(from: UnsafeRawBufferPointer(content.bytes))
                 guard Checksum.crc32c(UnsafeRawBufferPointer(buffer.block(index))) == plain else {
                     corruptBlocks += 1
@@ -137,12 +137,12 @@ final class DataReader<Device: BlockDevice> {
                     continue
                 }
             }
-            read.expected.append((index, address, plain, cache?.state(of: address) ?? 0))
+            read.expected.append((index, address, plain, cache?.invalidationCount(of: address) ?? 0))
             let location = writeback.location(of: address)
             if location != address, count > 1 {
                 let content = BlockReference(buffer: BlockBuffer(count: StoreLimits.blockSize, from: buffers), index: 0)
                 read.relocatedBlocks.append((index, content))
-                begin(read, into: content.bytes, at: location)
+                issueDeviceRead(read, into: content.bytes, at: location)
             } else if let found = run, location == found.address + UInt64(index - found.index),
                 index - found.index - found.count <= (hungReads.hasHung ? 0 : read.maxSpannedBlocks)
             {
@@ -153,18 +153,21 @@ final class DataReader<Device: BlockDevice> {
             }
         }
         issue()
-        if read.outstanding == 0 { finish(read, &completions) } else { reads[nextRead] = read }
+        if read.outstanding == 0 { verifyAndDeliver(read, &completions) } else { reads[nextRead] = read }
         return readsQueued >= StoreLimits.readsPerEarlySubmit
     }
 
-    private func begin(_ read: ReadOperation, into target: UnsafeMutableRawBufferPointer, at address: UInt64) {
+    private func issueDeviceRead(_ read: ReadOperation, into target: UnsafeMutableRawBufferPointer, at address: UInt64)
+    {
         read.outstanding += 1
         readsQueued += 1
         device.read(into: target, at: address * UInt64(StoreLimits.blockSize), tag: IOTag(.read, nextRead))
     }
 
     /// Handles a device completion. Returns the read if the caller must start it again with the object's current units.
-    func complete(_ number: UInt64, result: Int64, second: Int, _ completions: inout [Completion]) -> ReadOperation? {
+    func completeDeviceRead(_ number: UInt64, result: Int64, second: Int, _ completions: inout [Completion])
+        -> ReadOperation?
+    {
         guard let read = reads[number] else { preconditionFailure("read \(number) completes and is not in flight") }
         if result < 0 { read.failure = result }
         read.outstanding -= 1
@@ -188,7 +191,7 @@ final class DataReader<Device: BlockDevice> {
                         block.address, UnsafeRawBufferPointer(buffer.block(block.index)), readIn: block.state)
                 }
             }
-            finish(read, &completions)
+            verifyAndDeliver(read, &completions)
             return nil
         }
         if read.failure != 0 { recordFailure(of: read, second: second) }
@@ -211,7 +214,7 @@ final class DataReader<Device: BlockDevice> {
         return nil
     }
 
-    private func finish(_ read: ReadOperation, _ completions: inout [Completion]) {
+    private func verifyAndDeliver(_ read: ReadOperation, _ completions: inout [Completion]) {
         guard let buffer = read.buffer else { preconditionFailure("read of \(read.object) has no buffer") }
         let skip = Int(read.offset) % StoreLimits.blockSize
         let range = skip..<skip + Int(read.end - read.offset)

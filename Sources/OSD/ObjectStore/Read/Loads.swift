@@ -107,20 +107,20 @@ struct Loads {
     /// Lets the load use an earlier read of the block, and wait for it if necessary. False if there is none.
     func join(readOf finalBlock: UInt64, _ load: Load) -> Bool {
         guard let read = blocks[finalBlock] else { return false }
-        if load.reads.last !== read { Self.use(read, by: load) }
+        if load.reads.last !== read { Self.recordUse(read, by: load) }
         return true
     }
 
-    /// Returns the number of the read.
-    mutating func begin(_ read: BlockRead, for load: Load) -> UInt64 {
+    /// Registers a block read for the load, and returns the read's number.
+    mutating func beginRead(_ read: BlockRead, for load: Load) -> UInt64 {
         let number = takeNumber()
         reads[number] = read
         for finalBlock in read.finalBlocks { blocks[finalBlock] = read }
-        Self.use(read, by: load)
+        Self.recordUse(read, by: load)
         return number
     }
 
-    private static func use(_ read: BlockRead, by load: Load) {
+    private static func recordUse(_ read: BlockRead, by load: Load) {
         read.users += 1
         load.reads.append(read)
         guard read.waiting != nil else { return }
@@ -157,7 +157,7 @@ struct Loads {
     }
 
     /// The load is released when its owner has taken the completion.
-    mutating func finish(_ load: Load) { finished.append(load) }
+    mutating func deferRelease(_ load: Load) { finished.append(load) }
 
     /// The owner has taken all completions.
     @inline(__always)

@@ -16,7 +16,7 @@ extension ObjectStore {
     public func load(_ need: StoreNeed, token: UInt64) -> Bool {
         guard stopReason == nil else { return true }
         do throws(StoreError) {
-            return try workingSet.gather(need, nil) ? true : try begin(Load(.owner(need, token: token)))
+            return try workingSet.checkOrPrefetch(need, nil) ? true : try startLoad(Load(.owner(need, token: token)))
         } catch {
             stop(error)
             return true
@@ -24,7 +24,7 @@ extension ObjectStore {
     }
 
     /// Runs the first pass. Returns true if it found everything without disk I/O, which completes the load.
-    func begin(_ load: Load) throws(StoreError) -> Bool {
+    func startLoad(_ load: Load) throws(StoreError) -> Bool {
         guard try runPass(load) else { return false }
         workingSet.release(load)
         return true
@@ -34,13 +34,13 @@ extension ObjectStore {
         workingSet.beginPass(of: load)
         switch load.purpose {
         case .owner(let need, _):
-            _ = try workingSet.gather(need, load)
+            _ = try workingSet.checkOrPrefetch(need, load)
         case .read(let read):
-            _ = try workingSet.gather(read.object, offset: read.offset, length: UInt64(read.length), load)
+            _ = try workingSet.checkOrPrefetch(read.object, offset: read.offset, length: UInt64(read.length), load)
         case .coalescing:
-            try coalesce(with: load)
+            try runCoalescingStep(with: load)
         case .resharing:
-            try reshare(with: load)
+            try runResharingStep(with: load)
         }
         return load.outstanding == 0
     }
@@ -50,14 +50,14 @@ extension ObjectStore {
         do throws(StoreError) {
             guard stopReason == nil, try runPass(load) else { return }
         } catch {
-            return fail(load, error)
+            return failLoadAndStop(load, error)
         }
         switch load.purpose {
         case .owner(_, let token):
             completions.append(.loaded(token))
-            workingSet.finish(load)
+            workingSet.deferRelease(load)
         case .read(let read):
-            begin(read)
+            startRead(read)
             workingSet.release(load)
         case .coalescing, .resharing:
             workingSet.release(load)
@@ -65,7 +65,7 @@ extension ObjectStore {
     }
 
     /// The metadata store has failed, so nothing can be trusted.
-    private func fail(_ load: Load, _ error: StoreError) {
+    private func failLoadAndStop(_ load: Load, _ error: StoreError) {
         stop(error)
         if case .read(let read) = load.purpose, load.outstanding == 0 {
             completions.append(.read(read.token, .failure(error)))
@@ -81,7 +81,7 @@ extension ObjectStore {
                 let found = try result.mapError { StoreError(.failed, $0.description) }.get()
                 try workingSet.applyLookup(found, for: lookup.wanted, of: lookup.object)
             } catch {
-                return fail(lookup.load, error)
+                return failLoadAndStop(lookup.load, error)
             }
             if lookup.load.outstanding == 0 { resume(lookup.load) }
         }
@@ -95,7 +95,7 @@ extension ObjectStore {
     /// Pads a short write with the stored bytes around it, out to block boundaries. Replicas can then apply it without
     /// a read. Nil if the write is not short, needs no read, or the blocks are not loaded.
     public func widened(_ id: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)? {
-        workingSet.widened(id, offset: offset, data: data)
+        workingSet.paddedToBlocks(id, offset: offset, data: data)
     }
 
     /// Splits `bytes` among the record caches. They allocate the memory only as they fill.

@@ -12,13 +12,14 @@ extension ObjectStore {
         // Reads must not wait behind journal preparation, which makes slow disks take ten times as long to answer.
         journal.yieldToRead()
         secondsSinceRead = 0
-        begin(ReadOperation(object: object, offset: offset, length: length, token: token))
+        startRead(ReadOperation(object: object, offset: offset, length: length, token: token))
     }
 
-    func begin(_ read: ReadOperation) {
+    func startRead(_ read: ReadOperation) {
         do throws(StoreError) {
-            var found = try workingSet.gather(read.object, offset: read.offset, length: UInt64(read.length), nil)
-            if found == nil, try begin(Load(.read(read))) { found = workingSet.find(read.object) }
+            var found = try workingSet.checkOrPrefetch(
+                read.object, offset: read.offset, length: UInt64(read.length), nil)
+            if found == nil, try startLoad(Load(.read(read))) { found = workingSet.find(read.object) }
             // Otherwise the load begins the read again.
             guard let object = found else { return }
             guard let record = object.record else {
@@ -36,8 +37,8 @@ extension ObjectStore {
     }
 
     func completeRead(_ number: UInt64, result: Int64) {
-        if let retry = reader.complete(number, result: result, second: deviceTracker.seconds, &completions) {
-            begin(retry)
+        if let retry = reader.completeDeviceRead(number, result: result, second: deviceTracker.seconds, &completions) {
+            startRead(retry)
         }
     }
 

@@ -5,8 +5,8 @@ import Wire
 /// The object records, unit records and old blocks that requests need in memory.
 ///
 /// Records come from the pending key changes, or else from the metadata store. A method with a `Load` starts the
-/// lookups and reads, and pins their results until the load is released. `cached`, `loadUnits` and `fill` block on the
-/// disk for anything that was not loaded. Changed objects stay in memory until `putChangedRecords`.
+/// lookups and reads, and pins their results until the load is released. `loadObject`, `loadUnits` and `fillAndVerify`
+/// block on the disk for anything that was not loaded. Changed objects stay in memory until `putChangedRecords`.
 final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     private unowned let device: Device
     private let keys: Keys
@@ -49,7 +49,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Evicts objects while the cache is over its limits.
     @inline(__always)
-    func trim() { objects.trim() }
+    func trimCache() { objects.trim() }
 
     /// Divides `bytes` among the record caches. They allocate the memory only as they fill.
     func setCacheSize(_ bytes: Int) {
@@ -63,22 +63,23 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// The object with its record.
-    func cached(_ id: ObjectID) throws(StoreError) -> CachedObject {
+    func loadObject(_ id: ObjectID) throws(StoreError) -> CachedObject {
         let object = objects.findOrAdd(id)
         if !object.isLoaded { try loadRecord(of: object, for: nil) }
         return object
     }
 
     /// The object with its record, and the units of a range.
-    func cached(_ id: ObjectID, offset: UInt64, length: UInt64) throws(StoreError) -> CachedObject {
-        let object = try cached(id)
-        try loadUnits(CachedObject.units(offset: offset, length: length), of: object)
+    func loadObject(_ id: ObjectID, offset: UInt64, length: UInt64) throws(StoreError) -> CachedObject {
+        let object = try loadObject(id)
+        try loadUnits(CachedObject.unitIndices(offset: offset, length: length), of: object)
         return object
     }
 
     /// Loads the object's record. With a `load`, this may complete asynchronously.
     private func loadRecord(of object: CachedObject, for load: Load?) throws(StoreError) {
-        guard metadata.changes.mayHaveChanged(object.id), let change = metadata.change(ofRecord: object.key) else {
+        guard metadata.changes.mayHaveChanged(object.id), let change = metadata.pendingChange(ofRecord: object.key)
+        else {
             return try lookUp(.record, of: object, for: load)
         }
         try applyLookup(change.value.map { [(object.key, $0)] } ?? [], for: .record, of: object)
@@ -98,7 +99,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         let mayHaveChanged = metadata.changes.mayHaveChanged(object.id)
         for index in indices where (isFew || mayHaveChanged) && !object.hasLoaded(index) {
             let key = StoreKeys.unit(number, UInt32(index))
-            if mayHaveChanged, let change = metadata.change(ofRecord: key) {
+            if mayHaveChanged, let change = metadata.pendingChange(ofRecord: key) {
                 try applyLookup(change.value.map { [(key, $0)] } ?? [], for: .units(index..<index + 1), of: object)
             } else if isFew {
                 try lookUp(.units(index..<index + 1), of: object, for: load)
@@ -141,13 +142,13 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
             switch wanted {
             case .record:
                 guard !object.isLoaded else { return }
-                object.load(try found.first.map { entry throws(WireError) in try ObjectRecord(entry.value) })
+                object.setLoaded(try found.first.map { entry throws(WireError) in try ObjectRecord(entry.value) })
             case .units(let indices):
                 for (key, value) in found.reversed() {
                     let index = try StoreKeys.unitIndex(key)
-                    if !object.hasLoaded(index) { object.load(index, try UnitRecord(value)) }
+                    if !object.hasLoaded(index) { object.setLoaded(index, try UnitRecord(value)) }
                 }
-                for index in indices { object.load(index, nil) }
+                for index in indices { object.setLoaded(index, nil) }
                 objects.updateUnitCount(of: object)
             }
         } catch {
@@ -202,7 +203,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     func release(_ load: Load) { loads.release(load) }
 
     /// Keeps the load's objects and blocks pinned until `releaseFinished`.
-    func finish(_ load: Load) { loads.finish(load) }
+    func deferRelease(_ load: Load) { loads.deferRelease(load) }
 
     @inline(__always)
     func releaseFinished() { loads.releaseFinished() }
@@ -210,36 +211,37 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     // MARK: - Prefetching
 
     /// Requests the missing records and blocks for the load. Without a load, it only checks. True if none is missing.
-    func gather(_ need: StoreNeed, _ load: Load?) throws(StoreError) -> Bool {
+    func checkOrPrefetch(_ need: StoreNeed, _ load: Load?) throws(StoreError) -> Bool {
         switch need {
         case .record(let id):
-            return try gather(id, offset: 0, length: 0, withHead: load)
+            return try checkOrPrefetch(id, offset: 0, length: 0, withHead: load)
         case .extents(let id, let offset, let length):
-            return try gather(id, offset: offset, length: length, withHead: load)
+            return try checkOrPrefetch(id, offset: offset, length: length, withHead: load)
         case .write(let id, let offset, let length):
-            guard let object = try gather(id, offset: offset, length: length, load) else { return false }
+            guard let object = try checkOrPrefetch(id, offset: offset, length: length, load) else { return false }
             let change = RangeChange(offset: offset, length: length, isWrite: true, isCloned: false)
-            return gatherEdges(of: change, in: object, load)
+            return prefetchEdgeUnits(of: change, in: object, load)
         case .operations(let operations):
-            return try gather(operations, load)
+            return try checkOrPrefetch(operations, load)
         }
     }
 
-    private func gather(_ id: ObjectID, offset: UInt64, length: UInt64, withHead load: Load?) throws(StoreError) -> Bool
+    private func checkOrPrefetch(_ id: ObjectID, offset: UInt64, length: UInt64, withHead load: Load?)
+        throws(StoreError) -> Bool
     {
-        let hasHead = id.snap == .head ? true : try gather(id.head, units: 0..<0, load) != nil
-        return try gather(id, offset: offset, length: length, load) != nil ? hasHead : false
+        let hasHead = id.snap == .head ? true : try checkOrPrefetch(id.head, units: 0..<0, load) != nil
+        return try checkOrPrefetch(id, offset: offset, length: length, load) != nil ? hasHead : false
     }
 
-    private func gather(_ operations: [Transaction.Operation], _ load: Load?) throws(StoreError) -> Bool {
+    private func checkOrPrefetch(_ operations: [Transaction.Operation], _ load: Load?) throws(StoreError) -> Bool {
         var isReady = true
         // The objects that earlier operations of the transaction clone or empty.
         var cloned: ObjectID?, emptied: ObjectID?
         func gatherChange(of id: ObjectID, offset: UInt64, length: UInt64, isWrite: Bool) throws(StoreError) -> Bool {
-            guard let object = try gather(id, offset: offset, length: length, load) else { return false }
+            guard let object = try checkOrPrefetch(id, offset: offset, length: length, load) else { return false }
             guard emptied != id else { return true }
             let change = RangeChange(offset: offset, length: length, isWrite: isWrite, isCloned: cloned == id)
-            return gatherEdges(of: change, in: object, load)
+            return prefetchEdgeUnits(of: change, in: object, load)
         }
         for operation in operations {
             let hasAll: Bool
@@ -252,15 +254,15 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
                 hasAll = try gatherChange(of: id, offset: size, length: StorageLimits.objectSize - size, isWrite: false)
                 if size == 0 { emptied = id }
             case .remove(let id):
-                hasAll = try gather(id, units: CachedObject.allUnits, load) != nil
+                hasAll = try checkOrPrefetch(id, units: CachedObject.allUnits, load) != nil
                 emptied = id
             case .clone(let id, let target), .cloneRange(let id, let target, _, _, _):
-                let hasSource = try gather(id, units: CachedObject.allUnits, load) != nil
-                hasAll = try gather(target, units: CachedObject.allUnits, load) != nil && hasSource
+                let hasSource = try checkOrPrefetch(id, units: CachedObject.allUnits, load) != nil
+                hasAll = try checkOrPrefetch(target, units: CachedObject.allUnits, load) != nil && hasSource
                 cloned = id
             default:
                 guard let id = operation.object else { continue }
-                hasAll = try gather(id, units: 0..<0, load) != nil
+                hasAll = try checkOrPrefetch(id, units: 0..<0, load) != nil
             }
             isReady = isReady && hasAll
         }
@@ -268,12 +270,14 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// The object, if its record and the units of a range are loaded.
-    func gather(_ id: ObjectID, offset: UInt64, length: UInt64, _ load: Load?) throws(StoreError) -> CachedObject? {
-        try gather(id, units: CachedObject.units(offset: offset, length: length), load)
+    func checkOrPrefetch(_ id: ObjectID, offset: UInt64, length: UInt64, _ load: Load?) throws(StoreError)
+        -> CachedObject?
+    {
+        try checkOrPrefetch(id, units: CachedObject.unitIndices(offset: offset, length: length), load)
     }
 
     /// The object, if its record and these units are loaded.
-    func gather(_ id: ObjectID, units: Range<Int>, _ load: Load?) throws(StoreError) -> CachedObject? {
+    func checkOrPrefetch(_ id: ObjectID, units: Range<Int>, _ load: Load?) throws(StoreError) -> CachedObject? {
         guard let object = load == nil ? objects.find(id) : objects.findOrAdd(id) else { return nil }
         if let load {
             if load.pin(object), !object.isLoaded { try loadRecord(of: object, for: load) }
@@ -291,15 +295,16 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         var isCloned: Bool
     }
 
-    /// Only the first and last unit of a change can keep old data.
-    private func gatherEdges(of change: RangeChange, in object: CachedObject, _ load: Load?) -> Bool {
-        let indices = CachedObject.units(offset: change.offset, length: change.length)
+    /// Prefetches old blocks for the first and last unit of a change. Only those two units can keep old data.
+    private func prefetchEdgeUnits(of change: RangeChange, in object: CachedObject, _ load: Load?) -> Bool {
+        let indices = CachedObject.unitIndices(offset: change.offset, length: change.length)
         guard let first = indices.first, let last = indices.last else { return true }
-        let hasFirst = gather(change, unit: first, of: object, load)
-        return (last == first || gather(change, unit: last, of: object, load)) && hasFirst
+        let hasFirst = checkOrPrefetch(change, unit: first, of: object, load)
+        return (last == first || checkOrPrefetch(change, unit: last, of: object, load)) && hasFirst
     }
 
-    private func gather(_ change: RangeChange, unit index: Int, of object: CachedObject, _ load: Load?) -> Bool {
+    private func checkOrPrefetch(_ change: RangeChange, unit index: Int, of object: CachedObject, _ load: Load?) -> Bool
+    {
         guard let unit = object.unit(index) else { return true }
         let base = index * StoreLimits.unitSize
         let start = max(0, Int(change.offset) - base)
@@ -310,16 +315,16 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
             let needed = change.isWrite ? StoreLimits.blocksPerUnit - touched.leadingZeroBitCount : 0
             if allocator.mustCopy(unit, capacity: needed, isCloned: change.isCloned) { blocks = unit.present & ~whole }
         }
-        return blocks == 0 || gather(blocks: blocks, of: unit, load)
+        return blocks == 0 || checkOrPrefetch(blocks: blocks, of: unit, load)
     }
 
     /// True if these blocks of a unit are in memory.
-    func gather(blocks: UInt16, of unit: UnitRecord, _ load: Load?) -> Bool {
+    func checkOrPrefetch(blocks: UInt16, of unit: UnitRecord, _ load: Load?) -> Bool {
         var isReady = true
         var run: Range<UInt64>?
         for block in 0..<StoreLimits.blocksPerUnit where blocks & (1 << UInt16(block)) != 0 {
             let finalBlock = geometry.finalBlock(of: block, in: unit)
-            guard recent.newest(finalBlock) == nil, cache?.find(finalBlock) == nil else { continue }
+            guard recent.newestContent(finalBlock) == nil, cache?.find(finalBlock) == nil else { continue }
             isReady = isReady && loads.content(of: finalBlock) != nil
             guard let load, !loads.join(readOf: finalBlock, load) else { continue }
             if let found = run, found.upperBound == finalBlock,
@@ -327,17 +332,17 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
             {
                 run = found.lowerBound..<finalBlock + 1
             } else {
-                if let run { read(run, for: load) }
+                if let run { startBlockRead(run, for: load) }
                 run = finalBlock..<finalBlock + 1
             }
         }
-        if let run, let load { read(run, for: load) }
+        if let run, let load { startBlockRead(run, for: load) }
         return isReady
     }
 
-    private func read(_ finalBlocks: Range<UInt64>, for load: Load) {
+    private func startBlockRead(_ finalBlocks: Range<UInt64>, for load: Load) {
         let buffer = BlockBuffer(count: finalBlocks.count * StoreLimits.blockSize, from: buffers)
-        let number = loads.begin(BlockRead(finalBlocks: finalBlocks, buffer: buffer), for: load)
+        let number = loads.beginRead(BlockRead(finalBlocks: finalBlocks, buffer: buffer), for: load)
         mergeReads += 1
         let offset = writeback.location(of: finalBlocks.lowerBound) * UInt64(StoreLimits.blockSize)
         device.read(into: buffer.bytes, at: offset, tag: IOTag(.load, number))
@@ -348,7 +353,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     /// Copies a block from memory. False if it is not there, or does not have the checksum.
     func copyFromMemory(_ finalBlock: UInt64, checksum: UInt32, into target: UnsafeMutableRawBufferPointer) -> Bool {
         guard
-            let content = recent.newest(finalBlock).map({ UnsafeRawBufferPointer($0.bytes) }) ?? loads.content(
+            let content = recent.newestContent(finalBlock).map({ UnsafeRawBufferPointer($0.bytes) }) ?? loads.content(
                 of: finalBlock)
                 ?? cache?.find(finalBlock)
         else { return false }
@@ -361,7 +366,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
     ///
     /// A bad sector becomes zeros, which do not verify. Throws if the device cannot read anything: otherwise the bytes
     /// around a written part would be lost.
-    func fill(_ target: UnsafeMutableRawBufferPointer, with block: Int, of unit: UnitRecord, seed: UInt32)
+    func fillAndVerify(_ target: UnsafeMutableRawBufferPointer, with block: Int, of unit: UnitRecord, seed: UInt32)
         throws(StoreError) -> Bool
     {
         guard unit.has(block) else {
@@ -370,7 +375,7 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         }
         let finalBlock = geometry.finalBlock(of: block, in: unit), checksum = unit.checksums[block] ^ seed
         if copyFromMemory(finalBlock, checksum: checksum, into: target) { return true }
-        guard recent.newest(finalBlock) == nil else { return false }
+        guard recent.newestContent(finalBlock) == nil else { return false }
         mergeReads += 1
         blockingReads += 1
         do throws(DeviceError) {
@@ -389,17 +394,20 @@ final class WorkingSet<Device: BlockDevice, Keys: KeyValueStore> {
         var damaged: UInt16 = 0
         for block in 0..<StoreLimits.blocksPerUnit where blocks & (1 << UInt16(block)) != 0 {
             let seed = UnitRecord.seed(object: owner, block: UnitRecord.blockNumber(index, block))
-            if try !fill(buffer.block(block), with: block, of: unit, seed: seed) { damaged |= 1 << UInt16(block) }
+            if try !fillAndVerify(buffer.block(block), with: block, of: unit, seed: seed) {
+                damaged |= 1 << UInt16(block)
+            }
         }
         return damaged
     }
 
     /// Pads a short write to block boundaries with loaded data; nil if that is unnecessary or impossible.
-    func widened(_ id: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)? {
+    func paddedToBlocks(_ id: ObjectID, offset: UInt64, data: Bytes) -> (offset: UInt64, data: Bytes)? {
         let blockSize = StoreLimits.blockSize
         let first = Int(offset) / blockSize, end = (Int(offset) + data.count + blockSize - 1) / blockSize
         guard !data.isEmpty, data.count <= StoreLimits.maxWidenedWriteBytes, (end - first) * blockSize != data.count,
-            let object = try? gather(id, offset: offset, length: UInt64(data.count), nil), let record = object.record,
+            let object = try? checkOrPrefetch(id, offset: offset, length: UInt64(data.count), nil),
+            let record = object.record,
             end * blockSize <= record.size
         else { return nil }
         let skipped = Int(offset) - first * blockSize

@@ -44,13 +44,13 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
     func schedule(after removed: CachedObject, _ writer: inout KeyBatchWriter) {
         // Shards replace whole units, so they have no layers to merge.
         guard removed.id.pool.poolOfShards == nil else { return }
-        writer.put(StoreKeys.coalescing(removed.key), .empty)
+        writer.put(StoreKeys.coalescingJob(removed.key), .empty)
         (mayHaveMore, hasNewKeys) = (true, true)
     }
 
     /// Restarts the current job if a version of its object was created or removed.
     @inline(__always)
-    func versionChanged(_ id: ObjectID) {
+    func restartJobIfAffected(_ id: ObjectID) {
         guard !jobs.isEmpty, jobs[0].removed.isSameObject(as: id) else { return }
         jobs[0] = CoalescingJob(removed: jobs[0].removed)
     }
@@ -86,29 +86,29 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
         jobs[0].versions = versions
         var step = CoalescingStep()
         if let first = versions.firstIndex(where: { $0.snap > job.removed.snap }) {
-            step = try plan(versions, first: first, from: job.cursor, load)
+            step = try planStep(versions, first: first, from: job.cursor, load)
         }
         return load.outstanding == 0 ? step : nil
     }
 
     /// Records that the batch contains the step. The last step of a job removes the job's key.
-    func finish(_ step: CoalescingStep, _ batch: Batch, _ writer: inout KeyBatchWriter) {
+    func recordLoggedStep(_ step: CoalescingStep, _ batch: Batch, _ writer: inout KeyBatchWriter) {
         if !step.moves.isEmpty { lastLSN = batch.lsn }
         if let next = step.next {
             jobs[0].cursor = next
         } else {
-            writer.remove(StoreKeys.coalescing(StoreKeys.object(jobs.removeFirst().removed)))
+            writer.remove(StoreKeys.coalescingJob(StoreKeys.object(jobs.removeFirst().removed)))
         }
     }
 
     // MARK: - Planning
 
     /// Plans the moves for the next units of `versions[first]`. The plan is valid only if the load has no I/O pending.
-    private func plan(_ versions: [ObjectID], first: Int, from cursor: Int, _ load: Load) throws(StoreError)
+    private func planStep(_ versions: [ObjectID], first: Int, from cursor: Int, _ load: Load) throws(StoreError)
         -> CoalescingStep
     {
         var step = CoalescingStep()
-        guard let version = try workingSet.gather(versions[first], units: CachedObject.allUnits, load) else {
+        guard let version = try workingSet.checkOrPrefetch(versions[first], units: CachedObject.allUnits, load) else {
             return step
         }
         let mostBlocks = StoreLimits.blocksPerCoalescingStep(journal: geometry.journalLength)
@@ -121,24 +121,28 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
             }
             var candidates = [unit.extent.unit] + unit.layers.map(\.unit)
             if first > 0 {
-                guard let older = try workingSet.gather(versions[first - 1], units: CachedObject.allUnits, load) else {
+                guard
+                    let older = try workingSet.checkOrPrefetch(versions[first - 1], units: CachedObject.allUnits, load)
+                else {
                     break
                 }
-                candidates.removeAll { (older.unit(index)?.blocks(in: $0) ?? 0) != 0 }
+                candidates.removeAll { (older.unit(index)?.blockMask(in: $0) ?? 0) != 0 }
             }
             guard candidates.count > 1 else { continue }
             var later: [CachedObject] = []
             for id in versions[first...] {
-                if let object = try workingSet.gather(id, units: index..<index + 1, load) { later.append(object) }
+                if let object = try workingSet.checkOrPrefetch(id, units: index..<index + 1, load) {
+                    later.append(object)
+                }
             }
             records += versions.count - first
             guard later.count == versions.count - first else { continue }
-            for move in moves(among: candidates, index, of: later) {
+            for move in planMoves(among: candidates, index, of: later) {
                 for user in move.users {
                     guard let unit = user.unit(index) else { continue }
-                    _ = workingSet.gather(blocks: unit.blocks(in: move.source), of: unit, load)
+                    _ = workingSet.checkOrPrefetch(blocks: unit.blockMask(in: move.source), of: unit, load)
                 }
-                blocks += self.blocks(in: move.source, index, of: move.users).nonzeroBitCount
+                blocks += self.usedBlockMask(in: move.source, index, of: move.users).nonzeroBitCount
                 step.moves.append(move)
             }
         }
@@ -146,11 +150,11 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// Plans to move all blocks into the fullest extent. Skips extents that are shared with other objects.
-    private func moves(among candidates: [UInt32], _ index: Int, of versions: [CachedObject]) -> [BlockMove] {
+    private func planMoves(among candidates: [UInt32], _ index: Int, of versions: [CachedObject]) -> [BlockMove] {
         let uses = candidates.compactMap { extent -> (extent: UInt32, users: [CachedObject], blocks: UInt16)? in
-            let users = versions.filter { ($0.unit(index)?.blocks(in: extent) ?? 0) != 0 }
-            guard users.count == allocator.space.units.references(UnitExtent(unit: extent)) else { return nil }
-            return (extent, users, blocks(in: extent, index, of: users))
+            let users = versions.filter { ($0.unit(index)?.blockMask(in: extent) ?? 0) != 0 }
+            guard users.count == allocator.space.units.referenceCount(UnitExtent(unit: extent)) else { return nil }
+            return (extent, users, usedBlockMask(in: extent, index, of: users))
         }
         guard let target = uses.max(by: { $0.blocks.nonzeroBitCount < $1.blocks.nonzeroBitCount }) else { return [] }
         var taken = target.blocks
@@ -162,8 +166,8 @@ final class CoalescingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// The blocks of an extent that any of the versions uses.
-    private func blocks(in extent: UInt32, _ index: Int, of versions: [CachedObject]) -> UInt16 {
-        versions.reduce(0) { $0 | ($1.unit(index)?.blocks(in: extent) ?? 0) }
+    private func usedBlockMask(in extent: UInt32, _ index: Int, of versions: [CachedObject]) -> UInt16 {
+        versions.reduce(0) { $0 | ($1.unit(index)?.blockMask(in: extent) ?? 0) }
     }
 }
 

@@ -60,7 +60,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Queues the batch's freed extents and holes until the commit point covers the batch.
     @inline(__always)
-    func committed(_ batch: Batch) { space.committed(batch) }
+    func recordCommit(_ batch: Batch) { space.recordCommit(batch) }
 
     /// Makes freed extents available again, oldest first. Returns false if it stopped at one that is being written
     /// back.
@@ -100,7 +100,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// Adds a reference to an extent.
-    func share(_ extent: UnitExtent) throws(StoreError) {
+    func addReference(_ extent: UnitExtent) throws(StoreError) {
         try space.addReference(to: extent)
         if conversion.isMapped(extent) { markPageChanged(of: extent) } else { changedSharedExtents.append(extent) }
     }
@@ -140,11 +140,11 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         changedPages.removeAll(keepingCapacity: true)
         guard !changedSharedExtents.isEmpty else { return }
         for extent in Set(changedSharedExtents).sorted(by: { ($0.unit, $0.first) < ($1.unit, $1.first) }) {
-            let count = space.units.references(extent)
+            let count = space.units.referenceCount(extent)
             if count > 1 {
-                writer.put(key: { $0.writeRaw(StoreKeys.references(extent)) }, value: { $0.writeU32(count) })
+                writer.put(key: { $0.writeRaw(StoreKeys.referenceCount(extent)) }, value: { $0.writeU32(count) })
             } else {
-                writer.remove(StoreKeys.references(extent))
+                writer.remove(StoreKeys.referenceCount(extent))
             }
         }
         changedSharedExtents.removeAll(keepingCapacity: true)
@@ -200,12 +200,12 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     /// Adds free units up to the size of the device.
     private func addGrownUnits() {
         space.extend(toDeviceSize: device.size)
-        refreshGrowable()
+        refreshGrowthLimit()
     }
 
     /// Asks the device how much space is left. This is a system call, so it happens at growth, at checkpoints and once
     /// a second, but never for an operation.
-    func refreshGrowable() {
+    func refreshGrowthLimit() {
         // The metadata store's reserve has priority over data. It covers what journal replay writes to the metadata
         // store: at most the journal's contents.
         let wanted = UInt64(keys.holdReserve(Int(StoreLimits.replayReserveBytes(journal: geometry.journalLength))))
@@ -216,7 +216,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// Grows the device before space runs out, so that no write waits for it.
-    func growAhead() {
+    func preallocateIfDue() {
         guard space.isGrowthDue, !refill.isActive, !beginFillingHoles() else { return }
         if let size = space.beginGrowth() { device.grow(to: size, tag: IOTag(.grow, 0)) }
     }
@@ -234,7 +234,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
 
     /// Punches some of the holes that the commit point covers.
     func punchHoles(coveredBy commitPoint: UInt64) {
-        while let hole = space.punchNext(coveredBy: commitPoint) {
+        while let hole = space.takeNextHoleToPunch(coveredBy: commitPoint) {
             device.punch(
                 at: geometry.holeOffset(of: hole), count: StoreLimits.holeSize, tag: IOTag(.punch, UInt64(hole)))
         }
@@ -244,13 +244,13 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         space.markPunched(hole)
         if result < 0 { failedPunches += 1 } else { punches += 1 }
         // When space is short, the metadata store's reserve has priority.
-        refreshGrowable()
+        refreshGrowthLimit()
     }
 
     /// Starts to reallocate some holes as usable units. Returns false if there are no holes, or no space to fill any.
     private func beginFillingHoles() -> Bool {
         let holes = space.holesToFill
-        for (hole, tag) in zip(holes, refill.begin(holes)) {
+        for (hole, tag) in zip(holes, refill.beginRound(holes)) {
             device.fill(at: geometry.holeOffset(of: hole), count: StoreLimits.holeSize, tag: tag)
         }
         return !holes.isEmpty
@@ -259,11 +259,11 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     /// Handles a device completion. Returns the holes that are free units again; the caller must remove their keys.
     func completeFill(_ tag: IOTag, _ result: Int64) -> [UInt32] {
         if result < 0 { space.allocationFailed() }
-        switch refill.complete(tag, hasFailed: result < 0) {
+        switch refill.recordCompletion(tag, hasFailed: result < 0) {
         case .wait: break
         case .flush(let tag): device.flush(tag: tag)
         case .reuse(let filled):
-            space.reuse(filled)
+            space.releaseFilledHoles(filled)
             return filled
         }
         return []
@@ -288,7 +288,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         } catch {
             throw StoreError(.failed, "\(error)")
         }
-        space.reuse(filled)
+        space.releaseFilledHoles(filled)
         return filled
     }
 
@@ -300,7 +300,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         // A truncated file must be extended to its last hole, which may lie beyond all units in use.
         var highest = 0
         try metadata.forEach(StoreKeys.holeTag, removedSingly: true) { key, _ throws(WireError) in
-            highest = max(highest, (Int(try StoreKeys.shortNumber(key)) + 1) * StoreLimits.unitsPerHole)
+            highest = max(highest, (Int(try StoreKeys.decodeNumber32(key)) + 1) * StoreLimits.unitsPerHole)
         }
         try restoreLength(units: highest)
         try findUsedExtents()
@@ -327,7 +327,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         func claim(_ extent: UnitExtent, _ references: UInt32) throws(WireError) {
             guard Int(extent.unit) < space.units.count else { return beyondEnd.append((extent, references)) }
             try space.claim(extent, references: references)
-            if !conversion.isMapped(extent), space.units.references(extent) == 2 { shared += 1 }
+            if !conversion.isMapped(extent), space.units.referenceCount(extent) == 2 { shared += 1 }
         }
         if conversion.isComplete {
             try metadata.forEach(StoreKeys.pageTag, removedSingly: true) { key, value throws(WireError) in
@@ -360,7 +360,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
             var reader = ByteReader(value)
             let extent = try StoreKeys.referencedExtent(key), count = try reader.readU32()
             guard !conversion.isMapped(extent) else { return }
-            let found = space.units.references(extent)
+            let found = space.units.referenceCount(extent)
             guard count > 1, found == count else {
                 throw WireError("unit \(extent) has \(found) references, but \(count) were counted; \(advice)")
             }
@@ -376,7 +376,7 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
     func loadHoles() throws(StoreError) {
         var found: [UInt32] = []
         try metadata.forEach(StoreKeys.holeTag) { key, _ throws(WireError) in
-            let hole = try StoreKeys.shortNumber(key)
+            let hole = try StoreKeys.decodeNumber32(key)
             guard space.claim(hole: hole) else {
                 throw WireError("a unit is in use at \(hole) MiB, where the file has a hole")
             }
@@ -385,9 +385,9 @@ final class ExtentAllocator<Device: BlockDevice, Keys: KeyValueStore> {
         guard !found.isEmpty else { return }
         // The store may have stopped before it punched the last holes. If space is short, punch them now. Punching a
         // hole twice is harmless.
-        refreshGrowable()
+        refreshGrowthLimit()
         guard space.isMetadataShort else { return }
         for hole in found { try? device.punchNow(at: geometry.holeOffset(of: hole), count: StoreLimits.holeSize) }
-        refreshGrowable()
+        refreshGrowthLimit()
     }
 }

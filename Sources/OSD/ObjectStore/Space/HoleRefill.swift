@@ -16,7 +16,7 @@ struct HoleRefill {
     var isActive: Bool { outstanding > 0 }
 
     /// Begins a round. Returns the tag for the allocation of each hole.
-    mutating func begin(_ selected: [UInt32]) -> [IOTag] {
+    mutating func beginRound(_ selected: [UInt32]) -> [IOTag] {
         (holes, outstanding) = (selected, selected.count)
         return selected.map { IOTag(.fill, UInt64(round) << 32 | UInt64($0)) }
     }
@@ -24,7 +24,7 @@ struct HoleRefill {
     /// Abandons the current round. Its holes stay holes, whatever the results of its operations.
     mutating func abandon() { (outstanding, round) = (0, round &+ 1) }
 
-    mutating func complete(_ tag: IOTag, hasFailed: Bool) -> Step {
+    mutating func recordCompletion(_ tag: IOTag, hasFailed: Bool) -> Step {
         guard isActive, tag.number >> 32 == UInt64(round) else { return .wait }
         if hasFailed { holes.removeAll { $0 == UInt32(truncatingIfNeeded: tag.number) } }
         outstanding -= 1

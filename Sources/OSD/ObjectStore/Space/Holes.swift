@@ -16,10 +16,10 @@ struct Holes {
     }
 
     /// Counts newly chosen ranges. Their record must be committed before they are punched.
-    mutating func choose(_ holes: [UInt32]) { count += holes.count }
+    mutating func recordChosen(_ holes: [UInt32]) { count += holes.count }
 
-    /// The record that chose the hole is committed.
-    mutating func committed(_ hole: UInt32, _ lsn: UInt64) { pending.append((lsn, hole)) }
+    /// Queues the hole to be punched, now that the journal record with its key is committed.
+    mutating func queueForPunch(_ hole: UInt32, _ lsn: UInt64) { pending.append((lsn, hole)) }
 
     /// The next range that the commit point covers. The caller must punch it.
     mutating func takeNextToPunch(coveredBy commitPoint: UInt64) -> UInt32? {

@@ -22,7 +22,7 @@ package enum MapPage {
     package static func forEachExtent(key: Bytes, value: Bytes, _ body: (UnitExtent, UInt32) throws(WireError) -> Void)
         throws(WireError)
     {
-        let page = try StoreKeys.shortNumber(key)
+        let page = try StoreKeys.decodeNumber32(key)
         guard page <= .max / UInt32(units) else { throw WireError("page \(page) of the map of units") }
         var reader = ByteReader(value)
         for index in 0..<UInt32(units) where reader.remaining > 0 {

@@ -12,7 +12,7 @@ extension ObjectStore {
     /// unless preallocation has not kept up; then it waits for that.
     public func canAccept(_ bytes: Int, writes: Int = 1, as space: SpaceClass = .client) -> Bool {
         let needed = UInt64(bytes + writes * 2 * StoreLimits.unitSize)
-        return allocator.space.admits(needed, as: space)
+        return allocator.space.isWithinLimit(needed, as: space)
             && (allocator.space.freeBytes >= needed || growUntilFree(needed))
     }
 
@@ -23,13 +23,15 @@ extension ObjectStore {
     }
 
     /// Whether `bytes` more would stay within the limit of a class. This reserves and allocates nothing.
-    public func admits(_ bytes: Int, as space: SpaceClass) -> Bool { allocator.space.admits(UInt64(bytes), as: space) }
+    public func isWithinLimit(_ bytes: Int, as space: SpaceClass) -> Bool {
+        allocator.space.isWithinLimit(UInt64(bytes), as: space)
+    }
 
     /// The new space that writing these ranges needs: one unit for each touched unit that is missing or shared.
     public func spaceNeeded(toWrite ranges: [Range<UInt64>], of id: ObjectID) throws(StoreError) -> Int {
         var units = 0
         for range in ranges {
-            let object = try workingSet.cached(id, offset: range.lowerBound, length: UInt64(range.count))
+            let object = try workingSet.loadObject(id, offset: range.lowerBound, length: UInt64(range.count))
             units += unitsNeeded(object, from: Int(range.lowerBound), to: Int(range.upperBound), inPlace: true)
         }
         return units * StoreLimits.unitSize
@@ -51,7 +53,7 @@ extension ObjectStore {
     }
 
     /// Rejects a transaction that could run out of units, before any of it is applied or logged.
-    func checkSpace(for transaction: Transaction) throws(StoreError) {
+    func requireSpace(for transaction: Transaction) throws(StoreError) {
         guard !hasSpace(for: transaction) else { return }
         throw StoreError(
             .noSpace,
@@ -61,7 +63,7 @@ extension ObjectStore {
 
     /// Bytes of the units that a transaction needs if it overwrites parts of unshared units in place.
     private func minBytesNeeded(of transaction: Transaction) -> UInt64 {
-        let inPlace = overwritesUnits(transaction)
+        let inPlace = shouldOverwriteUnitsInPlace(transaction)
         var units = 0
         // Objects whose units the transaction itself has shared, or may have freed. Freed units come back only later.
         var (cloned, emptied): ([ObjectID], [ObjectID]) = ([], [])
@@ -73,7 +75,7 @@ extension ObjectStore {
                 emptied.append(id)
             case .write(let id, let offset, let data):
                 let isOwn = !cloned.contains(id) && !emptied.contains(id)
-                let own = isOwn ? try? workingSet.cached(id, offset: offset, length: UInt64(data.count)) : nil
+                let own = isOwn ? try? workingSet.loadObject(id, offset: offset, length: UInt64(data.count)) : nil
                 units += unitsNeeded(own, from: Int(offset), to: Int(offset) + data.count, inPlace: inPlace)
             case .zero(let id, let offset, let length):
                 let edges = [Int(offset), Int(offset + length)]
@@ -107,7 +109,7 @@ extension ObjectStore {
     private func countSharedEdges(_ id: ObjectID, _ edges: [Int], isCloned: Bool) -> Int {
         edges.count { edge in
             guard edge % StoreLimits.blockSize != 0 else { return false }
-            guard !isCloned, let object = try? workingSet.cached(id, offset: UInt64(edge), length: 1) else {
+            guard !isCloned, let object = try? workingSet.loadObject(id, offset: UInt64(edge), length: 1) else {
                 return isCloned
             }
             return object.unit(edge / StoreLimits.unitSize).map { allocator.space.units.isShared($0.extent) } ?? false

@@ -15,7 +15,7 @@ extension ObjectStore {
         do throws(StoreError) {
             for _ in 0..<StoreLimits.coalescingStepsPerTurn {
                 guard try coalescing.isStepDue(committedLSN: journal.committedLSN) else { return }
-                _ = try begin(Load(.coalescing))
+                _ = try startLoad(Load(.coalescing))
             }
         } catch {
             stop(error)
@@ -23,12 +23,12 @@ extension ObjectStore {
     }
 
     /// Runs the next step of the first job, unless data must be loaded first.
-    func coalesce(with load: Load) throws(StoreError) {
+    func runCoalescingStep(with load: Load) throws(StoreError) {
         guard let step = try coalescing.nextStep(with: load) else { return }
-        try log { (batch, writer: inout KeyBatchWriter) throws(StoreError) in
+        try logKeyChanges { (batch, writer: inout KeyBatchWriter) throws(StoreError) in
             for move in step.moves { try apply(move, batch) }
             putChangedRecords(&writer)
-            coalescing.finish(step, batch, &writer)
+            coalescing.recordLoggedStep(step, batch, &writer)
         }
         closeBatchIfFull()
     }
@@ -40,7 +40,7 @@ extension ObjectStore {
         var copied: UInt16 = 0
         for user in move.users {
             guard let unit = user.unit(move.index) else { continue }
-            let blocks = unit.blocks(in: move.source) & ~copied
+            let blocks = unit.blockMask(in: move.source) & ~copied
             for block in 0..<StoreLimits.blocksPerUnit where blocks & (1 << UInt16(block)) != 0 {
                 let seed = UnitRecord.seed(object: user.number, block: UnitRecord.blockNumber(move.index, block))
                 let (content, checksum) = (recent.nextJournalBlock(), unit.checksums[block] ^ seed)
@@ -59,9 +59,9 @@ extension ObjectStore {
         }
         for user in move.users {
             guard var unit = user.unit(move.index) else { continue }
-            if unit.blocks(in: move.target) == 0 { try allocator.share(target) }
+            if unit.blockMask(in: move.target) == 0 { try allocator.addReference(target) }
             try allocator.release(source, batch)
-            unit.move(from: move.source, to: move.target)
+            unit.reassignBlocks(from: move.source, to: move.target)
             user.setUnit(move.index, unit)
             workingSet.recordChange(of: user)
         }

@@ -12,10 +12,10 @@ import Wire
 extension ObjectStore {
     /// Chooses free space to return to the file system. Returns false if there is none.
     @discardableResult
-    func chooseHoles() -> Bool {
+    func chooseAndLogHoles() -> Bool {
         let selected = allocator.chooseHoles()
         guard !selected.isEmpty else { return false }
-        log { batch, writer in
+        logKeyChanges { batch, writer in
             for hole in selected { writer.put(StoreKeys.hole(hole), .empty) }
             batch.holes.append(contentsOf: selected)
         }
@@ -42,7 +42,7 @@ extension ObjectStore {
 
     func removeKeys(ofHoles filled: [UInt32]) {
         guard !filled.isEmpty else { return }
-        log { _, writer in
+        logKeyChanges { _, writer in
             for hole in filled { writer.remove(StoreKeys.hole(hole)) }
         }
     }

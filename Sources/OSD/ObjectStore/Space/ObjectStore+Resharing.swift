@@ -10,7 +10,7 @@ extension ObjectStore {
     /// In the background, replaces the object's units that lie within `ranges` by equal ones of an older version.
     public func shareEqualUnits(of version: ObjectID, with older: ObjectID, in ranges: [Range<UInt64>]) {
         guard allocator.conversion.hasNewVersion, version != older else { return }
-        resharing.schedule(version, older: older, in: ranges)
+        resharing.scheduleComparison(version, older: older, in: ranges)
     }
 
     @inline(__always)
@@ -19,7 +19,7 @@ extension ObjectStore {
     private func takeResharingSteps() {
         do throws(StoreError) {
             for _ in 0..<StoreLimits.resharingStepsPerTurn where isResharing && !resharing.isLoading {
-                _ = try begin(Load(.resharing))
+                _ = try startLoad(Load(.resharing))
             }
         } catch {
             stop(error)
@@ -27,14 +27,14 @@ extension ObjectStore {
     }
 
     /// Runs the next step of the first job, unless data must be loaded first.
-    func reshare(with load: Load) throws(StoreError) {
+    func runResharingStep(with load: Load) throws(StoreError) {
         guard let step = try resharing.nextStep(with: load) else { return }
-        if !step.copies.isEmpty { try share(step.copies, of: step.version, with: step.older) }
+        if !step.copies.isEmpty { try shareUnits(step.copies, of: step.version, with: step.older) }
         resharing.finish(step)
     }
 
-    private func share(_ indices: [Int], of version: CachedObject, with older: CachedObject) throws(StoreError) {
-        try log { (batch, writer: inout KeyBatchWriter) throws(StoreError) in
+    private func shareUnits(_ indices: [Int], of version: CachedObject, with older: CachedObject) throws(StoreError) {
+        try logKeyChanges { (batch, writer: inout KeyBatchWriter) throws(StoreError) in
             for index in indices {
                 guard let copy = version.unit(index), let original = older.unit(index) else { continue }
                 version.setUnit(

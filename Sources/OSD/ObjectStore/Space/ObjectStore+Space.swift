@@ -5,7 +5,7 @@
 /// that is written bit by bit is copied at most four times, and never again once it has a whole unit.
 extension ObjectStore {
     /// Up to `wanted` adjacent units, at least one. All of them are physically allocated.
-    func allocate(_ wanted: Int) throws(StoreError) -> (first: UInt32, count: Int) {
+    func allocateUnits(_ wanted: Int) throws(StoreError) -> (first: UInt32, count: Int) {
         if let found = allocator.allocate(wanted) { return found }
         // Preallocation did not keep up. Use what it has added so far, or else wait for it.
         allocator.addPreallocatedUnits()
@@ -17,7 +17,8 @@ extension ObjectStore {
             "no space left for data: \(allocator.space.units.count) units of 64 KiB are in use; add OSDs or free space")
     }
 
-    /// A free extent for blocks `0 ..< needed` of a unit of the object. It replaces `before`, which is not suitable.
+    /// Allocates an extent for blocks `0 ..< needed` of a unit of the object. `before` is the unit's previous extent,
+    /// which cannot take the write.
     func allocateExtent(for object: CachedObject, _ index: Int, blocks needed: Int, insteadOf before: UnitExtent? = nil)
         throws(StoreError) -> UnitExtent
     {
@@ -25,13 +26,13 @@ extension ObjectStore {
         let size = object.record?.size ?? 0
         guard index == 0, size <= UInt64(StoreLimits.maxSmallObjectBytes),
             needed * StoreLimits.blockSize <= StoreLimits.maxSmallObjectBytes
-        else { return UnitExtent(unit: try allocate(1).first) }
+        else { return UnitExtent(unit: try allocateUnits(1).first) }
         var count = max(needed, Int((size + blockSize - 1) / blockSize), 1)
         if let before, needed > before.count { count = max(count, 2 * Int(before.count)) }
-        guard count < StoreLimits.blocksPerUnit else { return UnitExtent(unit: try allocate(1).first) }
+        guard count < StoreLimits.blocksPerUnit else { return UnitExtent(unit: try allocateUnits(1).first) }
         ownCounters.smallExtents += 1
         if let found = allocator.allocatePart(count) { return found }
-        let unit = try allocate(1).first
+        let unit = try allocateUnits(1).first
         return allocator.subdivide(unit, for: count)
     }
 
@@ -44,7 +45,7 @@ extension ObjectStore {
         if allocator.mustCopy(unit, capacity: needed) {
             unit = try copyOnWrite(object, index, insteadOf: unit, keeping: keeping, capacity: needed, batch)
         } else if allocator.space.units.isShared(unit.extent) {
-            unit.addLayer(writingTo: try allocate(1).first)
+            unit.addLayer(writingTo: try allocateUnits(1).first)
             ownCounters.layers += 1
         }
     }

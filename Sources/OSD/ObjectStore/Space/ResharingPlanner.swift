@@ -24,7 +24,7 @@ final class ResharingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
     var isIdle: Bool { jobs.isEmpty }
 
     /// Queues a comparison of the whole units within `ranges`, unless the queue is full.
-    func schedule(_ version: ObjectID, older: ObjectID, in ranges: [Range<UInt64>]) {
+    func scheduleComparison(_ version: ObjectID, older: ObjectID, in ranges: [Range<UInt64>]) {
         let size = UInt64(StoreLimits.unitSize)
         let units = ranges.map { range in
             let first = Int((range.lowerBound + size - 1) / size)
@@ -39,18 +39,18 @@ final class ResharingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
         defer { isLoading = load.outstanding > 0 }
         guard let job = jobs.first else { return nil }
         let loaded = (
-            try workingSet.gather(job.version, units: CachedObject.allUnits, load),
-            try workingSet.gather(job.older, units: CachedObject.allUnits, load)
+            try workingSet.checkOrPrefetch(job.version, units: CachedObject.allUnits, load),
+            try workingSet.checkOrPrefetch(job.older, units: CachedObject.allUnits, load)
         )
         guard let version = loaded.0, let older = loaded.1 else { return nil }
         let indices = job.units.ranges.flatMap { $0.clamped(to: 0..<version.unitCount) }
         let candidates = indices.filter { mayBeCopy($0, of: version, from: older) }
         let step = candidates.prefix(StoreLimits.unitsPerResharingStep)
         for unit in step.flatMap({ [version.unit($0), older.unit($0)] }) {
-            if let unit { _ = workingSet.gather(blocks: unit.present, of: unit, load) }
+            if let unit { _ = workingSet.checkOrPrefetch(blocks: unit.present, of: unit, load) }
         }
         guard load.outstanding == 0 else { return nil }
-        let copies = step.filter { isCopy($0, of: version, from: older) }
+        let copies = step.filter { isIdenticalUnit($0, of: version, from: older) }
         return ResharingStep(
             version: version, older: older, copies: copies, next: candidates.dropFirst(step.count).first)
     }
@@ -69,7 +69,7 @@ final class ResharingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
     /// True if both versions have the same blocks of the unit, with the same checksums, but not at the same locations.
     private func mayBeCopy(_ index: Int, of version: CachedObject, from older: CachedObject) -> Bool {
         guard let unit = version.unit(index), let original = older.unit(index), unit.present == original.present,
-            unit.blocks(sharedWith: original) != unit.present
+            unit.blockMask(sharedWith: original) != unit.present
         else { return false }
         return (0..<StoreLimits.blocksPerUnit).allSatisfy { block in
             !unit.has(block)
@@ -79,7 +79,7 @@ final class ResharingPlanner<Device: BlockDevice, Keys: KeyValueStore> {
     }
 
     /// True if the loaded blocks of both versions verify, and have the same bytes.
-    private func isCopy(_ index: Int, of version: CachedObject, from older: CachedObject) -> Bool {
+    private func isIdenticalUnit(_ index: Int, of version: CachedObject, from older: CachedObject) -> Bool {
         guard let unit = version.unit(index), let original = older.unit(index) else { return false }
         let buffer = BlockBuffer(count: 2 * StoreLimits.blockSize, from: buffers)
         defer { withExtendedLifetime(buffer) {} }

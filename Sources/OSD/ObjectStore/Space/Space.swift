@@ -91,7 +91,7 @@ struct Space {
 
     /// Whether a class may use `needed` more bytes. The region may have to grow for them.
     @inline(__always)
-    func admits(_ needed: UInt64, as space: SpaceClass) -> Bool {
+    func isWithinLimit(_ needed: UInt64, as space: SpaceClass) -> Bool {
         let usage = usage
         let fits = needed <= usage.available && usage.used + needed <= Self.limit(for: space, of: usage.total)
         guard fits || needed == 0 else { return false }
@@ -139,21 +139,21 @@ struct Space {
 
     /// Adds a unit record's reference to an extent.
     mutating func addReference(to extent: UnitExtent) throws(StoreError) {
-        _ = try references(extent)
+        _ = try checkedReferenceCount(extent)
         units.addReference(to: extent)
     }
 
     /// Drops the reference of a unit's record to an extent. Returns how many are left; with none, the caller has to
     /// free the extent.
     mutating func dropReference(to extent: UnitExtent) throws(StoreError) -> UInt32 {
-        let count = try references(extent)
+        let count = try checkedReferenceCount(extent)
         units.dropReference(to: extent)
         return count - 1
     }
 
     /// The extent's reference count. If the disk has lost flushed writes, a record may refer to a free extent.
-    private func references(_ extent: UnitExtent) throws(StoreError) -> UInt32 {
-        let count = units.references(extent)
+    private func checkedReferenceCount(_ extent: UnitExtent) throws(StoreError) -> UInt32 {
+        let count = units.referenceCount(extent)
         guard count > 0 else {
             throw StoreError(.failed, "metadata store: unit \(extent) is freed twice; recreate this OSD from its peers")
         }
@@ -164,9 +164,9 @@ struct Space {
 
     /// The batch is committed. The extents that it frees, and its holes, now wait for the commit point.
     @inline(__always)
-    mutating func committed(_ batch: Batch) {
+    mutating func recordCommit(_ batch: Batch) {
         for extent in batch.freed { pendingFree.append((batch.lsn, extent)) }
-        for hole in batch.holes { holes.committed(hole, batch.lsn) }
+        for hole in batch.holes { holes.queueForPunch(hole, batch.lsn) }
     }
 
     /// The oldest freed extent, if the commit point allows it to be used again.
@@ -243,7 +243,7 @@ struct Space {
         most = min(most, StoreLimits.holesPerCheckpoint)
         guard most > 0 else { return [] }
         let selected = units.takeFreeRanges(atMost: most)
-        holes.choose(selected)
+        holes.recordChosen(selected)
         return selected
     }
 
@@ -255,7 +255,7 @@ struct Space {
     var unpunchedHoles: Int { holes.count - holes.punched.count }
 
     /// The next range to punch, if the commit point covers one and few punches are in flight.
-    mutating func punchNext(coveredBy commitPoint: UInt64) -> UInt32? {
+    mutating func takeNextHoleToPunch(coveredBy commitPoint: UInt64) -> UInt32? {
         holes.punching < StoreLimits.holesPunchedAtOnce ? holes.takeNextToPunch(coveredBy: commitPoint) : nil
     }
 
@@ -277,7 +277,7 @@ struct Space {
     }
 
     /// The space of the holes is allocated durably. Their units are free.
-    mutating func reuse(_ filled: [UInt32]) {
+    mutating func releaseFilledHoles(_ filled: [UInt32]) {
         growable -= min(growable, UInt64(filled.count * StoreLimits.holeSize))
         for hole in filled {
             holes.markFilled(hole)

@@ -28,7 +28,7 @@ package struct SubdividedUnits {
         }
 
         /// Whether exactly this part is in use.
-        func has(_ extent: UnitExtent) -> Bool {
+        func containsPart(_ extent: UnitExtent) -> Bool {
             starts & (1 << UInt16(extent.first)) != 0
                 && SubdividedUnits.part(of: extent.unit, at: Int(extent.first), used: used, starts: starts) == extent
         }
@@ -62,7 +62,9 @@ package struct SubdividedUnits {
     }
 
     /// Whether exactly this part is in use.
-    package func isUsed(_ extent: UnitExtent) -> Bool { subdivisions[UInt64(extent.unit)]?.has(extent) ?? false }
+    package func isUsed(_ extent: UnitExtent) -> Bool {
+        subdivisions[UInt64(extent.unit)]?.containsPart(extent) ?? false
+    }
 
     // MARK: - Allocation
 
@@ -134,7 +136,7 @@ package struct SubdividedUnits {
 
     /// The number of references to a part; 0 if it is not in use.
     package func references(_ extent: UnitExtent) -> UInt32 {
-        guard let subdivision = subdivisions[UInt64(extent.unit)], subdivision.has(extent),
+        guard let subdivision = subdivisions[UInt64(extent.unit)], subdivision.containsPart(extent),
             subdivision.dropped & extent.blocks == 0
         else { return 0 }
         return subdivision.shared & extent.blocks == 0 ? 1 : (extraReferences[Self.key(extent)] ?? 0) + 1

@@ -48,13 +48,13 @@ struct Units {
         return found
     }
 
-    /// Adds references to an extent, at open, and takes the extent if it is free. False when another object has a part
-    /// of it, which is corruption.
+    /// Adds references to an extent when the store opens, and allocates the extent if it is free. Returns false if the
+    /// extent overlaps a different extent of another object, which means that the store is corrupt.
     mutating func claim(_ extent: UnitExtent, references: UInt32) -> Bool {
         let wasFree = map.claim(extent.unit)
         guard extent.isPart else {
             guard counts[Int(extent.unit)] != Self.subdividedMark else { return false }
-            setCount(of: extent.unit, to: self.references(extent) &+ references)
+            setCount(of: extent.unit, to: self.referenceCount(extent) &+ references)
             return true
         }
         if wasFree {
@@ -83,10 +83,10 @@ struct Units {
 
     /// Inlined, because a call would copy the whole struct for each write.
     @inline(__always)
-    func isShared(_ extent: UnitExtent) -> Bool { sharedUnits + subdivided.shared > 0 && references(extent) > 1 }
+    func isShared(_ extent: UnitExtent) -> Bool { sharedUnits + subdivided.shared > 0 && referenceCount(extent) > 1 }
 
     /// The extent's reference count; 0 if it is unused or does not exist.
-    func references(_ extent: UnitExtent) -> UInt32 {
+    func referenceCount(_ extent: UnitExtent) -> UInt32 {
         guard Int(extent.unit) < counts.count else { return 0 }
         return switch counts[Int(extent.unit)] {
         case Self.subdividedMark: extent.isPart ? subdivided.references(extent) : 0
@@ -98,7 +98,7 @@ struct Units {
 
     /// Increments the extent's reference count, which must be positive.
     mutating func addReference(to extent: UnitExtent) {
-        if extent.isPart { subdivided.share(extent) } else { setCount(of: extent.unit, to: references(extent) + 1) }
+        if extent.isPart { subdivided.share(extent) } else { setCount(of: extent.unit, to: referenceCount(extent) + 1) }
     }
 
     /// Decrements the extent's reference count, which must be positive.
@@ -106,7 +106,7 @@ struct Units {
         if extent.isPart {
             subdivided.dropReference(to: extent)
         } else {
-            setCount(of: extent.unit, to: references(extent) - 1)
+            setCount(of: extent.unit, to: referenceCount(extent) - 1)
         }
     }
 

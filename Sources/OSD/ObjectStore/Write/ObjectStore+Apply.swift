@@ -14,7 +14,7 @@ extension ObjectStore {
         case .write(let id, let offset, let data):
             try write(try findOrCreate(id), offset: offset, data: data, to: batch)
         case .zero(let id, let offset, let length):
-            let object = try workingSet.cached(id)
+            let object = try workingSet.loadObject(id)
             guard let size = object.record?.size, offset < size else { return }
             try zero(object, from: offset, to: min(size, offset + length), batch)
         case .truncate(let id, let size):
@@ -24,7 +24,7 @@ extension ObjectStore {
         case .setAttribute(let id, let name, let value):
             try findOrCreate(id).record?.set(name, value)
         case .removeAttribute(let id, let name):
-            let object = try workingSet.cached(id)
+            let object = try workingSet.loadObject(id)
             guard object.record?.attribute(name) != nil else { return }
             object.record?.attributes.removeAll { $0.name == name }
             markChanged(object)
@@ -37,10 +37,10 @@ extension ObjectStore {
                     key: { StoreKeys.writeOmap(number, entry.key, into: &$0) }, value: { $0.writeRaw(entry.value) })
             }
         case .removeOmap(let id, let keys):
-            guard let number = try workingSet.cached(id).record?.number else { return }
+            guard let number = try workingSet.loadObject(id).record?.number else { return }
             for key in keys { writer.remove(StoreKeys.omap(number, key)) }
         case .removeOmapRange(let id, let from, let to):
-            guard let record = try workingSet.cached(id).record, record.mayHaveOmap else { return }
+            guard let record = try workingSet.loadObject(id).record, record.mayHaveOmap else { return }
             let end = StoreKeys.end(ofPrefix: StoreKeys.omap(record.number, .empty))
             try removeKeys(
                 from: StoreKeys.omap(record.number, from), to: to.map { StoreKeys.omap(record.number, $0) } ?? end,
@@ -50,9 +50,9 @@ extension ObjectStore {
         case .cloneRange(let id, let target, let offset, let length, let at):
             try cloneRange(id, to: target, offset: offset, length: length, at: at, batch)
         case .clearOmap(let id):
-            try clearOmap(try workingSet.cached(id), batch, &writer)
+            try clearOmap(try workingSet.loadObject(id), batch, &writer)
         case .setPGKeys(let pg, let entries):
-            for entry in entries { set(entry, of: pg, &writer) }
+            for entry in entries { setPGKey(entry, of: pg, &writer) }
         case .removePGKeys(let pg, let from, let to):
             let (lower, upper) = (StoreKeys.group(pg, from), StoreKeys.group(pg, to))
             try removeKeys(from: lower, to: upper, isLogged: isLogged, batch, &writer)
@@ -64,7 +64,7 @@ extension ObjectStore {
 
     // MARK: - Keys
 
-    func set(_ entry: KeyValue, of pg: PGID, _ writer: inout KeyBatchWriter) {
+    func setPGKey(_ entry: KeyValue, of pg: PGID, _ writer: inout KeyBatchWriter) {
         writer.put(key: { StoreKeys.writePGKey(pg, entry.key, into: &$0) }, value: { $0.writeRaw(entry.value) })
     }
 
@@ -120,10 +120,10 @@ extension ObjectStore {
 
     /// The object, which is created if it does not exist. Its record will be written.
     func findOrCreate(_ id: ObjectID) throws(StoreError) -> CachedObject {
-        let object = try workingSet.cached(id)
+        let object = try workingSet.loadObject(id)
         if object.record == nil {
             object.replace(with: ObjectRecord(number: nextObject))
-            coalescing.versionChanged(id)
+            coalescing.restartJobIfAffected(id)
             nextObject += 1
         }
         markChanged(object)
@@ -137,7 +137,7 @@ extension ObjectStore {
     }
 
     func remove(_ id: ObjectID, _ batch: Batch, _ writer: inout KeyBatchWriter) throws(StoreError) {
-        let object = try workingSet.cached(id)
+        let object = try workingSet.loadObject(id)
         guard let record = object.record else { return }
         try workingSet.loadUnits(of: object)
         try clearOmap(object, batch, &writer)
@@ -150,7 +150,7 @@ extension ObjectStore {
         }
         // Coalesce even if this version shares nothing: recovery may have put it between two versions that do.
         if allocator.conversion.hasNewVersion, id.snap != .head { coalescing.schedule(after: object, &writer) }
-        coalescing.versionChanged(id)
+        coalescing.restartJobIfAffected(id)
         if indices.count > StoreLimits.keysRemovedSingly {
             // One transaction may remove thousands of large objects, and one record must hold it.
             writer.removeRange(StoreKeys.unit(record.number, 0), StoreKeys.unit(record.number, .max))
@@ -177,7 +177,7 @@ extension ObjectStore {
     /// object's size to the end of its last block are always zeros, so `end` may be rounded up to there.
     private func zero(_ object: CachedObject, from start: UInt64, to end: UInt64, _ batch: Batch) throws(StoreError) {
         guard start < end, let size = object.record?.size else { return }
-        let indices = CachedObject.units(offset: start, length: end - start)
+        let indices = CachedObject.unitIndices(offset: start, length: end - start)
         try workingSet.loadUnits(indices, of: object)
         let blockSize = UInt64(StoreLimits.blockSize)
         let end = end == size ? (end + blockSize - 1) / blockSize * blockSize : end
@@ -203,7 +203,7 @@ extension ObjectStore {
             let block = at / StoreLimits.blockSize
             let next = min(end, (block + 1) * StoreLimits.blockSize)
             if next - at == StoreLimits.blockSize {
-                unit.clear(block)
+                unit.clearBlock(block)
             } else if unit.has(block) {
                 try writeBlock(object, &unit, index, block, from: at % StoreLimits.blockSize, .zeros(next - at), batch)
             }
@@ -219,7 +219,7 @@ extension ObjectStore {
     func write(_ object: CachedObject, offset: UInt64, data: Bytes, to batch: Batch) throws(StoreError) {
         precondition(
             offset + UInt64(data.count) <= StorageLimits.objectSize, "write to \(object.id) at \(offset)+\(data.count)")
-        try workingSet.loadUnits(CachedObject.units(offset: offset, length: UInt64(data.count)), of: object)
+        try workingSet.loadUnits(CachedObject.unitIndices(offset: offset, length: UInt64(data.count)), of: object)
         let unitSize = StoreLimits.unitSize
         var done = 0
         while done < data.count {
@@ -250,7 +250,7 @@ extension ObjectStore {
         var done = 0
         while done < data.count {
             let wanted = min((data.count - done) / unitSize, StoreLimits.largestDirectWrite / unitSize)
-            let (firstUnit, count) = try allocate(wanted)
+            let (firstUnit, count) = try allocateUnits(wanted)
             let buffer = BlockBuffer(count: count * unitSize, from: buffers)
             try data[done..<done + count * unitSize].withUnsafeBytes { source throws(StoreError) in
                 for n in 0..<count {
@@ -266,7 +266,7 @@ extension ObjectStore {
                             from: UnsafeRawBufferPointer(rebasing: source[from..<from + StoreLimits.blockSize]))
                         let plain = Checksum.crc32c(UnsafeRawBufferPointer(target))
                         batch.direct.append(BlockEntry(block: finalBlock + UInt64(block), checksum: plain))
-                        unit.set(
+                        unit.markWritten(
                             block,
                             checksum: plain
                                 ^ UnitRecord.seed(object: owner, block: UnitRecord.blockNumber(index, block)))
@@ -331,7 +331,7 @@ extension ObjectStore {
         let seed = UnitRecord.seed(object: object.number, block: UnitRecord.blockNumber(index, block))
         var isIntact = true
         if content.count < StoreLimits.blockSize {
-            isIntact = try workingSet.fill(target, with: block, of: unit, seed: seed)
+            isIntact = try workingSet.fillAndVerify(target, with: block, of: unit, seed: seed)
         }
         switch content {
         case .bytes(let bytes):
@@ -341,7 +341,7 @@ extension ObjectStore {
         }
         let plain = Checksum.crc32c(UnsafeRawBufferPointer(target))
         // A block whose old content failed its checksum stays unreadable, because the rest of it is unknown.
-        unit.set(block, checksum: isIntact ? plain ^ seed : ~(plain ^ seed))
+        unit.markWritten(block, checksum: isIntact ? plain ^ seed : ~(plain ^ seed))
         journalBlock(reference, checksum: plain, at: geometry.firstBlock(of: unit.extent) + UInt64(block), batch)
     }
 

@@ -48,7 +48,7 @@ extension ObjectStore {
     /// Whether the transaction overwrites whole units in place, through the journal. Whole units usually go to new
     /// space, but when the store is full, new space is reserved for other writes. False if this is too much for one
     /// record.
-    func overwritesUnits(_ transaction: Transaction) -> Bool {
+    func shouldOverwriteUnitsInPlace(_ transaction: Transaction) -> Bool {
         guard allocator.space.isFull else { return false }
         let bytes = transaction.operations.reduce(0) { sum, operation in
             if case .write(_, _, let data) = operation { sum + data.count } else { sum }
@@ -67,7 +67,7 @@ extension ObjectStore {
     }
 
     private func loggedBytes(ofCloneOf id: ObjectID, limit: Int) throws(StoreError) -> Int {
-        let object = try workingSet.cached(id)
+        let object = try workingSet.loadObject(id)
         guard let record = object.record else { return 0 }
         try workingSet.loadUnits(of: object)
         var bytes = record.attributes.reduce(0) { $0 + $1.name.utf8.count + $1.value.count }

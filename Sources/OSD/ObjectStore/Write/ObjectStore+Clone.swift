@@ -15,7 +15,7 @@ extension ObjectStore {
     /// Makes `target` a clone of the object.
     func clone(_ id: ObjectID, to target: ObjectID, _ batch: Batch, _ writer: inout KeyBatchWriter) throws(StoreError) {
         guard id != target else { return }
-        let source = try workingSet.cached(id)
+        let source = try workingSet.loadObject(id)
         guard let record = source.record else { return try remove(target, batch, &writer) }
         try workingSet.loadUnits(of: source)
         try remove(target, batch, &writer)
@@ -43,7 +43,7 @@ extension ObjectStore {
     func cloneRange(
         _ id: ObjectID, to target: ObjectID, offset: UInt64, length: UInt64, at: UInt64, _ batch: Batch
     ) throws(StoreError) {
-        let source = try workingSet.cached(id)
+        let source = try workingSet.loadObject(id)
         guard let record = source.record else { return }
         try workingSet.loadUnits(of: source)
         let copy = try findOrCreate(target)
@@ -59,7 +59,7 @@ extension ObjectStore {
                 from.unit(index)?.forEachExtent { held.append($0) }
             }
         }
-        for extent in held { try allocator.share(extent) }
+        for extent in held { try allocator.addReference(extent) }
         let last = at + (end - offset)
         precondition(last <= StorageLimits.objectSize, "\(id) \(offset)..<\(end) to \(target) at \(at)")
         var next = at
@@ -116,7 +116,7 @@ extension ObjectStore {
                 copy.setUnit(index, nil)
             }
         } else {
-            try putUnit(copy, index, buffer, content, batch)
+            try writeNewUnit(copy, index, buffer, content, batch)
         }
     }
 
@@ -161,7 +161,7 @@ extension ObjectStore {
     func share(_ unit: UnitRecord, of owner: UInt64, _ index: Int, with other: UInt64, _ otherIndex: Int)
         throws(StoreError) -> UnitRecord
     {
-        try unit.forEachExtent { extent throws(StoreError) in try allocator.share(extent) }
+        try unit.forEachExtent { extent throws(StoreError) in try allocator.addReference(extent) }
         ownCounters.sharedUnits += 1
         var shared = unit
         for block in 0..<StoreLimits.blocksPerUnit where unit.has(block) {
@@ -186,7 +186,7 @@ extension ObjectStore {
         } else {
             let buffer = BlockBuffer(count: StoreLimits.unitSize, from: buffers)
             let damaged = try workingSet.copy(preserved, of: before, owner: object.number, index, into: buffer)
-            try putUnit(
+            try writeNewUnit(
                 object, index, buffer, UnitContent(present: preserved, damaged: damaged), capacity: needed, batch)
         }
         guard let unit = object.unit(index) else { preconditionFailure("unit \(index) of \(object.id) is not there") }
@@ -195,7 +195,7 @@ extension ObjectStore {
 
     /// Writes a new unit of the object directly, from its first block with data to its last. The previous unit loses a
     /// reference.
-    private func putUnit(
+    private func writeNewUnit(
         _ object: CachedObject, _ index: Int, _ buffer: BlockBuffer, _ content: UnitContent, capacity needed: Int = 1,
         _ batch: Batch
     ) throws(StoreError) {
@@ -210,7 +210,7 @@ extension ObjectStore {
             let seed = UnitRecord.seed(object: owner, block: UnitRecord.blockNumber(index, block))
             let isIntact = content.damaged & (1 << UInt16(block)) == 0
             batch.direct.append(BlockEntry(block: finalBlock + UInt64(block), checksum: plain))
-            unit.set(block, checksum: isIntact ? plain ^ seed : ~(plain ^ seed))
+            unit.markWritten(block, checksum: isIntact ? plain ^ seed : ~(plain ^ seed))
         }
         if extent.isPart {
             // Other objects use this unit too, so index the uncommitted content per block, not per unit.

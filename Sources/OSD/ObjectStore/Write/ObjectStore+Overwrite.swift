@@ -12,12 +12,12 @@ extension ObjectStore {
         }
         submit(token: token) { () throws(StoreError) in
             isOverwritingUnits = false
-            let batch = journal.openBatch(nextObject: nextObject)
+            let batch = journal.currentOrNewBatch(nextObject: nextObject)
             let object = try findOrCreate(change.object)
             try write(object, offset: change.offset, data: change.data, to: batch)
             if let other = change.otherAttribute { object.record?.set(other.name, other.value) }
             object.record?.set(change.attribute.name, change.attribute.value)
-            set(change.logEntry, of: change.group, &keyWriter)
+            setPGKey(change.logEntry, of: change.group, &keyWriter)
             return batch
         }
     }

@@ -36,7 +36,7 @@ final class RecentBlocks {
     }
 
     /// The newest content of a block, if it was written recently and is still in memory.
-    func newest(_ address: UInt64) -> BlockReference? {
+    func newestContent(_ address: UInt64) -> BlockReference? {
         if let found = journalled[address] { return found.content }
         if !uncommittedUnits.isEmpty, address >= geometry.firstBlock(of: 0) {
             let number = address - geometry.firstBlock(of: 0)
@@ -74,7 +74,7 @@ final class RecentBlocks {
     }
 
     /// Drops the batch's direct writes, and the oldest committed blocks above the limit.
-    func committed(_ batch: Batch) {
+    func trimAfterCommit(_ batch: Batch) {
         for unit in batch.directUnits { uncommittedUnits[unit] = nil }
         for extent in batch.directParts {
             for block in geometry.blocks(of: extent) where journalled[block]?.lsn == batch.lsn {

@@ -36,7 +36,7 @@ final class ErasureBackend<Host: PGHost> {
     func activated() { parts.scanner.beginPass() }
 
     /// Called when the PG is active and no replica has missing objects left.
-    func copiesRecovered() { parts.scanner.objectsSettled() }
+    func copiesRecovered() { parts.scanner.expeditePass() }
 
     /// Handles a new map within the same interval. A former shard holder may have been marked up or down.
     func mapChanged() {
@@ -84,7 +84,7 @@ final class ErasureBackend<Host: PGHost> {
         parts.folds.cancel()
         parts.client.cancel()
         parts.reader.cancel()
-        parts.bases.cancel()
+        parts.bases.forgetTrackedBases()
         parts.writer.cancel()
     }
 
@@ -99,7 +99,7 @@ final class ErasureBackend<Host: PGHost> {
     /// A request has ended its use of the object. Call this before waiting requests begin.
     func objectReleased(_ head: ObjectID) {
         guard !pg.isHeld(head) else { return }
-        parts.bases.endWrite(of: head)
+        parts.bases.releaseDirectWriteBase(of: head)
         parts.writer.endUnusedChain(of: head)
         parts.folds.continueFold(of: head)
     }
@@ -114,16 +114,18 @@ final class ErasureBackend<Host: PGHost> {
 
     /// Translates a finished draft into changes to the overlay and layout. Throws `DraftNeed` if a prerequisite is
     /// missing.
-    func prepareWrite(_ execution: inout Execution) throws(DraftNeed) { try parts.writer.translate(&execution) }
+    func prepareWrite(_ execution: inout Execution) throws(DraftNeed) {
+        try parts.writer.translateToOverlayOperations(&execution)
+    }
 
     /// Stores the base that `prepareWrite` has asked for, and then continues the write.
-    func provideBase(_ plan: EncodingPlan, data: Bytes, for execution: Execution) {
+    func storeBaseAndResumeWrite(_ plan: EncodingPlan, data: Bytes, for execution: Execution) {
         parts.writer.storeDirectBase(plan, data: data, for: execution)
     }
 
     /// The layouts that a write may change. Pass them to `layoutsChanged` once it is applied.
     func layouts(before entries: [LogEntry]) -> [(object: ObjectID, summary: ObjectLayout.Summary?)] {
-        entries.map { ($0.object, store.summary(of: $0.object)) }
+        entries.map { ($0.object, store.layoutSummary(of: $0.object)) }
     }
 
     /// After a write, releases the bases that it has replaced, and cancels or schedules folds.
@@ -131,7 +133,7 @@ final class ErasureBackend<Host: PGHost> {
         from before: [(object: ObjectID, summary: ObjectLayout.Summary?)], by operations: [Transaction.Operation]
     ) {
         for (object, old) in before {
-            let new = store.summary(of: object)
+            let new = store.layoutSummary(of: object)
             if let base = old?.base, base != new?.base { parts.bases.markReleased(base, of: object.head) }
             if old != nil, new == nil || old?.base != new?.base || operations.contains(where: { $0.replaces(object) }) {
                 parts.folds.cancelFold(of: object)
@@ -163,9 +165,9 @@ final class ErasureBackend<Host: PGHost> {
     /// True if this replica should refuse writes to the object: its shard is missing, and there is no space to rebuild
     /// the shard. No fold could free the local overlay. The overlay would grow until the OSD is full, which blocks
     /// writes in all its PGs.
-    func declinesOverlay(of object: ObjectID) -> Bool {
+    func shouldRefuseOverlayWrites(of object: ObjectID) -> Bool {
         guard !pg.isPrimary, isAlmostFull, pg.acting.count(where: { $0 != pg.me }) >= pg.copiesNeeded,
-            let position = pg.shardHolders.firstIndex(of: pg.me), let base = store.summary(of: object.head)?.base
+            let position = pg.shardHolders.firstIndex(of: pg.me), let base = store.layoutSummary(of: object.head)?.base
         else { return false }
         return host.size(of: ShardID(object.head, base, position: position).stored) == nil
     }
@@ -183,7 +185,7 @@ final class ErasureBackend<Host: PGHost> {
 
     /// Returns true if the shards were already checked for this scrub. Otherwise the scrubber's `shardScanEnded` is
     /// called when a scan has finished.
-    func scanShards(for pass: Scrub.Pass) -> Bool { parts.scanner.scanIfNeeded(for: pass) }
+    func scanShardsIfNeeded(for pass: Scrub.Pass) -> Bool { parts.scanner.scanIfNeeded(for: pass) }
 
     /// A scrub begins or ends, so earlier checks of shards no longer count.
     func resetScrubProgress() { parts.scanner.endScrub() }
@@ -209,10 +211,10 @@ final class ErasureBackend<Host: PGHost> {
     func hasBadBase(_ version: ObjectID) -> Bool { parts.baseSalvager.hasBadBase(version) }
 
     /// True until it is known which blocks of the version's bad base are readable.
-    func awaitsSearch(_ version: ObjectID) -> Bool { parts.baseSalvager.awaitsSearch(version) }
+    func isAwaitingBlockSearch(_ version: ObjectID) -> Bool { parts.baseSalvager.isAwaitingBlockSearch(version) }
 
     /// Queues a search for the unreadable blocks of the version's base.
-    func searchBase(of version: ObjectID) { parts.baseSalvager.enqueue(version) }
+    func queueBadBlockSearch(of version: ObjectID) { parts.baseSalvager.enqueue(version) }
 
     /// A version with unreadable blocks was removed, or has another base now.
     func lossResolved() { parts.scanner.retrySoon() }

@@ -40,7 +40,7 @@ final class ErasureWriter<Host: PGHost> {
     // MARK: Writes
 
     /// Replaces the draft's operations on data by operations on slots and on the layout.
-    func translate(_ execution: inout Execution) throws(DraftNeed) {
+    func translateToOverlayOperations(_ execution: inout Execution) throws(DraftNeed) {
         let (draft, object) = (execution.draft, execution.draft.object)
         guard draft.clientOperations == nil, draft.operations.contains(where: \.changesData) else { return }
         // Changes to data before the object was emptied have no effect.
@@ -57,7 +57,7 @@ final class ErasureWriter<Host: PGHost> {
         }
         let isPlain = old == nil || reset != nil
         guard !isPlain || changes.contains(where: { $0.end > host.tuning.erasure.plainSize }) else {
-            if old != nil { execution.draft.translate(to: stored + changes) }
+            if old != nil { execution.draft.replaceOperations(to: stored + changes) }
             return
         }
         let plainSize = isPlain && reset == nil && draft.isStored ? host.size(of: object) ?? 0 : 0
@@ -68,7 +68,7 @@ final class ErasureWriter<Host: PGHost> {
             fetched: Dictionary(execution.fetched.map { ($0.offset, $0.data) }, uniquingKeysWith: { $1 }))
         try apply(changes, to: &edit, direct: execution.directBase)
         parts.folds.recordChanges(to: object, reset == nil ? edit.changedBlocks : [0..<ObjectLayout.maxBlocks])
-        execution.draft.translate(to: stored + edit.finish())
+        execution.draft.replaceOperations(to: stored + edit.finish())
     }
 
     private func apply(_ changes: [Transaction.Operation], to edit: inout LayoutEdit, direct: DirectWriteOutcome?)
@@ -135,16 +135,16 @@ final class ErasureWriter<Host: PGHost> {
             }
             pg.continueWrite(&execution)
         }
-        if let link = chains.take(for: execution.request.id, to: head, plan) {
+        if let link = chains.takePreparedBase(for: execution.request.id, to: head, plan) {
             host.occurred(.baseStoredAhead)
             storeBasesAhead(of: head)
             return link.whenComplete(resume)
         }
         let hasFailed = chains[head].map { $0.last == nil || !$0.links.isEmpty } ?? false
-        endChain(of: head)
+        releasePreparedBases(of: head)
         let base = parts.bases.storeBase(plan, data: data, of: head, for: .write) { resume(DirectWriteOutcome($0)) }
         guard let base, plan.chunkSize == host.tuning.erasure.chunkSize else { return }
-        chains.begin(head, with: hasFailed ? nil : base)
+        chains.beginChain(head, with: hasFailed ? nil : base)
         storeBasesAhead(of: head)
     }
 
@@ -174,11 +174,11 @@ final class ErasureWriter<Host: PGHost> {
 
     /// Releases the bases that were stored in advance, if no request holds or waits for the object lock.
     func endUnusedChain(of head: ObjectID) {
-        if chains[head] != nil, !pg.isHeld(head), !pg.isAwaited(head) { endChain(of: head) }
+        if chains[head] != nil, !pg.isHeld(head), !pg.isAwaited(head) { releasePreparedBases(of: head) }
     }
 
-    private func endChain(of head: ObjectID) {
-        for link in chains.end(head) {
+    private func releasePreparedBases(of head: ObjectID) {
+        for link in chains.removeChain(head) {
             link.whenComplete { [unowned self] in
                 if case .stored(let base) = $0 { parts.bases.releaseIfUnreferenced(base, by: head) }
             }

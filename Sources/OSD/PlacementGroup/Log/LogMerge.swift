@@ -33,7 +33,7 @@ public struct LogMerge: Sendable {
         missing = [:]
         removals = []
         position = info.lastBackfill
-        guard position != .nothing, let common = Self.commonPoint(info, memberLog, authority) else {
+        guard position != .nothing, let common = Self.newestCommonVersion(info, memberLog, authority) else {
             resetForBackfill(authority)
             return
         }
@@ -60,7 +60,7 @@ public struct LogMerge: Sendable {
     }
 
     /// The newest version that is in both histories; nil when no such version is known.
-    private static func commonPoint(_ info: PGInfo, _ memberLog: [LogEntry], _ authority: PGLog) -> Version? {
+    private static func newestCommonVersion(_ info: PGInfo, _ memberLog: [LogEntry], _ authority: PGLog) -> Version? {
         if authority.reaches(info.lastUpdate) { return info.lastUpdate }
         for entry in memberLog.reversed() where authority.reaches(entry.version) { return entry.version }
         return authority.reaches(info.logTail) ? info.logTail : nil

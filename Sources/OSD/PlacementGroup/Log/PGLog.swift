@@ -13,7 +13,7 @@ public struct PGLog: Sendable {
     /// Version of the newest operation that is no longer in the log.
     public private(set) var tail: Version
     /// The requests of trimmed entries, one batch per trim, oldest first.
-    public private(set) var trimmed: Deque<Batch> = []
+    public private(set) var trimmed: Deque<DupBatch> = []
     private var trimmedCount = 0
     private var requests = KnownRequests()
 
@@ -26,7 +26,7 @@ public struct PGLog: Sendable {
     }
 
     /// Requests whose entries were trimmed together.
-    public struct Batch: Sendable {
+    public struct DupBatch: Sendable {
         /// The version that the log was trimmed to.
         public var upTo: Version
         /// The requests, oldest first.
@@ -69,7 +69,7 @@ public struct PGLog: Sendable {
     }
 
     /// Adds a stored batch of trimmed requests. Batches must be added oldest first.
-    public mutating func remember(_ batch: Batch) {
+    public mutating func remember(_ batch: DupBatch) {
         trimmed.append(batch)
         trimmedCount += batch.requests.count
         for record in batch.requests where requests.outcome(of: record.request) == nil {
@@ -114,7 +114,7 @@ public struct PGLog: Sendable {
     @discardableResult
     public mutating func trim(
         to version: Version, requestsKept: Int = PGLimits.requestsKept
-    ) -> (added: Batch?, dropped: [Version]) {
+    ) -> (added: DupBatch?, dropped: [Version]) {
         let number = entries.index(after: version)
         if number > 0 { tail = entries.version(at: number - 1) }
         var records: [RecordedRequest] = []
@@ -124,9 +124,9 @@ public struct PGLog: Sendable {
             if record.request != .none { records.append(record) }
         }
         entries.removeFirst(number)
-        var added: Batch?
+        var added: DupBatch?
         if !records.isEmpty {
-            let batch = Batch(upTo: tail, requests: records)
+            let batch = DupBatch(upTo: tail, requests: records)
             trimmed.append(batch)
             trimmedCount += records.count
             added = batch

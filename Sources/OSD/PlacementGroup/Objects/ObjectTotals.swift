@@ -58,7 +58,7 @@ struct ObjectTotals {
     }
 
     /// True if the object has been counted, so that a change to it must update the totals.
-    func covers(_ object: ObjectID) -> Bool { isDone || cursor.map { object <= $0 } ?? false }
+    func hasCounted(_ object: ObjectID) -> Bool { isDone || cursor.map { object <= $0 } ?? false }
 
     /// Adds the next objects, with `details` if more than their sizes is known.
     mutating func add(_ count: ObjectCount, details: VersionBytes? = nil) {
@@ -82,12 +82,12 @@ struct ObjectTotals {
 
 extension PlacementGroup {
     /// Starts a new count, in steps.
-    func startCounting() {
+    func startCountingObjects() {
         totals = ObjectTotals(after: totals)
         host.requestScrubStep(for: slot, isUrgent: false)
     }
 
-    func continueCounting() {
+    func continueCountingObjects() {
         guard isActivated, !totals.isDone else { return }
         let hasClones = !host.pgKeys(
             id, from: PGKeys.snapsStart, to: PGKeys.snapsEnd, limit: 1

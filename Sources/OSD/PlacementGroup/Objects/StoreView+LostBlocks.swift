@@ -12,7 +12,7 @@ extension StoreView {
         host.attribute(Name.lostBlocksAttribute, of: version).flatMap(RangeSet.init(lostBlocks:))
     }
 
-    func setting(lostBlocks ranges: RangeSet<UInt64>, of version: ObjectID) -> Transaction.Operation {
+    func operationToSet(lostBlocks ranges: RangeSet<UInt64>, of version: ObjectID) -> Transaction.Operation {
         let value = Bytes.encoding { writer in
             for range in ranges.ranges { BlockSpan(touching: range).encode(into: &writer) }
         }
@@ -20,7 +20,7 @@ extension StoreView {
     }
 
     @inline(__always)
-    func isLost(offset: UInt64, length: UInt64, of version: ObjectID) -> Bool {
+    func overlapsLostBlocks(offset: UInt64, length: UInt64, of version: ObjectID) -> Bool {
         lostBlocks(of: version)?.isDisjoint(RangeSet(offset..<offset + length)) == false
     }
 
@@ -49,7 +49,7 @@ extension StoreView {
             if first < last { lost.remove(contentsOf: first..<last) }
             guard lost.isDisjoint(RangeSet(changed)) else { return false }
         }
-        if lost != before { draft.append(setting(lostBlocks: lost, of: draft.object)) }
+        if lost != before { draft.append(operationToSet(lostBlocks: lost, of: draft.object)) }
         return true
     }
 }

@@ -27,7 +27,7 @@ struct StoreView<Host: PGHost> {
     func version(of object: ObjectID) -> Version { objectInfo(of: object).version }
 
     @inline(__always)
-    func size(of object: ObjectID) -> UInt64? { summary(of: object)?.size ?? host.size(of: object) }
+    func size(of object: ObjectID) -> UInt64? { layoutSummary(of: object)?.size ?? host.size(of: object) }
 
     /// The parts of a range that are not holes. Lost blocks are among them, so that clients do not mistake them for
     /// zeros.
@@ -44,7 +44,7 @@ struct StoreView<Host: PGHost> {
     /// The version that clients see. A fold does not change it.
     func clientVersion(of object: ObjectID) -> Version {
         let version = version(of: object)
-        guard let summary = summary(of: object), summary.foldVersion == version else { return version }
+        guard let summary = layoutSummary(of: object), summary.foldVersion == version else { return version }
         return summary.clientVersion
     }
 
@@ -70,11 +70,11 @@ struct StoreView<Host: PGHost> {
     }
 
     /// The record that is kept with a clone; nil when the clone does not exist.
-    func record(of clone: ObjectID) -> CloneRecord? {
-        host.attribute(Name.snapshotsAttribute, of: clone).map { Self.record($0, of: clone) }
+    func cloneRecord(of clone: ObjectID) -> CloneRecord? {
+        host.attribute(Name.snapshotsAttribute, of: clone).map { Self.cloneRecord($0, of: clone) }
     }
 
-    private static func record(_ value: Bytes, of clone: ObjectID) -> CloneRecord {
+    private static func cloneRecord(_ value: Bytes, of clone: ObjectID) -> CloneRecord {
         do {
             return try CloneRecord(decoding: value)
         } catch {
@@ -83,13 +83,13 @@ struct StoreView<Host: PGHost> {
     }
 
     /// The version of the object that a request refers to.
-    func draft(of request: OperationRequest) -> ObjectDraft {
+    func makeDraft(of request: OperationRequest) -> ObjectDraft {
         let head = request.object
         let size = host.size(of: head)
         let headExists = size.map { $0 > 0 || !objectInfo(of: head).flags.contains(.isWhiteout) } ?? false
         guard request.snap != .head else { return ObjectDraft(head, exists: headExists) }
         let version = snapSet(of: head).version(
-            at: request.snap, headExists: headExists, records: { record(of: head.at($0)) })
+            at: request.snap, headExists: headExists, records: { cloneRecord(of: head.at($0)) })
         return switch version {
         case .head: ObjectDraft(head, exists: true)
         case .clone(let clone): ObjectDraft(head.at(clone), exists: true)
@@ -98,16 +98,17 @@ struct StoreView<Host: PGHost> {
     }
 
     /// The encoded list of an object's versions; nil if it has none.
-    func versions(of head: ObjectID) -> Bytes? {
+    func encodedVersionList(of head: ObjectID) -> Bytes? {
         let info = objectInfo(of: head)
         let flags = info.flags
         guard info.version != .zero else { return nil }
         let set = flags.contains(.hasSnapshots) ? snapSet(of: head) : SnapSet()
-        let overlaps = set.clones.dropFirst().map { record(of: head.at($0))?.overlap ?? .nothing } + [set.overlap]
+        let overlaps = set.clones.dropFirst().map { cloneRecord(of: head.at($0))?.overlap ?? .nothing } + [set.overlap]
         let clones = zip(set.clones, overlaps).map { id, overlap in
             let size = self.size(of: head.at(id)) ?? 0
             return ObjectSnapshots.Clone(
-                id: id, snaps: record(of: head.at(id))?.snaps ?? [], size: size, overlap: overlap.ranges(upTo: size))
+                id: id, snaps: cloneRecord(of: head.at(id))?.snaps ?? [], size: size,
+                overlap: overlap.ranges(upTo: size))
         }
         let size = flags.contains(.isWhiteout) ? nil : self.size(of: head)
         let result = ObjectSnapshots(sequence: set.sequence, clones: clones, headSize: size)
@@ -132,9 +133,11 @@ struct StoreView<Host: PGHost> {
     }
 
     @inline(__always)
-    func summary(of object: ObjectID) -> ObjectLayout.Summary? { isErasureCoded ? storedSummary(of: object) : nil }
+    func layoutSummary(of object: ObjectID) -> ObjectLayout.Summary? {
+        isErasureCoded ? storedLayoutSummary(of: object) : nil
+    }
 
-    private func storedSummary(of object: ObjectID) -> ObjectLayout.Summary? {
+    private func storedLayoutSummary(of object: ObjectID) -> ObjectLayout.Summary? {
         guard let value = host.attribute(ObjectLayout.attribute, of: object) else { return nil }
         do {
             return try ObjectLayout.Summary(decoding: value)
@@ -155,7 +158,7 @@ struct StoreView<Host: PGHost> {
         let coded = layout(of: object)?.coded
         bytes.coded = UInt64(coded?.count ?? 0) * PGLimits.blockSize
         guard host.attribute(Name.snapshotsAttribute, of: object) != nil else { return bytes }
-        let shared = object.snap == .head ? snapSet(of: object).overlap : record(of: object)?.overlap ?? .nothing
+        let shared = object.snap == .head ? snapSet(of: object).overlap : cloneRecord(of: object)?.overlap ?? .nothing
         bytes.shared = shared.bytes(upTo: bytes.whole)
         if let coded {
             let blocks = shared.ranges(upTo: bytes.whole).reduce(0) {
@@ -169,7 +172,7 @@ struct StoreView<Host: PGHost> {
     /// The size of a version, without regard to the others.
     @inline(__always)
     private func ownBytes(of object: ObjectID) -> VersionBytes? {
-        guard let summary = summary(of: object) else {
+        guard let summary = layoutSummary(of: object) else {
             return host.size(of: object).map { VersionBytes(whole: $0, replicated: isErasureCoded ? $0 : 0) }
         }
         return VersionBytes(whole: summary.size, replicated: UInt64(summary.overlayBlocks) * PGLimits.blockSize)

@@ -146,7 +146,7 @@ public struct IntervalHistory: Sendable {
     public mutating func extend(upThru: Epoch) { current.upThru = max(current.upThru, upThru) }
 
     /// The PG no longer exists and has no members.
-    mutating func end() {
+    mutating func markPGRemoved() {
         isOver = true
         past.removeAll()
         members.removeAll()

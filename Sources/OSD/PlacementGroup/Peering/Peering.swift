@@ -33,7 +33,7 @@ struct Peering {
     // MARK: Queries and replies
 
     /// Sets the OSDs whose replies are awaited.
-    mutating func awaitReplies(_ osds: Set<OSDID>) { awaiting = osds }
+    mutating func expectReplies(_ osds: Set<OSDID>) { awaiting = osds }
 
     /// Records an OSD's reply. False if none was awaited.
     mutating func recordReply(_ osd: OSDID) -> Bool { awaiting.remove(osd) != nil }
@@ -63,7 +63,7 @@ struct Peering {
     mutating func setAuthority(_ osd: OSDID) { authority = osd }
 
     /// Stores the authoritative log.
-    mutating func adopt(_ log: PGLog) { authorityLog = log }
+    mutating func setAuthoritativeLog(_ log: PGLog) { authorityLog = log }
 
     /// A member has sent its log.
     mutating func record(_ history: History, of osd: OSDID) {
@@ -81,7 +81,7 @@ struct Peering {
 
     /// Records the members that are being activated. `mustRechooseActingSet` is true if one of them needs backfill,
     /// so that another acting set should serve afterwards.
-    mutating func activate(_ participants: [OSDID], mustRechooseActingSet: Bool) {
+    mutating func beginActivation(_ participants: [OSDID], mustRechooseActingSet: Bool) {
         awaiting = Set(participants)
         self.mustRechooseActingSet = mustRechooseActingSet
     }

@@ -10,8 +10,8 @@ extension PlacementGroup {
         members.removeAll()
         let merges = participants.map { ($0, logMerge(of: $0)) }
         let needsOthers = merges.contains { acting.contains($0.0) && $0.1.needsBackfill }
-        peering.activate(participants, mustRechooseActingSet: needsOthers)
-        findHolders(among: Dictionary(uniqueKeysWithValues: merges))
+        peering.beginActivation(participants, mustRechooseActingSet: needsOthers)
+        findMightHaveUnfound(among: Dictionary(uniqueKeysWithValues: merges))
         // This member's own log comes first, because logs that replace other members' logs are copied from it.
         for (osd, merge) in merges.sorted(by: { $0.0 == me && $1.0 != me }) {
             if merge.rewindTo < (peering.infos[osd]?.lastUpdate ?? .zero), merge.position != .nothing {
@@ -27,7 +27,7 @@ extension PlacementGroup {
     /// Finds this member's missing objects that no participant has. Also finds the absent OSDs that may have newer
     /// versions of these objects than the log records. An object can have been overwritten in a past interval only if
     /// at least two members had it, or all members if there were fewer.
-    private func findHolders(among merges: [OSDID: LogMerge]) {
+    private func findMightHaveUnfound(among merges: [OSDID: LogMerge]) {
         let past = intervals.past.filter { $0.last >= peering.started && !unreportedMembers(in: $0).isEmpty }
         guard !past.isEmpty, let missing = merges[me]?.missing else { return }
         for (object, missingItem) in missing
@@ -56,7 +56,7 @@ extension PlacementGroup {
 
     /// Peers again in the same interval if that may end the wait for absent OSDs: one of them is up or permanently
     /// gone, or the objects have been found elsewhere.
-    func reconsiderHolders() {
+    func repeerIfUnfoundMayResolve() {
         guard phase == .peered, !peering.mightHaveUnfound.isEmpty else { return }
         let mayAllStillCome = peering.mightHaveUnfound.allSatisfy { osd in
             !host.isUp(osd) && intervals.past.contains { $0.acting.contains(osd) }
@@ -108,7 +108,7 @@ extension PlacementGroup {
             steps += removalFromIndex(of: object)
             steps.append(.remove(object))
         }
-        steps += copy.adopt(activation)
+        steps += copy.applyActivation(activation)
         // The joined log must still fit into a message.
         let tuning = host.tuning
         if log.entries.count > tuning.logCut {
@@ -144,7 +144,7 @@ extension PlacementGroup {
         if peering.mustRechooseActingSet { return startPeering() }
         peering.dropLogs()
         members.sort { actingRank($0.osd) < actingRank($1.osd) }
-        for index in members.indices { _ = members[index].commit(through: info.lastUpdate) }
+        for index in members.indices { _ = members[index].recordCommit(through: info.lastUpdate) }
         others = members.map(\.osd).filter { $0 != me }
         enter(serves ? .leasing : .peered)
         startRecovery()
@@ -155,8 +155,8 @@ extension PlacementGroup {
     private func actingRank(_ osd: OSDID) -> Int { acting.firstIndex(of: osd) ?? acting.count + Int(osd.rawValue) }
 
     /// All members have stored this interval's activation.
-    func markStarted() {
-        if let step = copy.markStarted(interval) { commit(Transaction([step]), .unawaited) }
+    func recordLastEpochStarted() {
+        if let step = copy.recordLastEpochStarted(interval) { commit(Transaction([step]), .unawaited) }
     }
 
     func serveWaitingRequests() {
@@ -171,15 +171,15 @@ extension PlacementGroup {
 
     /// Marks the PG clean: every copy is complete and on the right OSD, so nothing from older intervals is needed.
     func becomeClean() {
-        markClean()
+        recordLastEpochClean()
         if isPausedForMerge { host.reportSoon() }
         for osd in others { send(.clean(interval), to: osd) }
-        scrubber.shareDamage()
+        scrubber.sendDamageToMembers()
         for osd in peering.infos.keys.sorted() where !acting.contains(osd) { strayAppeared(osd) }
         trimmer.continueTrimming()
     }
 
-    func markClean() {
+    func recordLastEpochClean() {
         guard let step = copy.markClean(interval) else { return }
         intervals.forget(before: interval)
         commit(Transaction([step]), .unawaited)
@@ -267,7 +267,7 @@ extension PlacementGroup {
         unconfirmed.resetQuery()
         if isClean, info.historyLastEpochClean < interval { becomeClean() }
         if isPrimary {
-            reconsiderHolders()
+            repeerIfUnfoundMayResolve()
             scrubber.tick()
             sampleLogHead()
             erasure?.tick()

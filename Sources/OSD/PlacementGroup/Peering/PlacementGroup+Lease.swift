@@ -7,26 +7,26 @@ import Wire
 /// it never returns stale data.
 extension PlacementGroup {
     /// True while reads may be answered.
-    func mayRead() -> Bool {
+    func hasValidReadLease() -> Bool {
         let now = host.nowMilliseconds
         if now < readableUntil { return true }
         readableUntil = host.leaseEnd(from: acting.filter { $0 != me })
         return now < readableUntil
     }
 
-    /// The OSD is leaving: it must not use its leases any more.
+    /// Stops using the read leases, because the OSD is leaving.
     public func dropLease() { readableUntil = 0 }
 
     /// Resumes the reads that waited for a lease, in order, after leases may have been granted or renewed.
     public func leasesRenewed() {
-        guard phase == .active, requests.isLeaseAwaited, mayRead() else { return }
-        for object in requests.takeObjectsAwaitingLease() { wake(object) }
+        guard phase == .active, requests.isLeaseAwaited, hasValidReadLease() else { return }
+        for object in requests.takeObjectsAwaitingLease() { resumeWaitingRequests(object) }
     }
 
     /// The OSDs that may have answered reads in a past interval.
     private func readers(in past: PastInterval) -> [OSDID] {
         guard let primary = past.primary else { return [] }
-        return host.flags.level.supports(.replicaReads) && !omits(.awaitsLeases) ? past.members : [primary]
+        return host.flags.level.supports(.replicaReads) && !isRuleDisabled(.awaitsLeases) ? past.members : [primary]
     }
 
     /// The leases that this member has given to readers of older intervals, and that a later primary must wait for.
@@ -72,7 +72,7 @@ extension PlacementGroup {
         enter(.active)
         // Record the start only after older leases have expired. Until then, any new peering must still hear from a
         // member of the older intervals.
-        markStarted()
+        recordLastEpochStarted()
         for osd in others { send(.started(interval), to: osd) }
         if !recovery.isWorking { erasure?.copiesRecovered() }
         if !recovery.isWorking, isClean { becomeClean() }

@@ -31,9 +31,9 @@ extension PlacementGroup {
                 "PG \(id) of epoch \(info.cutAt) takes up \(parts.map(\.id)) in \(merge.epoch)")
             host.occurred(.merged)
             let version = merge.joined(([self] + sources).map(\.id.seed))
-            join(parts, pool, version, formsCompleteCopy(parts, of: sources.count + 1, merge))
+            mergeCopies(parts, pool, version, formsCompleteCopy(parts, of: sources.count + 1, merge))
         }
-        for source in sources { source.end() }
+        for source in sources { source.discardInMemoryState() }
     }
 
     /// True when the local copies form a complete one, which lacks only objects that are known to be missing.
@@ -42,14 +42,14 @@ extension PlacementGroup {
         return parts.allSatisfy { $0.info.isComplete && merge.versions[$0.id.seed] == $0.info.lastUpdate }
     }
 
-    private func join(_ parts: [PlacementGroup], _ pool: Pool, _ version: Version, _ isWhole: Bool) {
+    private func mergeCopies(_ parts: [PlacementGroup], _ pool: Pool, _ version: Version, _ isWhole: Bool) {
         if !isWhole {
             host.occurred(.mergedOutOfStep)
             for part in parts { invalidateVersions(of: part.missing, beyond: .nothing) }
         }
         for part in parts where part !== self { addToIndex(part.index.map(\.key)) }
         let requests = isWhole ? Self.newestDups(by: parts) : []
-        copy.join(isWhole ? parts.map(\.copy) : nil, at: version)
+        copy.mergeCopies(isWhole ? parts.map(\.copy) : nil, at: version)
         storeDups(requests, of: version.epoch)
         endRemoval()
         scrubber.merge(isWhole ? parts.map(\.damage) : [])
@@ -79,7 +79,7 @@ extension PlacementGroup {
         while !rest.isEmpty {
             number += 1
             let upTo = Version(epoch: epoch, counter: number)
-            let batch = PGLog.Batch(upTo: upTo, requests: Array(rest.prefix(PGLimits.requestsPerBatch)))
+            let batch = PGLog.DupBatch(upTo: upTo, requests: Array(rest.prefix(PGLimits.requestsPerBatch)))
             commit(Transaction([copy.addDups(batch)]), .unawaited)
             rest = rest.dropFirst(PGLimits.requestsPerBatch)
         }
@@ -99,8 +99,8 @@ extension PlacementGroup {
     }
 
     /// Ends the PG in memory. Its copy has been merged, or belongs to a newer PG with the same number.
-    private func end() {
-        intervals.end()
+    private func discardInMemoryState() {
+        intervals.markPGRemoved()
         copy = LocalCopy(of: id, cutAt: interval)
         endRemoval()
         trimmer.reset(to: SnapIntervals())

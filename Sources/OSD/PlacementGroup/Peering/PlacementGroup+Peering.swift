@@ -17,7 +17,7 @@ extension PlacementGroup {
         var asked = Set(acting).union(up)
         for past in intervals.past { asked.formUnion(past.acting) }
         asked = asked.filter { $0 != me && host.isUp($0) }
-        peering.awaitReplies(asked)
+        peering.expectReplies(asked)
         for osd in asked.sorted() { send(.queryInfo, to: osd) }
         if asked.isEmpty { chooseAuthorityAndActingSet() }
     }
@@ -94,7 +94,7 @@ extension PlacementGroup {
             return requestActingChange(for: candidates)
         }
         host.requestActing(nil, for: id)
-        getLog(of: authority)
+        beginGetLog(of: authority)
     }
 
     func isServedBy(_ osds: [OSDID]) -> Bool { osds == acting && osds.first == primary }
@@ -105,7 +105,7 @@ extension PlacementGroup {
         host.requestActing(osds == up ? [] : osds, for: id)
     }
 
-    private func getLog(of authority: OSDID) {
+    private func beginGetLog(of authority: OSDID) {
         peering.setAuthority(authority)
         let same = (acting + targets).allSatisfy {
             peering.infos[$0]?.isComplete != true || matchesAuthority($0, authority)
@@ -118,7 +118,7 @@ extension PlacementGroup {
             requestMemberLogs(log)
         } else {
             enter(.gettingAuthority(authority))
-            peering.awaitReplies([authority])
+            peering.expectReplies([authority])
             send(.queryLog(since: .zero), to: authority)
         }
     }
@@ -150,7 +150,7 @@ extension PlacementGroup {
 
     /// GetMissing: members whose history does not end inside the authoritative one have to report where it diverged.
     private func requestMemberLogs(_ log: PGLog) {
-        peering.adopt(log)
+        peering.setAuthoritativeLog(log)
         enter(.gettingLogs)
         var asked = Set<OSDID>()
         for osd in acting + targets where osd != me && osd != peering.authority {
@@ -160,7 +160,7 @@ extension PlacementGroup {
                 asked.insert(osd)
             }
         }
-        peering.awaitReplies(asked)
+        peering.expectReplies(asked)
         for osd in asked.sorted() { send(.queryLog(since: .zero), to: osd) }
         if asked.isEmpty { activateAfterUpThru() }
     }

@@ -29,13 +29,13 @@ extension PlacementGroup {
         for part in parts where part.info.isEmpty || part.info.cutAt < epoch {
             part.initializeAsChild(of: self, pool, at: epoch)
         }
-        shrink(to: pool, at: epoch)
+        shrinkAfterSplit(to: pool, at: epoch)
     }
 
     /// Initializes this child PG from its part of the parent, `whole`.
     private func initializeAsChild(of whole: PlacementGroup, _ pool: Pool, at epoch: Epoch) {
         func isOwn(_ object: ObjectID) -> Bool { pool.group(ofHash: object.hash) == id }
-        copy = whole.copy.part(of: id, at: epoch, where: isOwn)
+        copy = whole.copy.splitChild(of: id, at: epoch, where: isOwn)
         scrubber.reset(to: whole.damage.part(of: id, where: isOwn))
         trimmer.reset(to: whole.trimmer.trimmed)
         var keys = [PGKeys.entry(info), PGKeys.entry(range), PGKeys.entry(damage.record)]
@@ -75,15 +75,15 @@ extension PlacementGroup {
     }
 
     /// Drops everything that the child PGs have taken over.
-    private func shrink(to pool: Pool, at epoch: Epoch) {
+    private func shrinkAfterSplit(to pool: Pool, at epoch: Epoch) {
         func isOwn(_ object: ObjectID) -> Bool { pool.group(ofHash: object.hash) == id }
         var steps: [Transaction.Operation] = []
         func remove(_ key: Bytes) { steps.append(PGKeys.removal(of: key, in: id)) }
         for object in missing.keys.sorted() where !isOwn(object) { remove(PGKeys.missing(object)) }
-        for object in damage.objects.keys.sorted() where !isOwn(object) { remove(PGKeys.inconsistent(object)) }
+        for object in damage.objects.keys.sorted() where !isOwn(object) { remove(PGKeys.inconsistentKey(object)) }
         steps += removals(fromIndex: index.map { ($0.key, isOwn($0.clone)) })
         let foreign = log.entries.filter { !isOwn($0.object) }
-        copy.shrink(at: epoch, where: isOwn)
+        copy.shrinkAfterSplit(at: epoch, where: isOwn)
         scrubber.split(keeping: isOwn)
         var keys = foreign.map { PGKeys.entry($0.asNoOp) }
         keys += [PGKeys.entry(info), PGKeys.entry(ObjectRange(of: id, in: pool))]

@@ -34,13 +34,13 @@ struct Backfill {
     }
 
     /// True when the member and the primary agree on the object: both have it, or neither does.
-    func has(_ object: ObjectID) -> Bool {
+    func isInSync(_ object: ObjectID) -> Bool {
         if let cursor, object <= cursor { return true }
-        return reaches(object) && !pending.contains(object)
+        return isInWindow(object) && !pending.contains(object)
     }
 
     /// True when the object is in the window.
-    func reaches(_ object: ObjectID) -> Bool {
+    func isInWindow(_ object: ObjectID) -> Bool {
         if let cursor, object <= cursor { return false }
         return isOpen && (boundary.map { object <= $0 } ?? true)
     }
@@ -99,8 +99,9 @@ struct Backfills {
         current = Backfill(target: targets.removeFirst(), cursor: cursor)
     }
 
-    /// Withdraws a backfill that waited for a reservation but may not begin now. It stays first in line.
-    mutating func withdraw() {
+    /// Puts the current target back at the front of the queue. Its backfill waited for a reservation, but is not
+    /// allowed to begin now.
+    mutating func requeueCurrent() {
         guard let target = current?.target else { return }
         current = nil
         targets.insert(target, at: 0)
@@ -150,7 +151,7 @@ struct Backfills {
     }
 
     /// Allows full targets to be tried again.
-    mutating func retryAll() { eligibleTargetCount = targets.count }
+    mutating func retryFullTargets() { eligibleTargetCount = targets.count }
 
     /// Ends the backfill, once the target has stored that its copy is complete.
     mutating func finish() { current = nil }
@@ -172,7 +173,7 @@ struct Backfills {
     /// The member did not get the data of a write. True when the object is in its window, and now has to be sent.
     @discardableResult
     mutating func markMissing(_ object: ObjectID, on osd: OSDID) -> Bool {
-        guard current?.target == osd, current?.reaches(object) == true else { return false }
+        guard current?.target == osd, current?.isInWindow(object) == true else { return false }
         return current?.pending.insert(object).inserted == true
     }
 

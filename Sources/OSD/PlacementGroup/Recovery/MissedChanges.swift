@@ -19,8 +19,9 @@ struct MissedChanges {
     private var tail = Version.zero
     private var through = Version.zero
 
-    /// Reads the entries that are new in the log. It starts again after a trim, so it holds no more than the log.
-    mutating func read(_ log: PGLog, where isWanted: (ObjectID) -> Bool) {
+    /// Indexes the log entries that were added since the last call. The index is rebuilt after the log is trimmed, so
+    /// it never holds more entries than the log.
+    mutating func indexNewEntries(_ log: PGLog, where isWanted: (ObjectID) -> Bool) {
         if log.tail != tail { (changes, tail, through) = ([:], log.tail, log.tail) }
         for entry in log.entries(after: through) where entry.kind != .error && isWanted(entry.object) {
             changes[entry.object.head, default: []].append(
@@ -35,7 +36,7 @@ struct MissedChanges {
     /// of the head that it was cloned from. Nil if the log does not know.
     ///
     /// Also nil if another clone was made in between, because the object should share its blocks with that clone.
-    func changes(of object: ObjectID, at version: Version, since base: PushBase) -> RangeSet<UInt64>? {
+    func changedRanges(of object: ObjectID, at version: Version, since base: PushBase) -> RangeSet<UInt64>? {
         let later = (changes[object.head] ?? []).filter { $0.version > base.version }
         // A clone's log entry does not record the head's version, so take it from the head's next entry.
         guard later.first(where: { $0.snap == base.snap })?.prior == base.version else { return nil }

@@ -53,10 +53,10 @@ struct OutgoingPush {
 
     // MARK: Stages
 
-    /// The next range of the readability check, which runs before anything is sent; nil when it is complete. A bad block
-    /// that the member has already must not stop the push.
-    mutating func nextCheck(limit: UInt64) -> Range<UInt64>? {
-        let window = checked.flatMap { self.window(from: $0, limit) }
+    /// The next range of the readability check, which runs before anything is sent; nil when the check is complete. A
+    /// local bad block must not stop the push if the receiver already has that block.
+    mutating func takeNextRangeToVerify(limit: UInt64) -> Range<UInt64>? {
+        let window = checked.flatMap { self.nextUnsentRange(from: $0, limit) }
         checked = window?.upperBound
         return window.flatMap { window in
             unsent.intersection(RangeSet(window)).ranges.last.map { window.lowerBound..<$0.upperBound }
@@ -67,7 +67,7 @@ struct OutgoingPush {
     mutating func resize(to size: UInt64) { self.size = size }
 
     /// The push continues when the writes in progress on its object have finished.
-    mutating func awaitWrites() { stage = .awaitingWrites }
+    mutating func markAwaitingWrites() { stage = .awaitingWrites }
 
     /// Locks the object at this version.
     mutating func lock(at version: Version) {
@@ -81,7 +81,7 @@ struct OutgoingPush {
     }
 
     /// Records that a chunk other than the last was sent.
-    mutating func sentPart(now: UInt64) {
+    mutating func recordPartSent(now: UInt64) {
         isFirst = false
         sentAt = now
         stage = .awaitingConfirmation
@@ -89,7 +89,7 @@ struct OutgoingPush {
     }
 
     /// Records the member's ack of a chunk. False if none was outstanding.
-    mutating func partStored() -> Bool {
+    mutating func recordPartAck() -> Bool {
         guard unacknowledgedChunks > 0 else { return false }
         unacknowledgedChunks -= 1
         return true
@@ -125,7 +125,8 @@ struct OutgoingPush {
     mutating func takeNextRange(limit: UInt64) -> Range<UInt64>? {
         stage = .sending
         reading = RangeSet()
-        guard let window = window(from: offset, limit) ?? (isLocked ? window(from: 0, limit) : nil) else { return nil }
+        guard let window = nextUnsentRange(from: offset, limit) ?? (isLocked ? nextUnsentRange(from: 0, limit) : nil)
+        else { return nil }
         reading = unsent.intersection(RangeSet(window))
         unsent.remove(contentsOf: window)
         offset = max(offset, window.upperBound)
@@ -133,7 +134,7 @@ struct OutgoingPush {
     }
 
     /// From the first unsent byte at or after `start` to the next multiple of `limit`, so that units stay whole.
-    private func window(from start: UInt64, _ limit: UInt64) -> Range<UInt64>? {
+    private func nextUnsentRange(from start: UInt64, _ limit: UInt64) -> Range<UInt64>? {
         guard let next = unsent.ranges.first(where: { $0.upperBound > start }) else { return nil }
         let first = max(start, next.lowerBound)
         return first < size ? first..<min(size, (first / limit + 1) * limit) : nil
@@ -141,11 +142,11 @@ struct OutgoingPush {
 
     /// True if no chunk follows the next one, apart from those that are resent.
     func isNearEnd(limit: UInt64) -> Bool {
-        window(from: offset, limit).flatMap { window(from: $0.upperBound, limit) } == nil
+        nextUnsentRange(from: offset, limit).flatMap { nextUnsentRange(from: $0.upperBound, limit) } == nil
     }
 
     var isRewritten: Bool { unsent.ranges.first.map { $0.lowerBound < offset } ?? false }
 
     /// True when all data has been read.
-    var isFullyRead: Bool { window(from: 0, 1) == nil }
+    var isFullyRead: Bool { nextUnsentRange(from: 0, 1) == nil }
 }

@@ -9,23 +9,25 @@ extension PlacementGroup {
 
     /// Stores a part of an object. The object counts as present only with the last part. Until then it has no version,
     /// and is recorded as missing with no version here.
-    func store(_ part: ObjectPart, from osd: OSDID) {
+    func storeReceivedPart(_ part: ObjectPart, from osd: OSDID) {
         let object = part.object
         if isPrimary {
             guard isActivated, recovery.inProgress[object]?.source == osd else { return }
         } else {
             guard phase == .replica(activated: true), osd == primary else { return }
         }
-        guard part.isFirst || copy.arriving[object] != nil, isReadable(part) else { return }
+        guard part.isFirst || copy.arriving[object] != nil, hasDecodableAttributes(part) else { return }
         // The object info comes with the last part, and its version must match the part's.
         let description = part.attributes.last { $0.name == ObjectInfo.attribute }?.value ?? .empty
         if part.isLast, part.exists, (try? ObjectInfo(decoding: description))?.version != part.version { return }
         var (steps, space) = ([Transaction.Operation](), 0)
         if part.isFirst {
-            copy.abortArrival(of: object)
-            if let base = part.plan?.base, !isUsable(base, for: part) { return refuse(base, of: object, from: osd) }
+            copy.abortIncomingPush(of: object)
+            if let base = part.plan?.base, !isUsable(base, for: part) {
+                return refusePushBase(base, of: object, from: osd)
+            }
             space = spaceNeeded(for: part)
-            guard !part.exists || mayTake(space, for: part) else { return refuseForSpace(object, from: osd) }
+            guard !part.exists || mayUseSpace(space, for: part) else { return refuseForSpace(object, from: osd) }
             steps = initialOperations(of: part)
         }
         if part.exists { steps += contentOperations(of: part, description: description) }
@@ -37,8 +39,8 @@ extension PlacementGroup {
             if part.exists, object.snap != .head { restoreSharing(after: object) }
             return
         }
-        if part.isFirst { steps += copy.beginArrival(of: object, need: part.version, taking: space) }
-        copy.continueArrival(of: object, taking: part.pieces.reduce(0) { $0 + $1.written })
+        if part.isFirst { steps += copy.beginIncomingPush(of: object, need: part.version, taking: space) }
+        copy.continueIncomingPush(of: object, taking: part.pieces.reduce(0) { $0 + $1.written })
         commit(Transaction(steps), .partStored(object, interval: interval, from: osd))
     }
 
@@ -55,7 +57,7 @@ extension PlacementGroup {
     // MARK: Checks
 
     /// False if the chunk has an internal attribute that this PG cannot decode.
-    private func isReadable(_ part: ObjectPart) -> Bool {
+    private func hasDecodableAttributes(_ part: ObjectPart) -> Bool {
         part.attributes.allSatisfy { attribute in
             switch attribute.name {
             case ObjectInfo.attribute: (try? ObjectInfo(decoding: attribute.value)) != nil
@@ -90,7 +92,7 @@ extension PlacementGroup {
         return (missing[object]?.have ?? info.version) == info.version ? info.version : nil
     }
 
-    /// The outdated head that becomes the clone.
+    /// The outdated local head, if the pushed clone uses it as its base and so replaces it.
     private func replacedHead(by part: ObjectPart) -> ObjectID? {
         part.isFirst && part.plan?.base?.snap == .head && part.object.snap != .head ? part.object.head : nil
     }
@@ -101,25 +103,25 @@ extension PlacementGroup {
         return host.spaceNeeded(toWrite: plan.units, of: replacedHead(by: part) ?? part.object)
     }
 
-    /// An incomplete copy takes nothing from the reserve, and accepts objects beyond its backfill position only while
-    /// it may be backfilled.
-    private func mayTake(_ space: Int, for part: ObjectPart) -> Bool {
+    /// Whether the push may use this much space. An incomplete copy never uses the reserve. It accepts objects beyond
+    /// its backfill position only while backfill is allowed.
+    private func mayUseSpace(_ space: Int, for part: ObjectPart) -> Bool {
         let usesReserve = part.plan?.rights.contains(.reserve) ?? true
-        if space > 0, !usesReserve, erasure?.declinesOverlay(of: part.object) == true { return false }
+        if space > 0, !usesReserve, erasure?.shouldRefuseOverlayWrites(of: part.object) == true { return false }
         guard !info.isComplete, space > 0 else {
             return host.mayRecover(space, usingReserve: usesReserve)
         }
         return (info.lastBackfill.covers(part.object) || mayBeBackfilled) && host.mayRecover(space, usingReserve: false)
     }
 
-    private func refuse(_ base: PushBase, of object: ObjectID, from osd: OSDID) {
+    private func refusePushBase(_ base: PushBase, of object: ObjectID, from osd: OSDID) {
         isPrimary
             ? baseRefused(object.at(base.snap), for: object, by: me)
             : send(.baseRefused(object, base: base.snap), to: osd)
     }
 
     private func refuseForSpace(_ object: ObjectID, from osd: OSDID) {
-        copy.abortArrival(of: object)
+        copy.abortIncomingPush(of: object)
         isPrimary ? pullRefused(object) : send(.outOfSpace(object), to: osd)
     }
 

@@ -23,7 +23,7 @@ extension PlacementGroup {
             }
             guard mayBeginBackfill else {
                 // Release the reservation for other PGs. This PG requests another when backfill is allowed again.
-                backfills.withdraw()
+                backfills.requeueCurrent()
                 return host.releaseReservation(.backfilling, for: slot)
             }
             backfills.reservationGranted()
@@ -58,7 +58,7 @@ extension PlacementGroup {
 
     /// Removes the member's objects that backfill would remove or replace anyway. This may free enough space for the
     /// backfill.
-    private func prune(_ remote: [ObjectVersion], more: Bool, after: ObjectID?, on osd: OSDID) {
+    private func pruneBackfillTarget(_ remote: [ObjectVersion], more: Bool, after: ObjectID?, on osd: OSDID) {
         if let first = remote.first, let after, first.object <= after { return }
         let outdated = remote.filter { entry in
             guard !isMissingOnAnyMember(entry.object), !isBeingWritten(entry.object) else { return false }
@@ -100,7 +100,7 @@ extension PlacementGroup {
         backfills.pause()
         send(.reserve, to: osd)
         // A rollback may have waited for a clone of the window.
-        for object in backfill.pending.sorted() { wake(object.head) }
+        for object in backfill.pending.sorted() { resumeWaitingRequests(object.head) }
         wakeWriters(without: osd)
     }
 
@@ -112,7 +112,7 @@ extension PlacementGroup {
     }
 
     /// Repeats the current backfill step after the session to the target was lost.
-    func repeatBackfill() {
+    func repeatBackfillStep() {
         guard let backfill = backfills.current else { return }
         let target = backfill.target
         switch backfill.stage {
@@ -157,7 +157,7 @@ extension PlacementGroup {
 
     func receivedScan(_ remote: [ObjectVersion], more: Bool, from osd: OSDID) {
         if let backfill = backfills.current, backfill.target == osd, case .pruning(let after) = backfill.stage {
-            return prune(remote, more: more, after: after, on: osd)
+            return pruneBackfillTarget(remote, more: more, after: after, on: osd)
         }
         guard isActivated, let before = backfills.current(of: osd, at: .running), !before.isOpen,
             // Ignore a reply to the scan of an older window.
@@ -175,21 +175,21 @@ extension PlacementGroup {
         let (right, old) = (window(local), window(remote))
         // If this copy lacks an object, its version on disk is wrong, so a member with the same version may be wrong
         // too.
-        let lacked = missing.keys.filter { backfills.current?.reaches($0) == true }
+        let lacked = missing.keys.filter { backfills.current?.isInWindow($0) == true }
         for object in Set(right.keys).union(old.keys).union(lacked).sorted()
         where right[object] != old[object] || right[object] == .zero || missing[object] != nil {
             backfills.recordDifference(in: object, had: old[object])
             // Another member may be too full for the object, but this one may have space.
             recovery.retry(object)
         }
-        finishWindow()
+        finishBackfillWindowIfDone()
         continueRecovery()
     }
 
     /// When the member has every object of the window, backfill continues with the next window, or ends. Objects that
     /// are unfound, or that this OSD has no space to pull, do not delay that. They become missing on the member too,
     /// which stores them together with its new backfill position.
-    func finishWindow() {
+    func finishBackfillWindowIfDone() {
         guard let backfill = backfills.current, backfill.stage == .running, backfill.isOpen,
             backfill.pending.allSatisfy({
                 recovery.unfound.isSearchExhausted($0) || recovery.lacksSpace(for: $0, on: me)
@@ -209,7 +209,7 @@ extension PlacementGroup {
         recovery.markMissing(unavailable: missingItems.map(\.object))
         backfills.closeWindow()
         if let boundary = backfill.boundary {
-            setPosition(of: target, .upTo(boundary))
+            setBackfillPosition(of: target, .upTo(boundary))
             send(.backfillProgress(boundary, missing: missingItems), to: target)
             scanForBackfill()
         } else {
@@ -237,17 +237,17 @@ extension PlacementGroup {
     /// is full.
     func wakeWriters(without osd: OSDID) {
         let missingItems = members[osd]?.missing.keys.sorted() ?? []
-        for object in missingItems { wake(object.head) }
+        for object in missingItems { resumeWaitingRequests(object.head) }
     }
 
-    private func setPosition(of osd: OSDID, _ position: BackfillPosition) {
+    private func setBackfillPosition(of osd: OSDID, _ position: BackfillPosition) {
         if let index = members.index(of: osd) { members[index].advanceBackfill(to: position) }
     }
 
     func backfillStored(by osd: OSDID) {
         guard isActivated, backfills.current(of: osd, at: .storing) != nil else { return }
         host.occurred(.backfillFinished)
-        setPosition(of: osd, .complete)
+        setBackfillPosition(of: osd, .complete)
         backfills.finish()
         host.releaseReservation(.backfilling, for: slot)
         wakeWriters(without: osd)

@@ -7,7 +7,7 @@ extension PlacementGroup {
     /// A member has no space for an object that it lacks. The others get the object; this member is asked again from
     /// time to time.
     func pushRefused(_ key: PushKey) {
-        guard isActivated, recovery.endSending(key.object, to: key.target) else { return }
+        guard isActivated, recovery.endPush(key.object, to: key.target) else { return }
         // The transfer of a single-chunk push has already been removed.
         transfers.end(key)
         deferForSpace(key.object, without: key.target)
@@ -15,20 +15,21 @@ extension PlacementGroup {
         if recovery.hasFinishedPushes(key.object) { finishOrPushObject(key.object) }
     }
 
-    /// This member has no space for an object that it pulls. Clients would wait for it, so a complete copy takes over.
+    /// Handles a pull for which this member has no space. Clients would have to wait for the object, so a member with a
+    /// complete copy takes over as primary.
     func pullRefused(_ object: ObjectID) {
-        guard let work = recovery.end(object) else { return }
+        guard let work = recovery.removeInProgress(object) else { return }
         if work.isCounted { host.endRecovery() }
         recovery.markFound(object)
         deferForSpace(object, without: me)
-        handOver()
-        finishWindow()
-        wake(object.head)
+        handOverPrimaryRole()
+        finishBackfillWindowIfDone()
+        resumeWaitingRequests(object.head)
         continueRecovery()
     }
 
     /// Lets another member lead the PG, if one can.
-    func handOver() {
+    func handOverPrimaryRole() {
         guard let successor else { return }
         host.occurred(.handedOver)
         rechooseActingSet(ledBy: successor)
@@ -72,7 +73,7 @@ extension PlacementGroup {
 
     /// Retries pushes and backfills to members that were full.
     func retryFullMembers() {
-        backfills.retryAll()
+        backfills.retryFullTargets()
         recovery.retryFullMembers()
         // Clients may have removed the data of such objects, which need no space now.
         for object in recovery.nextDeferredForSpace()

@@ -24,7 +24,7 @@ extension PlacementGroup {
         // A member has newer clones if only this one has changed, as when a snapshot is removed.
         let nearest = clones.filter { $0 < object.snap }.reversed() + clones.filter { $0 > object.snap && $0 != .head }
         let usable = nearest.lazy.map(head.at).filter { [self] clone in
-            missing[clone] == nil && has(clone, on: osd) && damage.objects[clone] == nil
+            missing[clone] == nil && hasCurrentVersion(clone, on: osd) && damage.objects[clone] == nil
         }
         options.clones = usable.prefix(PGLimits.baseCandidates).map {
             PushBase(snap: $0.snap, version: store.version(of: $0))
@@ -33,7 +33,7 @@ extension PlacementGroup {
         return options
     }
 
-    private func has(_ object: ObjectID, on osd: OSDID) -> Bool {
+    private func hasCurrentVersion(_ object: ObjectID, on osd: OSDID) -> Bool {
         members[osd].map { !$0.isMissing(object) && isBackfilled($0, upTo: object) } ?? false
     }
 
@@ -46,9 +46,9 @@ extension PlacementGroup {
             outdated.object == object || copyCount(of: object.head) >= 2
                 || (osd == me ? host.isFull : members[osd]?.isFull == true)
         else { return nil }
-        missedChanges.read(log) { recovery.missing.contains($0) || recovery.missing.contains($0.head) }
+        missedChanges.indexNewEntries(log) { recovery.missing.contains($0) || recovery.missing.contains($0.head) }
         let base = PushBase(snap: outdated.object.snap, version: outdated.have)
-        return missedChanges.changes(of: object, at: neededVersion(object), since: base).map {
+        return missedChanges.changedRanges(of: object, at: neededVersion(object), since: base).map {
             (base, Array($0.ranges))
         }
     }
@@ -65,7 +65,7 @@ extension PlacementGroup {
             missingItem.have = .zero
             members[index].markMissing(missingItem)
         } else {
-            recovery.avoidBases(for: object)
+            recovery.disableDeltaPush(for: object)
         }
         osd == me ? restartPull(of: object) : pushOwnCopy(object, to: osd)
     }

@@ -12,7 +12,7 @@ extension PlacementGroup {
         for member in members where !member.isComplete {
             host.occurred(member.position == .nothing ? .backfillStarted : .backfillResumed)
         }
-        startCounting()
+        startCountingObjects()
         continueRecovery()
     }
 
@@ -98,9 +98,9 @@ extension PlacementGroup {
     /// True when a write must wait for its object. If enough members have the object, a write need not wait: members
     /// that lack it get only the log entry, until the last part of the object is sent. The write is then as safe as in
     /// a PG of only the members that have it.
-    private func mustWait(_ request: OperationRequest) -> Bool {
+    private func mustWaitForRecovery(_ request: OperationRequest) -> Bool {
         let object = request.object
-        if copy.missing[object] != nil || recovery.awaitsWrites(of: object) { return true }
+        if copy.missing[object] != nil || recovery.isWaitingForWrites(of: object) { return true }
         guard isMissingOnAnyMember(object) else { return false }
         if let work = recovery.inProgress[object], work.source != nil || work.isLocked || !isPlainDataWrite(request) {
             return true
@@ -168,7 +168,7 @@ extension PlacementGroup {
             if copy.missing[object] != nil { return object }
             return clone(neededBy: request).flatMap { copy.missing[$0] != nil ? $0 : nil }
         }
-        if mustWait(request) { return object }
+        if mustWaitForRecovery(request) { return object }
         return clone(neededBy: request).flatMap { isRollbackSourceMissing($0) ? $0 : nil }
     }
 
@@ -177,15 +177,15 @@ extension PlacementGroup {
     private func isRollbackSourceMissing(_ clone: ObjectID) -> Bool {
         guard isMissingOnAnyMember(clone) else { return false }
         return copy.missing[clone] != nil || backfills.isPending(clone)
-            || members.contains { $0.isMissing(clone) && takesData($0, of: clone.head) }
+            || members.contains { $0.isMissing(clone) && canReceiveData($0, of: clone.head) }
     }
 
     /// A client waits for an object: it is recovered before all others, together with its older versions.
-    func expedite(_ request: OperationRequest) {
+    func expediteRecovery(_ request: OperationRequest) {
         host.occurred(blockingObject(request) == nil ? .waitedForScrub : .waitedForObject)
         while let object = blockingObject(request) {
             guard recovery.inProgress[object] == nil else { return expediteTransfer(of: object) }
-            guard !recovery.awaitsWrites(of: object), !recovery.unfound.isSearchExhausted(object),
+            guard !recovery.isWaitingForWrites(of: object), !recovery.unfound.isSearchExhausted(object),
                 !recovery.lacksSpace(for: object)
             else { return }
             guard let older = olderVersion(toRecoverBefore: object) else { return recover(object, isCounted: false) }
@@ -197,7 +197,7 @@ extension PlacementGroup {
     /// Resumes recovery of an object and its clones, after the writes that it waited for have finished.
     func resumeRecovery(of head: ObjectID) {
         for object in recovery.versionsAwaitingLock(of: head) {
-            recovery.endLocking(of: object)
+            recovery.endLockWait(of: object)
             for key in transfers.keys(of: object) where transfers[key]?.stage == .awaitingWrites { continuePush(key) }
         }
         for object in recovery.delayedVersions(of: head) {
@@ -209,15 +209,15 @@ extension PlacementGroup {
     private func recover(_ object: ObjectID, isCounted: Bool) {
         recovery.markStarted(object)
         if copy.missing[object] != nil, isBeingWritten(object) {
-            if recovery.delay(object, isCounted: isCounted) { host.endRecovery() }
+            if recovery.delayForWrites(object, isCounted: isCounted) { host.endRecovery() }
             return
         }
         if let missingItem = copy.missing[object] {
-            guard let source = source(of: object) else {
+            guard let source = choosePullSource(of: object) else {
                 host.occurred(.unfound)
                 if isCounted { host.endRecovery() }
                 markUnfound(object)
-                finishWindow()
+                finishBackfillWindowIfDone()
                 queryPriorOSDs()
                 salvager.handOverToDamagedCopy(of: object)
                 guard !hasUnreportedWitness(missingItem), restoreOwnCopy(of: object) else { return }
@@ -228,7 +228,7 @@ extension PlacementGroup {
                     // problem.
                     _ = scrubber.beginReadErrorCheck(object)
                 }
-                return wake(object.head)
+                return resumeWaitingRequests(object.head)
             }
             recovery.recordPull(object, from: source, isCounted: isCounted, now: host.nowMilliseconds)
             let isOnlyCopy = missingItem.have != .zero && !hasOtherSource(object, besides: source)
@@ -258,7 +258,7 @@ extension PlacementGroup {
     /// Whether a member other than this one and `osd` should have the object, and has not failed to send it.
     private func hasOtherSource(_ object: ObjectID, besides osd: OSDID) -> Bool {
         members.contains { member in
-            member.osd != me && member.osd != osd && member.has(object)
+            member.osd != me && member.osd != osd && member.hasCurrentVersion(object)
                 && !recovery.hasFailed(member.osd, toSend: object)
         }
     }
@@ -266,10 +266,10 @@ extension PlacementGroup {
     /// Chooses an OSD to pull the object from; nil if no reachable OSD should have it. Members come first. OSDs with an
     /// invalid PG copy come last: their object is still correct if it has the needed version. They may be the only
     /// source, if the object's last holders were down while the log moved on.
-    private func source(of object: ObjectID) -> OSDID? {
+    private func choosePullSource(of object: ObjectID) -> OSDID? {
         func hasFailed(_ osd: OSDID) -> Bool { recovery.hasFailed(osd, toSend: object) }
         for member in members where member.osd != me && !hasFailed(member.osd) {
-            if member.has(object) { return member.osd }
+            if member.hasCurrentVersion(object) { return member.osd }
         }
         let others = peering.infos.keys.sorted().filter { osd in
             !members.contains(osd) && !hasFailed(osd) && host.isUp(osd)
@@ -292,13 +292,13 @@ extension PlacementGroup {
 
     /// Finishes an object's recovery, or pushes it to the members that still lack it.
     func finishOrPushObject(_ object: ObjectID) {
-        guard let work = recovery.end(object) else { return }
+        guard let work = recovery.removeInProgress(object) else { return }
         if recovery.lacksSpace(for: object) {
             // The object is here, and could be read.
             if copy.missing[object] == nil { recovery.markFound(object) }
             if work.isCounted { host.endRecovery() }
-            finishWindow()
-            wake(object.head)
+            finishBackfillWindowIfDone()
+            resumeWaitingRequests(object.head)
             return continueRecovery()
         }
         if copy.missing[object] != nil || needsPush(object) {
@@ -308,9 +308,9 @@ extension PlacementGroup {
         if recovery.markRecovered(object) { host.occurred(.recoveredObject) }
         if object.snap != .head { host.occurred(.cloneRecovered) }
         // The other unfound objects may be readable now, too.
-        if recovery.markFound(object), recovery.unfound.isProbe(object) { recovery.searchForUnfound() }
-        finishWindow()
-        wake(object.head)
+        if recovery.markFound(object), recovery.unfound.wasLastProbed(object) { recovery.searchForUnfound() }
+        finishBackfillWindowIfDone()
+        resumeWaitingRequests(object.head)
         continueRecovery()
     }
 
@@ -319,10 +319,10 @@ extension PlacementGroup {
         guard isActivated, recovery.inProgress[object]?.source != nil, copy.missing[object] == nil else { return }
         host.recovered(bytes: host.size(of: object) ?? 0)
         scrubber.copyReplaced(object, on: me)
-        recovery.spaceFound(on: me)
-        wake(object.head)
+        recovery.markSpaceAvailable(on: me)
+        resumeWaitingRequests(object.head)
         finishOrPushObject(object)
-        reconsiderHolders()
+        repeerIfUnfoundMayResolve()
     }
 
     func pullFailed(_ object: ObjectID, from osd: OSDID) {
@@ -333,10 +333,10 @@ extension PlacementGroup {
 
     /// Pulls the object again, from the best source now.
     func restartPull(of object: ObjectID) {
-        guard let work = recovery.end(object) else { return }
+        guard let work = recovery.removeInProgress(object) else { return }
         recover(object, isCounted: work.isCounted)
         // A client may wait for a newer version.
-        if object.snap != .head { wake(object.head) }
+        if object.snap != .head { resumeWaitingRequests(object.head) }
         continueRecovery()
     }
 
@@ -344,7 +344,7 @@ extension PlacementGroup {
     func pushStored(_ object: ObjectID, _ version: Version, by osd: OSDID) {
         // The ack may belong to a push from before the session was lost, while another push is in progress.
         guard isActivated, transfers[PushKey(target: osd, object: object)] == nil,
-            version == self.store.version(of: object), recovery.endSending(object, to: osd)
+            version == self.store.version(of: object), recovery.endPush(object, to: osd)
         else { return }
         if let index = members.index(of: osd) { members[index].clearMissing(object) }
         let size = host.size(of: object) ?? 0
@@ -352,7 +352,7 @@ extension PlacementGroup {
         scrubber.copyReplaced(object, on: osd)
         backfills.markPushed(object, on: osd)
         // Members accept an object without data even if they are full.
-        if size > 0 { recovery.spaceFound(on: osd) }
+        if size > 0 { recovery.markSpaceAvailable(on: osd) }
         sendHeldReplies(for: object.head)
         if recovery.hasFinishedPushes(object) { finishOrPushObject(object) }
     }
@@ -361,7 +361,7 @@ extension PlacementGroup {
     /// copy is given up.
     func ownCopyFailed(_ object: ObjectID) {
         guard isActivated, let work = recovery.inProgress[object], work.source == nil else { return }
-        recovery.end(object)
+        recovery.removeInProgress(object)
         for osd in work.pushing { transfers.end(PushKey(target: osd, object: object)) }
         if copy.missing[object] != nil {
             // A client's read found the damage first, and another copy is known to be good.
@@ -372,8 +372,8 @@ extension PlacementGroup {
         if !scrubber.beginReadErrorCheck(object) {
             host.occurred(.unfound)
             markUnfound(object)
-            finishWindow()
-            wake(object.head)
+            finishBackfillWindowIfDone()
+            resumeWaitingRequests(object.head)
         }
         continueRecovery()
     }
@@ -383,10 +383,10 @@ extension PlacementGroup {
         guard recovery.isWorking else { return }
         // Repeat the backfill step before the missing objects are resent, because each counts as missing until it has
         // arrived.
-        if let reset, backfills.current?.target == reset { repeatBackfill() }
+        if let reset, backfills.current?.target == reset { repeatBackfillStep() }
         for (object, work) in recovery.inProgress.sorted(by: { $0.key < $1.key }) {
             if let source = work.source, source == reset || !host.isUp(source) {
-                recovery.end(object)
+                recovery.removeInProgress(object)
                 recover(object, isCounted: work.isCounted)
             } else if let reset, work.pushing.contains(reset) {
                 pushOwnCopy(object, to: reset)
@@ -427,7 +427,7 @@ extension PlacementGroup {
         recovery.finish()
         missedChanges = MissedChanges()
         erasure?.copiesRecovered()
-        startCounting()
+        startCountingObjects()
         rechooseActingSet()
         if isClean { becomeClean() }
     }

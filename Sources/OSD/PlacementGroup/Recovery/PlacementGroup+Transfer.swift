@@ -9,8 +9,8 @@ extension PlacementGroup {
         case .pull(let object, let need, let isOnlyCopy, let options):
             guard from == primary, range.contains(object) else { return }
             startPush(of: object, at: need, isOnlyCopy: isOnlyCopy, options: options, to: from)
-        case .push(let part): if range.contains(part.object) { store(part, from: from) }
-        case .partStored(let object): partStored(PushKey(target: from, object: object))
+        case .push(let part): if range.contains(part.object) { storeReceivedPart(part, from: from) }
+        case .partStored(let object): handlePartAck(PushKey(target: from, object: object))
         case .pushed(let object, let version): pushStored(object, version, by: from)
         case .cannotPush(let object, _): pullFailed(object, from: from)
         case .outOfSpace(let object): pushRefused(PushKey(target: from, object: object))
@@ -45,14 +45,14 @@ extension PlacementGroup {
 
     /// Reads a chunk to check that the object is readable before it is sent.
     private func checkReadability(_ key: PushKey, _ push: OutgoingPush, _ range: Range<UInt64>) {
-        let number = newRead(PendingRead(purpose: .push(key, serial: push.serial)))
+        let number = registerRead(PendingRead(purpose: .push(key, serial: push.serial)))
         host.read(key.object, offset: range.lowerBound, length: range.count, number: number, for: slot)
     }
 
     func continuePush(_ key: PushKey) {
         guard var push = transfers[key] else { return }
         let limit = UInt64(host.tuning.part)
-        if let range = push.nextCheck(limit: limit) {
+        if let range = push.takeNextRangeToVerify(limit: limit) {
             transfers.update(key, push)
             return checkReadability(key, push, range)
         }
@@ -60,15 +60,15 @@ extension PlacementGroup {
         if !push.isLocked {
             push.resize(to: host.size(of: key.object) ?? 0)
             if push.isNearEnd(limit: limit) {
-                if !lock(key, &push) { return }
-            } else if push.isFirst, isWithheld(key) {
-                return awaitWrites(key, push)
+                if !tryLockForPush(key, &push) { return }
+            } else if push.isFirst, hasWithheldWrites(key) {
+                return suspendPushForWrites(key, push)
             }
         }
         let range = push.takeNextRange(limit: limit)
         transfers.update(key, push)
         if let range {
-            let number = newRead(PendingRead(purpose: .push(key, serial: push.serial)))
+            let number = registerRead(PendingRead(purpose: .push(key, serial: push.serial)))
             host.read(
                 key.object, offset: range.lowerBound, length: range.count, number: number, for: slot)
         } else {
@@ -79,24 +79,24 @@ extension PlacementGroup {
     /// True while the object's newest writes may still be withheld from the member. The push must wait for them. With
     /// the first part, the member records the pushed version as missing, so that version must be in its log. Otherwise,
     /// if only this disk had the version and then failed, the object would stay missing permanently.
-    private func isWithheld(_ key: PushKey) -> Bool {
+    private func hasWithheldWrites(_ key: PushKey) -> Bool {
         isBeingWritten(key.object) && members[key.target]?.withheld != nil
     }
 
     /// The push continues when the writes in progress on its object have finished.
-    private func awaitWrites(_ key: PushKey, _ push: OutgoingPush) {
+    private func suspendPushForWrites(_ key: PushKey, _ push: OutgoingPush) {
         var push = push
-        push.awaitWrites()
+        push.markAwaitingWrites()
         transfers.update(key, push)
-        recovery.awaitWrites(of: key.object)
+        recovery.beginLockWait(of: key.object)
     }
 
     /// Once the writes in progress have finished, blocks writes to the object until the member has it. False when the
     /// object does not exist here, or the push has to wait.
-    private func lock(_ key: PushKey, _ push: inout OutgoingPush) -> Bool {
+    private func tryLockForPush(_ key: PushKey, _ push: inout OutgoingPush) -> Bool {
         recovery.lock(key.object)
         if isBeingWritten(key.object) {
-            awaitWrites(key, push)
+            suspendPushForWrites(key, push)
             return false
         }
         push.lock(at: store.version(of: key.object))
@@ -109,7 +109,7 @@ extension PlacementGroup {
         return true
     }
 
-    func pushRead(_ key: PushKey, serial: UInt32, _ outcome: ReadOutcome) {
+    func pushReadCompleted(_ key: PushKey, serial: UInt32, _ outcome: ReadOutcome) {
         guard let push = transfers[key], push.serial == serial else { return }
         switch outcome {
         case .data(let data):
@@ -179,7 +179,7 @@ extension PlacementGroup {
         }
         send(.push(part), to: key.target)
         guard !part.isLast else { return transfers.end(key) }
-        push.sentPart(now: host.nowMilliseconds)
+        push.recordPartSent(now: host.nowMilliseconds)
         transfers.update(key, push)
         if maySendNext(key, push) { continuePush(key) }
     }
@@ -196,8 +196,8 @@ extension PlacementGroup {
 
     /// Handles the ack of a chunk, and sends the next one. Pauses first if clients are busy and none of them waits for
     /// the object.
-    private func partStored(_ key: PushKey) {
-        guard let push = transfers.partStored(key), push.stage == .awaitingConfirmation else { return }
+    private func handlePartAck(_ key: PushKey) {
+        guard let push = transfers.recordPartAck(key), push.stage == .awaitingConfirmation else { return }
         let took = host.nowMilliseconds - push.sentAt
         if !isUrgent(key, push), host.pause(push.serial, after: .recovery, for: slot, took: took) {
             transfers.pause(.push(key), push.serial)
@@ -220,7 +220,7 @@ extension PlacementGroup {
 
     /// Sends the ack of a chunk, which also requests the next one.
     private func requestPart(of object: ObjectID, from osd: OSDID) {
-        recovery.partRequested(of: object, now: host.nowMilliseconds)
+        recovery.recordPartRequest(of: object, now: host.nowMilliseconds)
         send(.partStored(object), to: osd)
     }
 

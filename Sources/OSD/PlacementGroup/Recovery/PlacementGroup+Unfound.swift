@@ -36,14 +36,14 @@ struct UnfoundResolution {
 
     mutating func recordSubmitted(_ version: Version) { ordered.insert(version) }
 
-    /// When every member has stored this version, the local copy of the object takes it.
+    /// Schedules the local object to be stamped with `version`, once every member has stored that version's log entry.
     mutating func restoreObject(_ object: Restoration, at version: Version) { pendingObjects[version] = object }
 
     /// Records that every member has stored the entry. False if it does not belong to this command.
     mutating func recordCommitted(_ version: Version) -> Bool { ordered.remove(version) != nil }
 
-    /// The object that takes this version now, if any.
-    mutating func takeObject(at version: Version) -> Restoration? { pendingObjects.removeValue(forKey: version) }
+    /// Removes and returns the restoration that waits for this version, if any.
+    mutating func takeRestoration(at version: Version) -> Restoration? { pendingObjects.removeValue(forKey: version) }
 }
 
 /// Gives up unfound objects, which no reachable OSD has, at an administrator's command. They are removed, or reverted
@@ -80,12 +80,12 @@ extension PlacementGroup {
         }
         guard recovery.unfound.all.contains(object) else {
             // A holder of `.none` tells the client that the search is still running.
-            let holder = erasure?.awaitsSearch(object) == true ? OSDID.none : me
+            let holder = erasure?.isAwaitingBlockSearch(object) == true ? OSDID.none : me
             return UnfoundObject(
                 object: object, need: need, have: .zero, holder: holder, holders: erasure?.downShardHolders ?? [])
         }
         // A member that has failed to send the needed version may still read a part of it.
-        let damaged = members.first { $0.osd != me && $0.isComplete && $0.has(object) }
+        let damaged = members.first { $0.osd != me && $0.isComplete && $0.hasCurrentVersion(object) }
         let (have, holder) =
             damaged.flatMap { missing[object] == nil ? nil : (need, $0.osd) } ?? newestAvailable(of: object)
         return UnfoundObject(
@@ -213,7 +213,7 @@ extension PlacementGroup {
     private func mayRevert(_ object: ObjectID, firstLost: Version?) -> Bool {
         guard let firstLost, newestAvailable(of: object).1 == me else { return false }
         // The base of an older version may have been dropped.
-        guard store.summary(of: object)?.base == nil else { return false }
+        guard store.layoutSummary(of: object)?.base == nil else { return false }
         if !hasOlderVersion(object) {
             guard store.version(of: object) == .zero, object.snap != .head || clones(of: object).isEmpty else {
                 return false
@@ -253,7 +253,7 @@ extension PlacementGroup {
         var removed: Set<SnapID> = []
         for clone in versions where clone.snap != .head {
             if decision == .revert, hasOlderVersion(clone) {
-                recreate(clone)
+                beginRestoration(clone)
                 counts.reverted += 1
             } else {
                 removed.insert(clone.snap)
@@ -264,7 +264,7 @@ extension PlacementGroup {
             where removed.contains(older) && !lost.contains(head.at(newer)) {
                 clearOverlap(head.at(newer))
             }
-            if lost.last != head { forget(removed, of: head) }
+            if lost.last != head { removeClonesFromSnapSet(removed, of: head) }
             for snap in removed.sorted() { remove(head.at(snap)) }
             counts.removed += UInt32(removed.count)
         }
@@ -272,7 +272,7 @@ extension PlacementGroup {
             let isOlder = decision == .revert && hasOlderVersion(head)
             let exists = isOlder && !store.objectInfo(of: head).flags.contains(.isWhiteout)
             // Without clones, no whiteout is needed.
-            if exists || !clones(of: head).isEmpty { recreate(head) } else { remove(head) }
+            if exists || !clones(of: head).isEmpty { beginRestoration(head) } else { remove(head) }
             if !exists { watches.disconnectWatches(of: head, errno: Errno.noEntry) }
             if isOlder { counts.reverted += 1 } else { counts.removed += 1 }
         }
@@ -282,7 +282,7 @@ extension PlacementGroup {
     private func markBlocksLost(of object: ObjectID) {
         scrubber.forgetFindings(of: [object])
         markMissingOnFailedSources(object)
-        recreate(object, applying: salvager.takePreparedLoss(of: object))
+        beginRestoration(object, applying: salvager.takePreparedLoss(of: object))
         unfoundResolution?.add(UnfoundCounts(reverted: 1))
     }
 
@@ -311,7 +311,7 @@ extension PlacementGroup {
         let version = nextVersion()
         unfoundResolution?.recordSubmitted(version)
         let request = OperationRequest(id: .none, epoch: interval, group: id, object: object.head, steps: [])
-        order(
+        logAndReplicate(
             operations, kind: kind, prior: neededVersion(object), outputs: [], errno: 0, for: request,
             from: SessionID(0), object: object)
         return version
@@ -324,14 +324,14 @@ extension PlacementGroup {
 
     /// Logs a new version that every member records as missing. Once all have committed the entry, the local object
     /// is stamped with the new version.
-    private func recreate(_ object: ObjectID, applying salvage: [Transaction.Operation]? = nil) {
+    private func beginRestoration(_ object: ObjectID, applying salvage: [Transaction.Operation]? = nil) {
         let version = submitInternalWrite(.modify, object)
         unfoundResolution?.restoreObject((object, salvage), at: version)
     }
 
     /// Clears a clone's overlap, because it now follows a different older clone.
     func clearOverlap(_ clone: ObjectID) {
-        guard var record = store.record(of: clone), !record.overlap.isEmpty else { return }
+        guard var record = store.cloneRecord(of: clone), !record.overlap.isEmpty else { return }
         record.overlap = .nothing
         var changes = VersionChanges()
         changes.operations.append(.setAttribute(clone, name: Name.snapshotsAttribute, value: record.encoded))
@@ -340,7 +340,7 @@ extension PlacementGroup {
     }
 
     /// Removes clones from their head's record; a whiteout is removed with the last clone.
-    func forget(_ clones: Set<SnapID>, of head: ObjectID) {
+    func removeClonesFromSnapSet(_ clones: Set<SnapID>, of head: ObjectID) {
         let before = store.objectInfo(of: head)
         guard before.flags.contains(.hasSnapshots) else { return }
         var set = store.snapSet(of: head)
@@ -360,7 +360,7 @@ extension PlacementGroup {
     /// Handles an internal entry that every member has committed. Call this before requests for its object continue.
     func lostEntryCommitted(_ version: Version) {
         guard unfoundResolution?.recordCommitted(version) == true else { return }
-        if let (object, salvage) = unfoundResolution?.takeObject(at: version) {
+        if let (object, salvage) = unfoundResolution?.takeRestoration(at: version) {
             restoreObject(object, version, applying: salvage)
         }
         endUnfoundResolution()
@@ -386,7 +386,7 @@ extension PlacementGroup {
         }
         if object.snap != .head {
             // The next older clone may be a different one than when this record was written.
-            if var record = store.record(of: object) {
+            if var record = store.cloneRecord(of: object) {
                 record.overlap = .nothing
                 steps.append(.setAttribute(object, name: Name.snapshotsAttribute, value: record.encoded))
             }
@@ -432,7 +432,7 @@ extension PlacementGroup {
         var draft = ObjectDraft(head, exists: true, flags: before.flags)
         draft.append(.remove(head))
         unfoundResolution?.recordSubmitted(nextVersion())
-        finish(
+        submitDraft(
             &draft, before: before, OperationRequest(id: .none, epoch: interval, group: id, object: head, steps: []),
             SessionID(0))
     }
@@ -441,7 +441,7 @@ extension PlacementGroup {
         if let newer = store.snapSet(of: clone.head).clones.first(where: { $0 > clone.snap }) {
             clearOverlap(clone.at(newer))
         }
-        forget([clone.snap], of: clone.head)
+        removeClonesFromSnapSet([clone.snap], of: clone.head)
         submitInternalWrite(.delete, clone, removalFromIndex(of: clone) + [.remove(clone)])
     }
 }

@@ -17,7 +17,7 @@ struct Recovery {
     private var queue = RecoveryQueue()
     /// True while the loop that starts objects is running.
     private var isStarting = false
-    private(set) var inProgress: [ObjectID: Work] = [:]
+    private(set) var inProgress: [ObjectID: ObjectRecovery] = [:]
     /// Objects whose recovery waits for writes in progress. The value is true if the object holds one of the OSD's
     /// recovery slots.
     private var delayed: [ObjectID: Bool] = [:]
@@ -38,7 +38,7 @@ struct Recovery {
     private var withoutBase: Set<ObjectID> = []
 
     /// An object that is being recovered.
-    struct Work {
+    struct ObjectRecovery {
         /// The OSD that the object is pulled from.
         fileprivate(set) var source: OSDID?
         /// The members that the object is being pushed to.
@@ -99,7 +99,7 @@ struct Recovery {
 
     /// True when recovery of a version of the object, or of its last part, waits for the writes in progress. No more
     /// writes may begin, or recovery would wait forever.
-    func awaitsWrites(of object: ObjectID) -> Bool {
+    func isWaitingForWrites(of object: ObjectID) -> Bool {
         guard awaitsWrites else { return false }
         return delayed.keys.contains { $0.isSameObject(as: object) }
             || locking.contains { $0.isSameObject(as: object) }
@@ -181,7 +181,7 @@ struct Recovery {
     mutating func markMissing(unavailable objects: some Sequence<ObjectID>) { missing.formUnion(objects) }
 
     /// Queues an object to replace a bad copy. It must not be pulled from any OSD in `bad`.
-    mutating func replace(_ object: ObjectID, bad: Set<OSDID>, afterDeepScrub: Bool) {
+    mutating func enqueueRepair(_ object: ObjectID, bad: Set<OSDID>, afterDeepScrub: Bool) {
         if !isWorking { self = Recovery(of: []) }
         if afterDeepScrub { scrubbed.insert(object) }
         missing.insert(object)
@@ -232,26 +232,26 @@ struct Recovery {
 
     /// Delays the object's recovery until the writes in progress finish. True if it was already delayed and held a
     /// recovery slot.
-    mutating func delay(_ object: ObjectID, isCounted: Bool) -> Bool {
+    mutating func delayForWrites(_ object: ObjectID, isCounted: Bool) -> Bool {
         delayed.updateValue(isCounted, forKey: object) ?? false
     }
 
     /// Records a pull of the object from another OSD.
     mutating func recordPull(_ object: ObjectID, from source: OSDID, isCounted: Bool, now: UInt64) {
-        var work = Work(isCounted: isCounted)
+        var work = ObjectRecovery(isCounted: isCounted)
         (work.source, work.partRequestedAt) = (source, now)
         inProgress[object] = work
     }
 
     /// Records pushes of the object to members.
     mutating func recordPushes(_ object: ObjectID, to members: Set<OSDID>, isCounted: Bool) {
-        var work = Work(isCounted: isCounted)
+        var work = ObjectRecovery(isCounted: isCounted)
         work.pushing = members
         inProgress[object] = work
     }
 
     /// Ends the push to a member that has the object or no space for it. False if there was no such push.
-    mutating func endSending(_ object: ObjectID, to osd: OSDID) -> Bool {
+    mutating func endPush(_ object: ObjectID, to osd: OSDID) -> Bool {
         inProgress[object]?.pushing.remove(osd) != nil
     }
 
@@ -260,7 +260,7 @@ struct Recovery {
 
     /// Ends the object's recovery and returns its state; nil if it was not being recovered.
     @discardableResult
-    mutating func end(_ object: ObjectID) -> Work? {
+    mutating func removeInProgress(_ object: ObjectID) -> ObjectRecovery? {
         guard let work = inProgress.removeValue(forKey: object) else { return nil }
         locking.remove(object)
         return work
@@ -270,10 +270,10 @@ struct Recovery {
     mutating func expedite(_ object: ObjectID) { inProgress[object]?.isUrgent = true }
 
     /// Records when the next chunk of the object was requested.
-    mutating func partRequested(of object: ObjectID, now: UInt64) { inProgress[object]?.partRequestedAt = now }
+    mutating func recordPartRequest(of object: ObjectID, now: UInt64) { inProgress[object]?.partRequestedAt = now }
 
     /// The object is sent whole from now on.
-    mutating func avoidBases(for object: ObjectID) { withoutBase.insert(object) }
+    mutating func disableDeltaPush(for object: ObjectID) { withoutBase.insert(object) }
 
     /// The OSD cannot send the object.
     mutating func recordFailedSource(_ object: ObjectID, from osd: OSDID) { failed[object, default: []].insert(osd) }
@@ -284,13 +284,13 @@ struct Recovery {
     mutating func lock(_ object: ObjectID) { inProgress[object]?.isLocked = true }
 
     /// Delays the object's push until the writes in progress finish.
-    mutating func awaitWrites(of object: ObjectID) { locking.insert(object) }
+    mutating func beginLockWait(of object: ObjectID) { locking.insert(object) }
 
     /// The versions of an object whose pushes wait for the writes in progress, in order.
     func versionsAwaitingLock(of head: ObjectID) -> [ObjectID] { locking.filter { $0.isSameObject(as: head) }.sorted() }
 
-    /// Ends the wait that `awaitWrites` began.
-    mutating func endLocking(of object: ObjectID) { locking.remove(object) }
+    /// Ends the wait that `beginLockWait` began.
+    mutating func endLockWait(of object: ObjectID) { locking.remove(object) }
 
     /// The versions of an object whose recovery waits for the writes in progress, in order.
     func delayedVersions(of head: ObjectID) -> [ObjectID] { delayed.keys.filter { $0.isSameObject(as: head) }.sorted() }
@@ -312,15 +312,15 @@ struct Recovery {
 
     /// Call this every second: it may search again for one unfound object.
     mutating func searchForNextUnfound() {
-        if let object = unfound.searchForNext() { search(for: object) }
+        if let object = unfound.searchForNext() { retryAllSources(for: object) }
     }
 
     /// Searches again for all unfound objects, or for those whose last search was before a given time.
     mutating func searchForUnfound(notSince time: UInt64? = nil) {
-        for object in unfound.searchForAll(notSince: time) { search(for: object) }
+        for object in unfound.searchForAll(notSince: time) { retryAllSources(for: object) }
     }
 
-    private mutating func search(for object: ObjectID) {
+    private mutating func retryAllSources(for object: ObjectID) {
         failed[object] = nil
         queue.append(object)
     }
@@ -370,7 +370,7 @@ struct Recovery {
     }
 
     /// The member has space again: all objects that it lacks may be sent.
-    mutating func spaceFound(on osd: OSDID) {
+    mutating func markSpaceAvailable(on osd: OSDID) {
         guard fullMembers.remove(osd) != nil else { return }
         for object in noSpace.filter({ $0.value.contains(osd) }).keys.sorted() { retry(object) }
     }

@@ -27,7 +27,7 @@ struct RecoveryQueue {
         return queued.filter { $0 < object.snap }.sorted().map(object.at)
     }
 
-    /// No newer version has to wait for this one to start.
+    /// Records that recovery of this version has started, so newer versions of the object no longer wait for its start.
     mutating func markStarted(_ object: ObjectID) { Self.remove(object, from: &clones) }
 
     /// Sets the first object aside.

@@ -59,8 +59,8 @@ struct Transfers {
     /// Handles the ack of a chunk. Returns the push's progress; nil if no ack was outstanding.
     ///
     /// An ack from an earlier push of this object only makes this one continue a little early.
-    mutating func partStored(_ key: PushKey) -> OutgoingPush? {
-        pushes[key]?.partStored() == true ? pushes[key] : nil
+    mutating func recordPartAck(_ key: PushKey) -> OutgoingPush? {
+        pushes[key]?.recordPartAck() == true ? pushes[key] : nil
     }
 
     // MARK: Pauses

@@ -27,7 +27,7 @@ struct UnfoundObjects {
     func isSearchExhausted(_ object: ObjectID) -> Bool { all.contains(object) && !searching.contains(object) }
 
     /// True for the object of the last periodic probe.
-    func isProbe(_ object: ObjectID) -> Bool { object == probe }
+    func wasLastProbed(_ object: ObjectID) -> Bool { object == probe }
 
     // MARK: One object
 

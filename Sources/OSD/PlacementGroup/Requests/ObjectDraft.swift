@@ -47,8 +47,9 @@ struct ObjectDraft {
         }
     }
 
-    /// Replaces the operations by those that have the same effect on an object with a layout. No step may follow.
-    mutating func translate(to stored: [Transaction.Operation]) {
+    /// Replaces the client's operations with equivalent operations for an object that has a layout. No step must be
+    /// added afterwards.
+    mutating func replaceOperations(to stored: [Transaction.Operation]) {
         (clientOperations, operations) = (operations, stored)
     }
 

@@ -83,14 +83,14 @@ struct ObjectQueue {
     /// True while a request reads the object, or holds it.
     func isInUse(_ object: ObjectID) -> Bool { activities[object].map { !$0.reads.isEmpty || $0.holds > 0 } ?? false }
 
-    /// True while something holds the object.
+    /// True while a hold blocks all other requests on the object.
     func isHeld(_ object: ObjectID) -> Bool { activities[object]?.holds ?? 0 > 0 }
 
     /// True while requests wait for the object.
-    func isAwaited(_ object: ObjectID) -> Bool { activities[object]?.waiting.isEmpty == false }
+    func hasWaitingRequests(_ object: ObjectID) -> Bool { activities[object]?.waiting.isEmpty == false }
 
     /// The requests that wait for the object, in order.
-    func waiting(for object: ObjectID) -> some Sequence<Waiting> { activities[object]?.waiting ?? [] }
+    func waitingRequests(for object: ObjectID) -> some Sequence<Waiting> { activities[object]?.waiting ?? [] }
 
     /// The objects of a scrub window that are in use or have waiting requests, in storage order.
     func objects(touching window: ScrubWindow) -> [ObjectID] {
@@ -131,7 +131,7 @@ struct ObjectQueue {
 
     // MARK: Waiting
 
-    mutating func wait(_ request: OperationRequest, _ client: SessionID) {
+    mutating func enqueue(_ request: OperationRequest, _ client: SessionID) {
         activities[request.object, default: Activity()].waiting.append((request, client))
     }
 
@@ -159,7 +159,7 @@ struct ObjectQueue {
     var isLeaseAwaited: Bool { !awaitingLease.isEmpty }
 
     /// The object's first waiting request that may begin, and its position among the waiting ones.
-    func next(on object: ObjectID) -> (request: OperationRequest, position: Int)? {
+    func nextRunnableRequest(on object: ObjectID) -> (request: OperationRequest, position: Int)? {
         guard let activity = activities[object], let index = activity.firstAllowed else { return nil }
         return (activity.waiting[index].request, index)
     }

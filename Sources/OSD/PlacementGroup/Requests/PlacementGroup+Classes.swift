@@ -6,7 +6,7 @@ import Wire
 
 extension PlacementGroup {
     /// Runs a class method, and returns its outcome and the resulting draft.
-    func call(_ call: ClassCall, in execution: Execution) -> (outcome: StepOutcome, draft: ObjectDraft) {
+    func callClassMethod(_ call: ClassCall, in execution: Execution) -> (outcome: StepOutcome, draft: ObjectDraft) {
         guard let method = host.classes.method(call) else {
             return (.failed(errno: Errno.notSupported), execution.draft)
         }
@@ -58,7 +58,7 @@ private final class DraftContext<Host: PGHost>: ObjectContext {
         default: break
         }
         guard method.changes || !step.isWrite else { throw .errno(Errno.invalid) }
-        if method.isLoaded, step.isWrite { try charge(step) }
+        if method.isLoaded, step.isWrite { try chargeMetadataBudget(step) }
         switch step.isWrite ? pg.applyStep(step, in: &execution) : pg.evaluate(step, in: execution) {
         case .done(let output): return output
         case .failed(let errno): throw .errno(errno)
@@ -68,7 +68,7 @@ private final class DraftContext<Host: PGHost>: ObjectContext {
 
     /// The changes of loaded classes share the request's limit for metadata, so that its transaction fits into a
     /// message and into the journal. The fixed cost of each change bounds their number.
-    private func charge(_ step: ObjectOperation) throws(ClassFailure) {
+    private func chargeMetadataBudget(_ step: ObjectOperation) throws(ClassFailure) {
         let cost = PGLimits.classChangeCost + Bytes.encoding(capacity: 256) { step.encode(into: &$0) }.count
         guard execution.request.metadataSize + execution.draft.classBytes + cost <= OperationLimits.metadataSize else {
             throw .errno(Errno.tooLarge)

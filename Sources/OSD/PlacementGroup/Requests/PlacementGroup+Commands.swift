@@ -5,7 +5,7 @@ import Wire
 /// Commands of administrators to one PG.
 extension PlacementGroup {
     /// Executes a command, in any state of the PG.
-    func administer(_ command: PGCommand, _ request: OperationRequest, _ client: SessionID) {
+    func executeAdminCommand(_ command: PGCommand, _ request: OperationRequest, _ client: SessionID) {
         guard request.steps.count == 1 else { return sendReply(request, client, errno: Errno.invalid) }
         var output = Bytes.empty
         switch command {

@@ -7,7 +7,7 @@ import Wire
 /// path. Admission, resends and completion are the same for both.
 extension PlacementGroup {
     /// Submits the request as a `FlatWrite`, or makes it wait for a load. Returns false if it needs the general path.
-    func writeFlat(_ request: OperationRequest, _ client: SessionID) -> Bool {
+    func tryFlatWrite(_ request: OperationRequest, _ client: SessionID) -> Bool {
         guard request.steps.count == 1, case .write(var offset, var data) = request.steps[0], !data.isEmpty,
             data.count <= Overwrite.longest, request.dialect?.optionalSteps.isEmpty != false, takesFlatWrites
         else { return false }
@@ -22,7 +22,7 @@ extension PlacementGroup {
             guard let whole = host.widened(object, offset: offset, data: data) else { return false }
             (offset, data) = whole
         }
-        guard let write = flatWrite(of: data, at: offset, size: size, for: request) else { return false }
+        guard let write = prepareFlatWrite(of: data, at: offset, size: size, for: request) else { return false }
         let message = PGMessage(group: id, interval: interval, body: .flatWrite(write))
         let (version, span) = (write.entry.version, request.span)
         writes.append(
@@ -44,7 +44,8 @@ extension PlacementGroup {
 
     /// Computes what the write stores, and counts it in the totals. Nil if it has to record a new snapshot first, or
     /// the object has lost blocks.
-    private func flatWrite(of data: Bytes, at offset: UInt64, size: UInt64, for request: OperationRequest) -> FlatWrite?
+    private func prepareFlatWrite(of data: Bytes, at offset: UInt64, size: UInt64, for request: OperationRequest)
+        -> FlatWrite?
     {
         let object = request.object
         let before = store.objectInfo(of: object)
@@ -66,7 +67,7 @@ extension PlacementGroup {
                 digests.attributes &-= MetadataDigest.of(Name.snapshotsAttribute, stored)
                 digests.attributes &+= MetadataDigest.of(Name.snapshotsAttribute, encoded)
                 changedSet = encoded
-                if totals.covers(object) {
+                if totals.hasCounted(object) {
                     totals.recordChange(
                         from: VersionBytes(whole: size, shared: shared),
                         to: VersionBytes(whole: size, shared: set.overlap.bytes(upTo: size)))
@@ -86,9 +87,10 @@ extension PlacementGroup {
     }
 
     /// Applies a flat write on a replica.
-    func replicate(_ write: FlatWrite, from osd: OSDID) {
+    func applyReplicatedFlatWrite(_ write: FlatWrite, from osd: OSDID) {
         let version = write.entry.version
-        guard isNext(CollectionOfOne(write.entry), from: osd), PGKeys.isLog(write.change.logEntry.key, of: version)
+        guard checkIsNextInLog(CollectionOfOne(write.entry), from: osd),
+            PGKeys.isLogKey(write.change.logEntry.key, of: version)
         else { return }
         guard host.hasSpace(for: write.change) || !refuseWrite(version, from: osd) else { return }
         let span = ObjectSpan(offset: write.change.offset, length: UInt64(write.change.data.count))

@@ -4,8 +4,8 @@ import Wire
 
 extension PlacementGroup {
     /// Lists the PG's objects, for a request with no other steps. The output has the names, the cursor, and the number
-    /// of hash bits that the objects share, which defines the range that the listing covers.
-    func list(
+    /// of hash bits that the objects share. That number defines the hash range of the listing.
+    func handleListRequest(
         _ request: OperationRequest, _ client: SessionID, after: ObjectID?, prefix: Bytes, limit: UInt32
     ) {
         guard request.steps.count == 1, limit > 0 else { return sendReply(request, client, errno: Errno.invalid) }

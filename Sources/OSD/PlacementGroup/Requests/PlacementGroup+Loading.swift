@@ -9,7 +9,7 @@ import Wire
 /// another member, the write and all later messages of the PG wait in the backlog.
 extension PlacementGroup {
     /// Returns true if the data for `need` is in memory. Otherwise starts a load, which ends with `loadCompleted`.
-    func load(_ need: StoreNeed, for purpose: @autoclosure () -> PendingRead.Purpose) -> Bool {
+    func ensureLoaded(_ need: StoreNeed, for purpose: @autoclosure () -> PendingRead.Purpose) -> Bool {
         let number = freeReadNumber()
         if host.load(need, number: number, for: slot) { return true }
         host.occurred(.waitedForLoad)
@@ -46,7 +46,7 @@ extension PlacementGroup {
     /// True if the request can proceed. Otherwise it has changed nothing, and is restarted after the load.
     func loadIfNeeded(_ need: StoreNeed, for request: OperationRequest, _ client: SessionID) -> Bool {
         // Internal writes cannot be restarted.
-        if request.id == .none || load(need, for: .load(request, client)) { return true }
+        if request.id == .none || ensureLoaded(need, for: .load(request, client)) { return true }
         hold(request.object)
         return false
     }
@@ -65,7 +65,7 @@ extension PlacementGroup {
             }
         }
         // A plain object that grows gets a layout of its extents.
-        if isErasureCoded, request.isWrite, store.summary(of: version) == nil, let size = host.size(of: version),
+        if isErasureCoded, request.isWrite, store.layoutSummary(of: version) == nil, let size = host.size(of: version),
             size > 0
         {
             guard loadIfNeeded(.extents(version, offset: 0, length: size), for: request, client) else { return false }
@@ -87,7 +87,7 @@ extension PlacementGroup {
         let (head, context) = (execution.draft.object, execution.request.context)
         let mayClone = !context.isNone && context.sequence > store.snapSet(of: head).sequence
         let operations = (mayClone ? [.clone(head, to: head.at(context.sequence))] : []) + execution.draft.operations
-        if load(.operations(operations), for: .changes(execution)) { return true }
+        if ensureLoaded(.operations(operations), for: .changes(execution)) { return true }
         hold(head)
         return false
     }
@@ -110,9 +110,9 @@ extension PlacementGroup {
     func loadIfNeeded(for message: PGMessage) -> Bool {
         switch message.body {
         case .replicate(_, let transaction, _), .replicateTogether(_, let transaction, _):
-            load(.operations(transaction.operations), for: .backlog)
+            ensureLoaded(.operations(transaction.operations), for: .backlog)
         case .flatWrite(let write):
-            load(
+            ensureLoaded(
                 .write(write.change.object, offset: write.change.offset, length: UInt64(write.change.data.count)),
                 for: .backlog)
         default: true

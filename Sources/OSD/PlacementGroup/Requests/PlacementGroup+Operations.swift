@@ -5,7 +5,7 @@ import Wire
 /// Requests that change their object. Their steps change a draft in order, and each sees the changes of the steps
 /// before it. The draft is then ordered as one write.
 extension PlacementGroup {
-    func write(_ request: OperationRequest, _ client: SessionID) {
+    func executeWrite(_ request: OperationRequest, _ client: SessionID) {
         guard request.metadataSize <= OperationLimits.metadataSize else {
             sendReply(request, client, errno: Errno.tooLarge)
             return wakeAfterNoOpWrite(request.object)
@@ -24,7 +24,7 @@ extension PlacementGroup {
         var execution = Execution(request: request, client: client, draft: draft, before: before)
         if let need = run(&execution) {
             hold(request.object)
-            provide(need, for: execution)
+            resolvePrerequisite(need, for: execution)
         }
     }
 
@@ -37,19 +37,19 @@ extension PlacementGroup {
         }
         if isFenced(request) {
             sendReply(request, client, errno: Errno.blocklisted)
-            return unhold(request.object)
+            return releaseHold(request.object)
         }
         if let need = run(&execution) {
-            provide(need, for: execution)
+            resolvePrerequisite(need, for: execution)
         } else {
-            unhold(request.object)
+            releaseHold(request.object)
         }
     }
 
-    private func provide(_ need: DraftNeed, for execution: Execution) {
+    private func resolvePrerequisite(_ need: DraftNeed, for execution: Execution) {
         switch need {
-        case .read(let offset, let length): fetch(offset: offset, length: length, for: execution)
-        case .base(let plan, let data): erasure?.provideBase(plan, data: data, for: execution)
+        case .read(let offset, let length): fetchStepData(offset: offset, length: length, for: execution)
+        case .base(let plan, let data): erasure?.storeBaseAndResumeWrite(plan, data: data, for: execution)
         }
     }
 
@@ -60,14 +60,14 @@ extension PlacementGroup {
             switch applyStep(request.steps[execution.step], in: &execution) {
             case .done(let output): execution.completeStep(output)
             case .failed(Errno.awaitsSpace):
-                postpone(request, client, errno: Errno.awaitsSpace)
+                refuseUntilRetry(request, client, errno: Errno.awaitsSpace)
                 return nil
             case .failed(let errno):
                 if execution.skipIfOptional(errno) { continue }
                 // A resend must fail in the same way, whatever has changed by then. This includes requests that were
                 // refused for lack of space, since there may be space when the resend arrives. The log has reserved
                 // space, and the acknowledgements of the entry report which members are still full.
-                order(
+                logAndReplicate(
                     [], kind: .error, prior: before.version, outputs: execution.outputsAfterFailure, errno: errno,
                     for: request, from: client)
                 return nil
@@ -76,20 +76,20 @@ extension PlacementGroup {
             }
         }
         guard before.digests.attributes == 0 || store.replaceLostBlocks(in: &execution.draft) else {
-            order(
+            logAndReplicate(
                 [], kind: .error, prior: before.version, outputs: [], errno: Errno.inputOutput, for: request,
                 from: client)
             return nil
         }
         do { try erasure?.prepareWrite(&execution) } catch { return error }
         if !execution.hasRead || loadIfNeeded(changesOf: execution) {
-            finish(&execution.draft, before: before, request, client)
+            submitDraft(&execution.draft, before: before, request, client)
         }
         return nil
     }
 
     /// Refuses a write without a log entry, because it will be tried again.
-    func postpone(_ request: OperationRequest, _ client: SessionID, errno: Int32) {
+    func refuseUntilRetry(_ request: OperationRequest, _ client: SessionID, errno: Int32) {
         if request.dialect != nil { postponed.add(request, errno: errno, now: host.nowMilliseconds) }
         sendReply(request, client, errno: errno)
         wakeAfterNoOpWrite(request.object)
@@ -102,18 +102,18 @@ extension PlacementGroup {
     var isFull: Bool { host.isFull || hasFullMember }
 
     /// Submits the result of the steps as a write.
-    func finish(
+    func submitDraft(
         _ draft: inout ObjectDraft, before: ObjectInfo, _ request: OperationRequest, _ client: SessionID
     ) {
         let prior = before.version
         // Replicas refuse a message with more operations.
         guard draft.operations.count <= PGLimits.draftOperations else {
-            return order(
+            return logAndReplicate(
                 [], kind: .error, prior: prior, outputs: [], errno: Errno.tooLarge, for: request, from: client)
         }
         if draft.isRemoved { watches.disconnectWatches(of: draft.object, errno: Errno.noEntry) }
         guard draft.isChanged else {
-            if request.onlyWatches, mayRead() {
+            if request.onlyWatches, hasValidReadLease() {
                 // A resend would have the same result, and the request has waited for the writes that it has seen. So
                 // it can be answered like a read.
                 sendReply(request, client, outputs: draft.outputs)
@@ -121,7 +121,7 @@ extension PlacementGroup {
             }
             // Log this no-op like any other write. It may be a no-op only because of writes that are not durable yet,
             // and a resend must not have a different effect.
-            return order(
+            return logAndReplicate(
                 [], kind: .error, prior: prior, outputs: draft.outputs, errno: 0, for: request, from: client)
         }
         guard request.context.isNone, draft.flags.isEmpty else {
@@ -133,7 +133,7 @@ extension PlacementGroup {
             let info = ObjectInfo(version: nextVersion(), modified: modified, digests: digests)
             draft.append(.setAttribute(draft.object, name: ObjectInfo.attribute, value: info.encoded))
         }
-        order(
+        logAndReplicate(
             draft.operations, kind: draft.exists ? .modify : .delete, prior: prior, outputs: draft.outputs, errno: 0,
             for: request, from: client)
     }
@@ -197,9 +197,9 @@ extension PlacementGroup {
         case .clearOmap:
             if execution.draft.exists { execution.draft.append(.clearOmap(object)) }
         case .watch, .unwatch:
-            return watches.watch(step, in: &execution)
+            return watches.applyWatchStep(step, in: &execution)
         case .call(let call):
-            let (outcome, draft) = self.call(call, in: execution)
+            let (outcome, draft) = self.callClassMethod(call, in: execution)
             if case .done = outcome { execution.draft = draft }
             return outcome
         default:
@@ -225,7 +225,7 @@ extension PlacementGroup {
         guard !members.contains(where: { $0.isFull && $0.missing.count >= PGLimits.missingObjects / 2 }) else {
             return false
         }
-        guard !range.isEmpty, store.summary(of: draft.object) == nil || !isFull, draft.keepsBlocks,
+        guard !range.isEmpty, store.layoutSummary(of: draft.object) == nil || !isFull, draft.keepsBlocks,
             host.takesOverwrites,
             !isShared(range, of: draft.object, under: execution.request.context)
         else { return false }

@@ -97,7 +97,7 @@ enum StepOutcome {
 
 /// Read-only requests.
 extension PlacementGroup {
-    func newRead(_ read: PendingRead) -> UInt32 {
+    func registerRead(_ read: PendingRead) -> UInt32 {
         let number = freeReadNumber()
         reads[number] = read
         return number
@@ -119,13 +119,13 @@ extension PlacementGroup {
         // A read of an older interval has no entry, and is ignored.
         guard let read = reads.removeValue(forKey: number) else { return }
         if read.isInvalidated, isPrimary, let (request, client) = read.purpose.request {
-            return readAgain(request, client)
+            return restartReadingRequest(request, client)
         }
         switch read.purpose {
         case .replica(let request, let client):
             replicaReadCompleted(request, client, outcome, isInvalidated: read.isInvalidated)
         case .push(let key, let serial):
-            pushRead(key, serial: serial, outcome)
+            pushReadCompleted(key, serial: serial, outcome)
         case .scrub(let number):
             scrubber.readCompleted(number, outcome)
         case .blocks(let completion):
@@ -137,8 +137,8 @@ extension PlacementGroup {
             case .data(let data):
                 scrubber.readSucceeded(of: request.object)
                 outputs.append(data)
-                self.read(request, client, outputs: outputs, step: step + 1)
-            case .failed: readFailed(of: store.draft(of: request).object, request, client)
+                self.executeRead(request, client, outputs: outputs, step: step + 1)
+            case .failed: readFailed(of: store.makeDraft(of: request).object, request, client)
             }
         case .execution(var execution, let offset, let length):
             switch outcome {
@@ -154,17 +154,17 @@ extension PlacementGroup {
     /// Handles a failed read of an object or one of its clones. The request is restarted after the members' copies were
     /// compared, or it fails.
     private func readFailed(of version: ObjectID, _ request: OperationRequest, _ client: SessionID) {
-        scrubber.beginReadErrorCheck(version) ? readAgain(request, client) : failRead(request, client)
+        scrubber.beginReadErrorCheck(version) ? restartReadingRequest(request, client) : failRead(request, client)
     }
 
     /// Ends a request whose data cannot be read.
     func failRead(_ request: OperationRequest, _ client: SessionID) {
         sendReply(request, client, errno: Errno.inputOutput)
-        request.isWrite ? unhold(request.object) : endRead(request)
+        request.isWrite ? releaseHold(request.object) : endRead(request)
     }
 
     /// Restarts a request that reads data, once nothing blocks it.
-    private func readAgain(_ request: OperationRequest, _ client: SessionID) {
+    private func restartReadingRequest(_ request: OperationRequest, _ client: SessionID) {
         if request.isWrite { return restartRequest(request, client) }
         requests.requeueAtFront(request, client)
         endRead(request)
@@ -179,9 +179,9 @@ extension PlacementGroup {
     }
 
     /// Continues a reading request at `step`; it then ends, or waits for data.
-    func read(_ request: OperationRequest, _ client: SessionID, outputs: [Bytes], step: Int) {
+    func executeRead(_ request: OperationRequest, _ client: SessionID, outputs: [Bytes], step: Int) {
         guard step < request.steps.count else { return finishRead(request, client, outputs) }
-        var draft = store.draft(of: request)
+        var draft = store.makeDraft(of: request)
         if case .read(let offset, let length) = request.steps[step], request.dialect?.optionalRange(of: step) == nil {
             // Ordinary reads take the fast path.
             guard draft.exists else {
@@ -192,7 +192,7 @@ extension PlacementGroup {
             // A write may extend the object before the read ends.
             let size = store.size(of: draft.object) ?? 0
             let length = min(UInt64(length), size - min(size, offset))
-            return readData(of: draft.object, offset: offset, length: Int(length), number: newRead(pending))
+            return readData(of: draft.object, offset: offset, length: Int(length), number: registerRead(pending))
         }
         draft.outputs = outputs
         continueRead(Execution(request: request, client: client, draft: draft, step: step))
@@ -205,7 +205,7 @@ extension PlacementGroup {
             let step = request.steps[execution.step]
             if case .read = step, request.dialect?.optionalRange(of: execution.step) == nil {
                 // The earlier steps have not changed the object.
-                return read(request, client, outputs: execution.draft.outputs, step: execution.step)
+                return executeRead(request, client, outputs: execution.draft.outputs, step: execution.step)
             }
             if case .notify(let payload, let timeout) = step {
                 return watches.notify(request, client, payload, timeoutMilliseconds: timeout, in: execution.draft)
@@ -217,7 +217,7 @@ extension PlacementGroup {
                 sendReply(request, client, errno: errno, outputs: execution.outputsAfterFailure)
                 return endRead(request)
             case .reads(let offset, let length):
-                return fetch(offset: offset, length: length, for: execution)
+                return fetchStepData(offset: offset, length: length, for: execution)
             }
         }
         finishRead(request, client, execution.draft.outputs)
@@ -229,9 +229,9 @@ extension PlacementGroup {
     }
 
     /// Reads stored data for a step, which then runs again.
-    func fetch(offset: UInt64, length: UInt64, for execution: Execution) {
+    func fetchStepData(offset: UInt64, length: UInt64, for execution: Execution) {
         let pending = PendingRead(purpose: .execution(execution, offset: offset, length: length))
-        readData(of: execution.draft.object, offset: offset, length: Int(length), number: newRead(pending))
+        readData(of: execution.draft.object, offset: offset, length: Int(length), number: registerRead(pending))
     }
 
     /// Evaluates a step that reads or checks the object, in its state after the earlier steps.
@@ -241,22 +241,22 @@ extension PlacementGroup {
         case .compareOmap(let key, let expected):
             return store.omapValue(in: draft, key) == expected ? .done(.empty) : .failed(errno: Errno.canceled)
         case .listSnaps:
-            return store.versions(of: draft.object.head).map { .done($0) } ?? .failed(errno: Errno.noEntry)
+            return store.encodedVersionList(of: draft.object.head).map { .done($0) } ?? .failed(errno: Errno.noEntry)
         case .assertUnwatched:
             return draft.exists && !watches.liveWatchers(in: draft).isEmpty ? .failed(errno: Errno.busy) : .done(.empty)
         case .tryWhenFull:
             return .done(.empty)
         case .call(let call):
-            return self.call(call, in: execution).outcome
+            return self.callClassMethod(call, in: execution).outcome
         case .compareExtent where execution.request.dialect != nil && execution.request.isWrite:
             // For Ceph clients, a write compares a missing object with zeros.
             return evaluateData(step, in: execution)
         default:
-            return draft.exists ? evaluateExisting(step, in: execution) : .failed(errno: Errno.noEntry)
+            return draft.exists ? evaluateOnExistingObject(step, in: execution) : .failed(errno: Errno.noEntry)
         }
     }
 
-    private func evaluateExisting(_ step: ObjectOperation, in execution: Execution) -> StepOutcome {
+    private func evaluateOnExistingObject(_ step: ObjectOperation, in execution: Execution) -> StepOutcome {
         let draft = execution.draft
         switch step {
         case .assertExists:
@@ -334,7 +334,7 @@ extension PlacementGroup {
             guard let data = store.data(offset: offset, length: UInt64(expected.count), in: execution) else {
                 return .reads(offset: offset, length: UInt64(expected.count))
             }
-            guard let mismatch = Self.mismatch(data, expected) else { return .done(.empty) }
+            guard let mismatch = Self.firstMismatch(data, expected) else { return .done(.empty) }
             return .failed(errno: OperationLimits.mismatch + Int32(mismatch))
         default:
             return .failed(errno: Errno.invalid)
@@ -362,7 +362,7 @@ extension PlacementGroup {
     }
 
     /// The first byte that differs; bytes that `data` does not have count as zeros.
-    private static func mismatch(_ data: Bytes, _ expected: Bytes) -> Int? {
+    private static func firstMismatch(_ data: Bytes, _ expected: Bytes) -> Int? {
         data.withUnsafeBytes { have in
             expected.withUnsafeBytes { want in
                 want.indices.first { want[$0] != ($0 < have.count ? have[$0] : 0) }
@@ -379,7 +379,7 @@ extension PlacementGroup {
 
     /// Reads an object's data at the client's offsets. The result goes to `readCompleted`.
     func readData(of object: ObjectID, offset: UInt64, length: Int, number: UInt32) {
-        if store.isLost(offset: offset, length: UInt64(length), of: object),
+        if store.overlapsLostBlocks(offset: offset, length: UInt64(length), of: object),
             let (request, client) = reads[number]?.purpose.request
         {
             reads[number] = nil

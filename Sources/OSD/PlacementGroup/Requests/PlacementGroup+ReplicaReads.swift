@@ -10,7 +10,7 @@ extension PlacementGroup {
     @discardableResult
     public func readAsReplica(_ request: OperationRequest, from client: SessionID) -> Bool {
         if beginReplicaRead(request, client) { return true }
-        refuse(request, client)
+        refuseReplicaRead(request, client)
         return false
     }
 
@@ -18,20 +18,21 @@ extension PlacementGroup {
         guard case .replica(activated: true) = phase, info.isComplete, acting.contains(me), !isPausedForMerge,
             !isErasureCoded,
             request.isPlainRead, case .read(let offset, let length) = request.steps[0], range.contains(request.object),
-            !isFenced(request), mayRead() || omits(.holdsLeases)
+            !isFenced(request), hasValidReadLease() || isRuleDisabled(.holdsLeases)
         else { return false }
         let object = request.object
         let isConfirmed =
             unconfirmed.hasReceivedWrites(before: request.epoch, received: info.lastUpdate)
-            && (!unconfirmed.mayOverlap(request.span, of: object) || omits(.confirmed))
+            && (!unconfirmed.mayOverlap(request.span, of: object) || isRuleDisabled(.confirmed))
         if let primary, unconfirmed.beginQuery(afterRefusal: !isConfirmed) { send(.queryCommitted, to: primary) }
-        guard isConfirmed, copy.missing[object] == nil || omits(.hasObject), damage.objects[object] == nil else {
+        guard isConfirmed, copy.missing[object] == nil || isRuleDisabled(.hasObject), damage.objects[object] == nil
+        else {
             return false
         }
-        guard load(.record(object), for: .replica(request, client)) else { return true }
+        guard ensureLoaded(.record(object), for: .replica(request, client)) else { return true }
         // A whiteout has no size. The primary answers for it, and for an object with lost blocks.
         guard let size = host.size(of: object), size > 0, store.lostBlocks(of: object) == nil else { return false }
-        let number = newRead(PendingRead(purpose: .replica(request, client)))
+        let number = registerRead(PendingRead(purpose: .replica(request, client)))
         host.read(
             object, offset: offset, length: Int(min(UInt64(length), size - min(size, offset))), number: number,
             for: slot)
@@ -42,18 +43,18 @@ extension PlacementGroup {
     func replicaReadCompleted(
         _ request: OperationRequest, _ client: SessionID, _ outcome: ReadOutcome, isInvalidated: Bool
     ) {
-        guard !isInvalidated else { return refuse(request, client) }
+        guard !isInvalidated else { return refuseReplicaRead(request, client) }
         switch outcome {
         case .data(let data):
             host.occurred(.readFromReplica)
             sendReply(request, client, outputs: [data])
         case .failed:
             if let primary { send(.readFailed(request.object), to: primary) }
-            refuse(request, client)
+            refuseReplicaRead(request, client)
         }
     }
 
-    private func refuse(_ request: OperationRequest, _ client: SessionID) {
+    private func refuseReplicaRead(_ request: OperationRequest, _ client: SessionID) {
         host.occurred(.refusedByReplica)
         sendReply(request, client, errno: Errno.tryAgain)
     }
@@ -73,5 +74,5 @@ extension PlacementGroup {
         }
     }
 
-    func omits(_ rule: ReplicaReadRule) -> Bool { host.tuning.omittedRule == rule }
+    func isRuleDisabled(_ rule: ReplicaReadRule) -> Bool { host.tuning.omittedRule == rule }
 }

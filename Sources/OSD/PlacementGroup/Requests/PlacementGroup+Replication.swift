@@ -37,7 +37,7 @@ extension PlacementGroup {
     /// - Parameters:
     ///   - object: the object of the log entry; by default, the request's.
     ///   - earlier: entries for other versions of the object, which come first in the log.
-    func order(
+    func logAndReplicate(
         _ operations: [Transaction.Operation], kind: LogEntry.Kind, prior: Version, outputs: [Bytes], errno: Int32,
         for request: OperationRequest, from client: SessionID, object: ObjectID? = nil,
         after earlier: [LogEntry] = []
@@ -80,7 +80,7 @@ extension PlacementGroup {
         }
         let layouts = erasure?.layouts(before: earlier + [entry])
         if earlier.isEmpty {
-            let isCounted = totals.covers(entry.object)
+            let isCounted = totals.hasCounted(entry.object)
             let bytes = isCounted ? store.versionBytes(of: entry.object, changedBy: operations) : nil
             apply(transaction, CollectionOfOne(entry), trimTo: trimTo, .write(version, interval: interval))
             if isCounted {
@@ -88,7 +88,7 @@ extension PlacementGroup {
             }
         } else {
             let entries = earlier + [entry]
-            let counted = Set(entries.map(\.object)).filter { totals.covers($0) }
+            let counted = Set(entries.map(\.object)).filter { totals.hasCounted($0) }
             let bytes = counted.map { store.versionBytes(of: $0) }
             apply(transaction, entries, trimTo: trimTo, .write(version, interval: interval))
             for (object, before) in zip(counted, bytes) {
@@ -107,7 +107,7 @@ extension PlacementGroup {
         return offset + UInt64(data.count) <= size ? span : span.including(from: size)
     }
 
-    /// The version of the next entry, or of one after it.
+    /// The version of the next log entry, after skipping `others` entries.
     func nextVersion(after others: Int = 0) -> Version {
         Version(epoch: interval, counter: copy.info.lastUpdate.counter + 1 + UInt64(others))
     }
@@ -121,7 +121,7 @@ extension PlacementGroup {
         var whole: [OSDID] = []
         for index in members.indices where members[index].osd != me {
             let osd = members[index].osd
-            let takesData = takesData(members[index], of: entries)
+            let takesData = canReceiveData(members[index], of: entries)
             if !takesData {
                 host.occurred(.loggedOnly)
                 writes[last].loggedOnly.append(osd)
@@ -132,7 +132,7 @@ extension PlacementGroup {
             } else if takesData {
                 whole.append(osd)
             } else if members[index].isComplete {
-                members[index].withhold(from: writes[last].version)
+                members[index].withholdWrites(from: writes[last].version)
             } else {
                 send(message.body.withoutOperations, to: osd)
             }
@@ -144,7 +144,7 @@ extension PlacementGroup {
     package var isWithholding: Bool { recovery.isWorking && members.contains { $0.withheld != nil } }
 
     /// Sends the writes that were withheld from members until others have the data.
-    func sendWithheld() {
+    func sendWithheldWrites() {
         for index in members.indices {
             guard let first = members[index].withheld else { continue }
             let osd = members[index].osd
@@ -155,13 +155,13 @@ extension PlacementGroup {
                     continue
                 }
                 guard isCommittedByDataRecipients(write) else {
-                    members[index].withhold(from: write.version)
+                    members[index].withholdWrites(from: write.version)
                     break
                 }
                 send(write.message.body.withoutOperations, to: osd)
             }
             // Resend the backfill position. The member has ignored it if it referred to a withheld version.
-            if members[index].withheld == nil, backfills.current?.target == osd { repeatBackfill() }
+            if members[index].withheld == nil, backfills.current?.target == osd { repeatBackfillStep() }
         }
     }
 
@@ -207,22 +207,22 @@ extension PlacementGroup {
 
     /// True if the member can apply the entries' changes: it has the same state of their objects as the primary, and
     /// has the space.
-    func takesData(_ member: Member, of entries: [LogEntry]) -> Bool {
+    func canReceiveData(_ member: Member, of entries: [LogEntry]) -> Bool {
         entries.allSatisfy { entry in
-            guard entry.kind == .error else { return takesData(member, of: entry.object) }
+            guard entry.kind == .error else { return canReceiveData(member, of: entry.object) }
             return member.isMissing(entry.object) || isBackfilled(member, upTo: entry.object)
         }
     }
 
     /// True when the member would get the changes of this object, not only the log entry.
-    func takesData(_ member: Member, of object: ObjectID) -> Bool {
+    func canReceiveData(_ member: Member, of object: ObjectID) -> Bool {
         !getsLogOnly(member) && !member.isMissing(object) && isBackfilled(member, upTo: object)
     }
 
     /// True if the member's backfill has passed the object, or the member needs no backfill.
     func isBackfilled(_ member: Member, upTo object: ObjectID) -> Bool {
         member.position.covers(object)
-            || (backfills.current.map { $0.target == member.osd && $0.has(object) } ?? false)
+            || (backfills.current.map { $0.target == member.osd && $0.isInSync(object) } ?? false)
     }
 
     /// On every member, one transaction contains the data and the log entries. The end of the log replaces the info's
@@ -259,16 +259,16 @@ extension PlacementGroup {
         if copy.missing.count != before { transaction.operations.append(copy.infoUpdate) }
     }
 
-    /// Trims the log; returns what has to be stored for that.
+    /// Trims the log. Returns the store operations that persist the trim.
     func trimLog(to version: Version) -> [Transaction.Operation] {
         host.occurred(.logTrimmed)
-        return copy.trim(to: version, requestsKept: host.tuning.requestsKept)
+        return copy.trimLog(to: version, requestsKept: host.tuning.requestsKept)
     }
 
     /// True when the primary has sent the entries that continue this replica's log. A repeated write is acknowledged at
     /// once if it is already committed.
     @inline(__always)
-    func isNext(_ entries: some BidirectionalCollection<LogEntry>, from osd: OSDID) -> Bool {
+    func checkIsNextInLog(_ entries: some BidirectionalCollection<LogEntry>, from osd: OSDID) -> Bool {
         guard case .replica(activated: true) = phase, osd == primary, let last = entries.last?.version else {
             return false
         }
@@ -290,10 +290,10 @@ extension PlacementGroup {
 
     /// Applies a replicated write on a replica.
     @inline(__always)
-    func replicate(
+    func applyReplicatedWrite(
         _ entries: some BidirectionalCollection<LogEntry>, _ operations: Transaction, trimTo: Version, from osd: OSDID
     ) {
-        guard isNext(entries, from: osd), let last = entries.last?.version, trimTo <= copy.info.lastUpdate,
+        guard checkIsNextInLog(entries, from: osd), let last = entries.last?.version, trimTo <= copy.info.lastUpdate,
             operations.operations.allSatisfy({ mayApply($0) })
         else { return }
         guard canAcceptWrite(operations, of: entries.last?.object) || !refuseWrite(last, from: osd) else { return }
@@ -329,15 +329,15 @@ extension PlacementGroup {
         guard let index = members.index(of: osd) else { return }
         recordFullness(of: index, isFull: isFull)
         // A version that was never ordered cannot have been committed, so such a message is ignored.
-        guard version <= copy.info.lastUpdate, members[index].commit(through: version) else { return }
+        guard version <= copy.info.lastUpdate, members[index].recordCommit(through: version) else { return }
         if isWithholding {
-            sendWithheld()
+            sendWithheldWrites()
             // Recovery may have waited only for this commit.
             if !isWithholding { continueRecovery() }
         }
         completeWrites(after: osd)
         // The end of a backfill waits for writes.
-        if backfills.current?.isEnding == true { finishWindow() }
+        if backfills.current?.isEnding == true { finishBackfillWindowIfDone() }
     }
 
     /// Handles an OSD's unsolicited report of whether it is full. A removal in another PG may have freed space. Without
@@ -405,16 +405,16 @@ extension PlacementGroup {
     }
 
     /// True if an internal write to this version reaches all copies now.
-    func mayChange(_ version: ObjectID) -> Bool {
+    func canWriteInternally(_ version: ObjectID) -> Bool {
         let head = version.head
         return phase == .active && !isPausedForMerge && writes.count < PGLimits.writesInFlight
-            && !isMissingOnAnyMember(version) && !isMissingOnAnyMember(head) && !recovery.awaitsWrites(of: head)
+            && !isMissingOnAnyMember(version) && !isMissingOnAnyMember(head) && !recovery.isWaitingForWrites(of: head)
             && !scrubber.isBeingCompared(head) && damage.objects[version]?.isOfShards != false
     }
 
     /// True if enough members have every version of the object, so that peering cannot bring back an older layout. It
     /// does not wait for all members, because some may need the space that dropping old shards frees.
-    func isSettled(_ head: ObjectID) -> Bool {
+    func isLayoutDurable(_ head: ObjectID) -> Bool {
         guard phase == .active,
             !damage.objects.contains(where: { $0.key.isSameObject(as: head) && !$0.value.isOfShards })
         else { return false }

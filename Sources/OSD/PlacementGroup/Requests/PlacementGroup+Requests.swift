@@ -7,7 +7,7 @@ extension PlacementGroup {
     /// Handles a client's request on the primary.
     public func request(_ request: OperationRequest, from client: SessionID) {
         precondition(isPrimary, "group \(id): \(me) is not the primary of \(acting)")
-        if case .administer(let command)? = request.steps.first { return administer(command, request, client) }
+        if case .administer(let command)? = request.steps.first { return executeAdminCommand(command, request, client) }
         // A request does not overtake earlier ones that wait. In a PG that is paused for a merge, all requests wait,
         // including reads: after the merge another OSD may be the primary of these objects, and it does not wait for
         // this one's leases to end.
@@ -30,14 +30,16 @@ extension PlacementGroup {
         switch request.steps.first {
         case .listObjects(let after, let prefix, let limit)?:
             // Without a lease, the client repeats its request after some time.
-            guard request.isWrite || mayRead() else { return sendReply(request, client, errno: Errno.tryAgain) }
-            return list(request, client, after: after, prefix: prefix, limit: limit)
+            guard request.isWrite || hasValidReadLease() else {
+                return sendReply(request, client, errno: Errno.tryAgain)
+            }
+            return handleListRequest(request, client, after: after, prefix: prefix, limit: limit)
         case .acknowledge?:
-            return watches.acknowledge(request, client)
+            return watches.handleNotifyAck(request, client)
         default: break
         }
         if isOfRemovedSnapshot(request) { return sendReply(request, client, errno: Errno.stale) }
-        guard requests.mayBegin(request), mayProceed(request) else { return wait(request, client) }
+        guard requests.mayBegin(request), mayProceed(request) else { return enqueueWaitingRequest(request, client) }
         perform(request, client)
     }
 
@@ -52,21 +54,21 @@ extension PlacementGroup {
         request.snap != .head && isRemoved(request.snap)
     }
 
-    private func wait(_ request: OperationRequest, _ client: SessionID) {
-        requests.wait(request, client)
-        if !request.isWrite, !mayRead() {
+    private func enqueueWaitingRequest(_ request: OperationRequest, _ client: SessionID) {
+        requests.enqueue(request, client)
+        if !request.isWrite, !hasValidReadLease() {
             host.occurred(.waitedForLease)
             requests.waitForLease(request.object)
         }
         host.waits(request, from: client, for: waitCause(of: request))
-        if mayBlock, isBlocked(request) { expedite(request) }
+        if mayBlock, isBlocked(request) { expediteRecovery(request) }
         erasure?.requestQueued(for: request.object)
     }
 
     /// Why a request has to wait, for diagnostics.
     private func waitCause(of request: OperationRequest) -> RequestTimes.Cause {
         if mayBlock, isBlocked(request) { return scrubber.isBlocking ? .scrub : .recovery }
-        return request.isWrite || mayRead() ? .object : .lease
+        return request.isWrite || hasValidReadLease() ? .object : .lease
     }
 
     /// Handles a resend of a known write. The reply goes to the client's current session once the write is committed.
@@ -91,7 +93,7 @@ extension PlacementGroup {
     private func mayProceed(_ request: OperationRequest) -> Bool {
         if mayBlock, isBlocked(request) { return false }
         if let erasure, erasure.mustDelay(request) { return false }
-        if request.isWrite || mayRead() { return true }
+        if request.isWrite || hasValidReadLease() { return true }
         requests.waitForLease(request.object)
         return false
     }
@@ -100,18 +102,18 @@ extension PlacementGroup {
     func release(_ use: ObjectQueue.Use, of object: ObjectID) {
         if requests.end(use, of: object), recovery.awaitsWrites { resumeRecovery(of: object) }
         erasure?.objectReleased(object)
-        wake(object)
+        resumeWaitingRequests(object)
     }
 
     /// A request that changes nothing has ended.
     func endRead(_ request: OperationRequest) { release(.read(request.span), of: request.object) }
 
     /// Continues requests that waited for the object, in their order of arrival.
-    func wake(_ object: ObjectID) {
+    func resumeWaitingRequests(_ object: ObjectID) {
         // A request that ends immediately calls this method again. The nested call leaves the next request to the
         // running loop. Otherwise the stack would grow with each waiting request.
         guard requests.mayWake(object) else { return }
-        while let (first, position) = requests.next(on: object), mayProceed(first),
+        while let (first, position) = requests.nextRunnableRequest(on: object), mayProceed(first),
             let next = requests.beginNext(on: object, at: position)
         {
             defer { requests.endWaking(object) }
@@ -124,25 +126,25 @@ extension PlacementGroup {
                 perform(next.request, next.client)
             }
         }
-        if let next = requests.removeIfIdle(object), mayBlock, isBlocked(next) { expedite(next) }
+        if let next = requests.removeIfIdle(object), mayBlock, isBlocked(next) { expediteRecovery(next) }
     }
 
     /// Reports the client of each waiting request, and how many bytes the request carries.
-    public func countWaiting(_ count: (SessionID, Int) -> Void) {
+    public func reportWaitingRequests(_ count: (SessionID, Int) -> Void) {
         requests.forEachWaiting { count($0.client, $0.request.carried) }
     }
 
     func perform(_ request: OperationRequest, _ client: SessionID) {
-        guard !writeFlat(request, client), loadIfNeeded(for: request, client) else { return }
+        guard !tryFlatWrite(request, client), loadIfNeeded(for: request, client) else { return }
         if request.isWrite {
             // Both the request and its resend may have waited here.
             if handleIfDuplicate(request, client) { return wakeAfterNoOpWrite(request.object) }
-            write(request, client)
+            executeWrite(request, client)
         } else if let errno = postponed.blockingErrno(to: request) {
             sendReply(request, client, errno: errno)
         } else {
             requests.begin(.read(request.span), of: request.object)
-            read(request, client, outputs: [], step: 0)
+            executeRead(request, client, outputs: [], step: 0)
         }
     }
 
@@ -158,17 +160,17 @@ extension PlacementGroup {
     /// The object's version for a reply. A read of a clone gets the clone's, which is what a guard compares. A read
     /// that has overtaken writes gets the version before them, because they may still be lost.
     private func versionSeen(by request: OperationRequest, errno: Int32) -> Version {
-        let object = errno == 0 && request.snap != .head ? store.draft(of: request).object : request.object
+        let object = errno == 0 && request.snap != .head ? store.makeDraft(of: request).object : request.object
         guard !request.isWrite, requests.isBeingWritten(object),
             let passed = writes.first(where: { $0.object == object })
         else { return store.clientVersion(of: object) }
         return passed.prior
     }
 
-    /// Blocks all other requests on the object until `unhold`.
+    /// Blocks all other requests on the object until `releaseHold`.
     func hold(_ object: ObjectID) { requests.begin(.hold, of: object) }
 
-    func unhold(_ object: ObjectID) { release(.hold, of: object) }
+    func releaseHold(_ object: ObjectID) { release(.hold, of: object) }
 
     /// True if the object is locked, and the lock holder would not notice a change to the object. A write that is still
     /// waiting for data does not count: it restarts when its read is invalidated.
@@ -182,12 +184,12 @@ extension PlacementGroup {
     /// Restarts a held request, ahead of all others that wait for its object.
     func restartRequest(_ request: OperationRequest, _ client: SessionID) {
         requests.requeueAtFront(request, client)
-        unhold(request.object)
+        releaseHold(request.object)
     }
 
     /// Resumes the requests behind one that changed nothing.
     func wakeAfterNoOpWrite(_ object: ObjectID) {
         hold(object)
-        unhold(object)
+        releaseHold(object)
     }
 }

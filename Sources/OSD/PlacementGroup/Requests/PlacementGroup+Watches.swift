@@ -20,7 +20,7 @@ extension PlacementGroup {
     /// be slow to store the renewal or the requests before it.
     func isBeingRenewed(_ key: WatchKey) -> Bool {
         writes.contains { $0.watch == key.cookie && $0.request.client == key.client && $0.object == key.object }
-            || requests.waiting(for: key.object).contains {
+            || requests.waitingRequests(for: key.object).contains {
                 $0.request.watch == key.cookie && $0.request.id.client == key.client
             }
     }

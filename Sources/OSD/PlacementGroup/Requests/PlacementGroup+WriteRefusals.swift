@@ -11,8 +11,10 @@ import Wire
 extension PlacementGroup {
     /// Refuses a request that the primary, or too many members, have no space for. Nothing of it is applied.
     func refuseForSpace(_ request: OperationRequest, _ client: SessionID) {
-        guard request.dialect?.waitsForSpace != true else { return postpone(request, client, errno: Errno.awaitsSpace) }
-        order(
+        guard request.dialect?.waitsForSpace != true else {
+            return refuseUntilRetry(request, client, errno: Errno.awaitsSpace)
+        }
+        logAndReplicate(
             [], kind: .error, prior: store.version(of: request.object), outputs: [], errno: Errno.noSpace, for: request,
             from: client)
     }
@@ -22,7 +24,7 @@ extension PlacementGroup {
     func canAcceptWrite(_ transaction: Transaction, of object: ObjectID?) -> Bool {
         guard host.hasSpace(for: transaction) else { return false }
         guard let erasure, let object else { return true }
-        return transaction.spaceNeeded.bytes == 0 || !erasure.declinesOverlay(of: object)
+        return transaction.spaceNeeded.bytes == 0 || !erasure.shouldRefuseOverlayWrites(of: object)
     }
 
     /// True if the request removes its object, and leaves no clone. That needs no copy of the data.
@@ -53,13 +55,13 @@ extension PlacementGroup {
             let body = writes[position].message.body
             if !writes[position].loggedOnly.contains(osd) {
                 let needsSpace = position == first || Transaction(body.operations).spaceNeeded.bytes > 0
-                guard needsSpace || !takesData(members[index], of: body.entries) else { continue }
+                guard needsSpace || !canReceiveData(members[index], of: body.entries) else { continue }
                 writes[position].loggedOnly.append(osd)
             }
             for entry in body.entries where entry.kind != .error { markMissing(entry, by: index) }
         }
-        members[index].withhold(from: version)
-        sendWithheld()
+        members[index].withholdWrites(from: version)
+        sendWithheldWrites()
         if wasIdle { scrubber.pauseScrub() }
         continueRecovery()
     }

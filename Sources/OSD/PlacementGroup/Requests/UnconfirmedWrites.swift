@@ -54,6 +54,6 @@ struct UnconfirmedWrites {
         return true
     }
 
-    /// The query or its reply may have been lost.
+    /// Allows a new query, because the pending query or its reply may have been lost.
     mutating func resetQuery() { isQueryPending = false }
 }

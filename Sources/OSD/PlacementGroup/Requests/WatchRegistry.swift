@@ -86,11 +86,11 @@ final class WatchRegistry<Host: PGHost> {
             let key = WatchKey(object: draft.object, client: watcher.client, cookie: watcher.cookie)
             let state = watches[key] ?? WatchState(seen: now, timeout: UInt64(watcher.timeoutMilliseconds))
             watches[key] = state
-            return !isOver(key, state, now)
+            return !hasWatchEnded(key, state, now)
         }
     }
 
-    private func isOver(_ key: WatchKey, _ state: WatchState, _ now: UInt64) -> Bool {
+    private func hasWatchEnded(_ key: WatchKey, _ state: WatchState, _ now: UInt64) -> Bool {
         state.isOver || (now - state.seen > state.timeout && !pg.isBeingRenewed(key))
             || (host.hasBlocklist && host.isBlocklisted(key.client))
     }
@@ -104,7 +104,7 @@ final class WatchRegistry<Host: PGHost> {
 
     /// Registers, renews or ends a watch; expired watches are removed at the same time. A renewal changes nothing in
     /// the store.
-    func watch(_ step: ObjectOperation, in execution: inout Execution) -> StepOutcome {
+    func applyWatchStep(_ step: ObjectOperation, in execution: inout Execution) -> StepOutcome {
         guard execution.draft.exists else { return .failed(errno: Errno.noEntry) }
         let object = execution.draft.object
         let client = execution.request.id.client
@@ -162,7 +162,7 @@ final class WatchRegistry<Host: PGHost> {
             watches[key]?.seen = now
         }
         var objects: Set<ObjectID> = []
-        for (key, state) in watches.sorted(by: { $0.key < $1.key }) where isOver(key, state, now) {
+        for (key, state) in watches.sorted(by: { $0.key < $1.key }) where hasWatchEnded(key, state, now) {
             if !state.isOver {
                 watches[key]?.isOver = true
                 let isFenced = host.hasBlocklist && host.isBlocklisted(key.client)
@@ -170,7 +170,7 @@ final class WatchRegistry<Host: PGHost> {
             }
             objects.insert(key.object)
         }
-        for object in objects.sorted() { forgetWatches(of: object) }
+        for object in objects.sorted() { removeEndedWatches(of: object) }
         for number in notifications.keys.sorted() where now >= notifications[number]?.deadline ?? .max {
             finishNotification(number)
         }
@@ -178,7 +178,7 @@ final class WatchRegistry<Host: PGHost> {
 
     /// Removes ended watches from the stored list, so that the next primary does not consider them alive. If the object
     /// is in use, this happens later.
-    private func forgetWatches(of object: ObjectID) {
+    private func removeEndedWatches(of object: ObjectID) {
         guard pg.mayUpdateWatchers(of: object) else { return }
         let before = store.objectInfo(of: object)
         var draft = ObjectDraft(
@@ -187,7 +187,7 @@ final class WatchRegistry<Host: PGHost> {
             let (stored, live) = (watchers(in: draft), liveWatchers(in: draft))
             if stored != live {
                 draft.append(.setAttribute(object, name: Name.watchersAttribute, value: Self.encode(live)))
-                pg.submit(&draft, before: before)
+                pg.submitInternalWrite(&draft, before: before)
             }
         }
         for key in watches.keys where key.object == object && watches[key]?.isOver == true { watches[key] = nil }
@@ -234,7 +234,7 @@ final class WatchRegistry<Host: PGHost> {
         host.sendEvent(WatchEvent(object: key.object, cookie: key.cookie, kind: kind), to: client)
     }
 
-    /// A watcher has renewed its watch: earlier notifications may have been lost, or never sent.
+    /// Resends pending notifications to a watcher that has renewed its watch. They may have been lost, or never sent.
     private func repeatNotifications(to key: WatchKey) {
         for (number, notification) in notifications.sorted(by: { $0.key < $1.key })
         where notification.object == key.object
@@ -245,7 +245,7 @@ final class WatchRegistry<Host: PGHost> {
     }
 
     /// Handles a watcher's notify ack. A late ack for a finished notification is not an error.
-    func acknowledge(_ request: OperationRequest, _ client: SessionID) {
+    func handleNotifyAck(_ request: OperationRequest, _ client: SessionID) {
         guard request.steps.count == 1, case .acknowledge(let number, let cookie, let payload) = request.steps[0]
         else { return pg.sendReply(request, client, errno: Errno.invalid) }
         pg.sendReply(request, client, errno: 0)

@@ -105,7 +105,7 @@ final class Salvager<Host: PGHost> {
     /// No member could send an object that this primary lacks. A member's copy may be partly readable, but only a
     /// primary can salvage its copy. So that member becomes the primary.
     func handOverToDamagedCopy(of object: ObjectID) {
-        if salvagesBlocks, pg.missing[object]?.need != store.version(of: object) { pg.handOver() }
+        if salvagesBlocks, pg.missing[object]?.need != store.version(of: object) { pg.handOverPrimaryRole() }
     }
 
     /// Checks the inconsistent objects that only a search can repair.
@@ -206,7 +206,7 @@ final class Salvager<Host: PGHost> {
             let zeros = unreadable.ranges.map {
                 Transaction.Operation.zero(object, offset: $0.lowerBound, length: UInt64($0.count))
             }
-            let lost = store.layout(of: object)?.ranges(inSlots: unreadable) ?? unreadable
+            let lost = store.layout(of: object)?.clientRanges(inSlots: unreadable) ?? unreadable
             recordLoss(lost, of: object, in: nil, isCertain: true)
             if !lost.isEmpty {
                 hasWritten = giveUpConfirmedLoss(of: object, after: zeros)
@@ -247,7 +247,7 @@ final class Salvager<Host: PGHost> {
         endUnansweredCopySearches()
         for (object, loss) in losses.sorted(by: { $0.key < $1.key }) {
             let current = store.version(of: object), age = (host.nowMilliseconds - loss.foundAt) / 1000
-            if current == .zero || loss.base != nil && loss.base != store.summary(of: object)?.base {
+            if current == .zero || loss.base != nil && loss.base != store.layoutSummary(of: object)?.base {
                 losses[object] = nil
                 pg.erasure?.lossResolved()
             } else if age >= (current == loss.version ? SalvageLimits.idleSeconds : SalvageLimits.writtenSeconds) {
@@ -258,7 +258,11 @@ final class Salvager<Host: PGHost> {
     }
 
     private func searchAgain(_ object: ObjectID) {
-        if hasBadCopies(object) { pg.scrubber.repeatReadErrorCheck(object) } else { pg.erasure?.searchBase(of: object) }
+        if hasBadCopies(object) {
+            pg.scrubber.repeatReadErrorCheck(object)
+        } else {
+            pg.erasure?.queueBadBlockSearch(of: object)
+        }
     }
 
     // MARK: Giving up
@@ -313,7 +317,7 @@ final class Salvager<Host: PGHost> {
             for range in loss.ranges.ranges { edit.discard(ObjectLayout.blocks(of: range)) }
             operations += edit.finish()
         }
-        operations.append(store.setting(lostBlocks: lost, of: object))
+        operations.append(store.operationToSet(lostBlocks: lost, of: object))
         // This may be the only copy, and peering could discard an ordinary write to it. So use the two steps of a
         // revert.
         guard !pg.isMissingOnAnyMember(object) else {

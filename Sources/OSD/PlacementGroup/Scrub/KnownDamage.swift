@@ -41,12 +41,12 @@ struct KnownDamage {
         for finding in findings { objects[finding.object] = finding }
         record.serial += 1
         let entries = findings.map { PGKeys.entry($0) } + [PGKeys.entry(record)]
-        return gone.map { PGKeys.removal(of: PGKeys.inconsistent($0), in: pg) }
+        return gone.map { PGKeys.removal(of: PGKeys.inconsistentKey($0), in: pg) }
             + [.setPGKeys(pg, entries: entries)]
     }
 
     /// Adopts the newer record of another member.
-    mutating func adopt(_ record: ScrubRecord, _ listed: [InconsistentObject]) -> [Transaction.Operation] {
+    mutating func replaceRecord(_ record: ScrubRecord, _ listed: [InconsistentObject]) -> [Transaction.Operation] {
         self.record = record
         objects = Dictionary(listed.map { ($0.object, $0) }, uniquingKeysWith: { $1 })
         return [
@@ -57,7 +57,7 @@ struct KnownDamage {
 
     /// Records that a member's copy was replaced with one verified at its source. Returns what is left of the finding;
     /// nil if the member's copy was not listed as bad.
-    mutating func copyReplaced(_ object: ObjectID, on osd: OSDID) -> InconsistentObject? {
+    mutating func recordReplacedCopy(_ object: ObjectID, on osd: OSDID) -> InconsistentObject? {
         guard var finding = objects[object] else { return nil }
         let replaced = finding.shards.indices.filter {
             finding.shards[$0].osd == osd && !finding.shards[$0].errors.isEmpty
@@ -106,11 +106,11 @@ struct KnownDamage {
     }
 
     /// After a PG split, drops the entries of objects that moved to other PGs.
-    mutating func shrink(where isOwn: (ObjectID) -> Bool) { objects = objects.filter { isOwn($0.key) } }
+    mutating func retainObjects(where isOwn: (ObjectID) -> Bool) { objects = objects.filter { isOwn($0.key) } }
 
     /// Combines the damage of all parts of a merged PG. The scrub times are those of the part that was scrubbed longest
     /// ago.
-    mutating func join(_ parts: [KnownDamage]) {
+    mutating func merge(_ parts: [KnownDamage]) {
         self = KnownDamage(of: pg)
         if let first = parts.first {
             record = parts.dropFirst().reduce(first.record) { $0.joined(with: $1.record) }

@@ -3,8 +3,8 @@ import Protocol
 import Storage
 import Wire
 
-/// The changes to copies and missing sets that follow from damage. A bad copy counts as missing, and recovery replaces
-/// it with one that verifies.
+/// Updates copies and missing sets after damage is found. A bad copy counts as missing, and recovery replaces it with a
+/// verified copy.
 extension PlacementGroup {
     /// Marks the object missing on these members. Recovery restores it from other members, but not from `bad`.
     func replaceCopies(_ osds: [OSDID], of object: ObjectID, need: Version, bad: Set<OSDID>, afterDeepScrub: Bool) {
@@ -24,7 +24,7 @@ extension PlacementGroup {
         guard isMissingOnAnyMember else { return }
         scrubber.beginRepair(of: object)
         let isIdle = !recovery.isWorking
-        recovery.replace(object, bad: bad, afterDeepScrub: afterDeepScrub)
+        recovery.enqueueRepair(object, bad: bad, afterDeepScrub: afterDeepScrub)
         if isIdle { scrubber.pauseScrub() }
     }
 
@@ -102,7 +102,7 @@ extension PlacementGroup {
             recovery.enqueue(object)
         } else {
             markUnfound(object)
-            finishWindow()
+            finishBackfillWindowIfDone()
         }
     }
 
@@ -112,7 +112,7 @@ extension PlacementGroup {
         let having = members.filter { member in
             member.osd == me
                 ? missing[object] == nil
-                : member.has(object)
+                : member.hasCurrentVersion(object)
         }
         let strays = peering.infos.filter { osd, info in
             !members.contains(osd) && host.isUp(osd) && !info.isEmpty
@@ -123,13 +123,13 @@ extension PlacementGroup {
 
     /// Runs a scrub step when the OSD has time.
     public func scrubMayResume() {
-        continueCounting()
+        continueCountingObjects()
         scrubber.resume()
     }
 
     /// Resumes the requests and trims that waited for the comparison of these objects.
     func wakeRequests(in window: ScrubWindow) {
-        for object in requests.objects(touching: window) { wake(object) }
+        for object in requests.objects(touching: window) { resumeWaitingRequests(object) }
         trimmer.continueTrimming()
     }
 
@@ -137,7 +137,7 @@ extension PlacementGroup {
     func submitSalvage(_ operations: [Transaction.Operation], of object: ObjectID) -> Bool {
         let head = object.head
         guard phase == .active, !isPausedForMerge, writes.count < PGLimits.writesInFlight, !isHeldWithDraft(head),
-            !isMissingOnAnyMember(object), !recovery.awaitsWrites(of: head),
+            !isMissingOnAnyMember(object), !recovery.isWaitingForWrites(of: head),
             operations.count <= PGLimits.draftOperations, host.hasSpace(for: Transaction(operations))
         else { return false }
         let before = store.objectInfo(of: object)

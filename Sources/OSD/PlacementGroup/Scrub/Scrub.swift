@@ -94,11 +94,11 @@ struct Scrub {
     // MARK: Scheduling
 
     /// Requests a scrub, to begin as soon as possible.
-    mutating func order(_ kind: Kind) { ordered = max(ordered ?? kind, kind) }
+    mutating func requestScrub(_ kind: Kind) { ordered = max(ordered ?? kind, kind) }
 
     /// Requests a deep scrub, at most once in an interval.
-    mutating func recheck(in interval: Epoch) {
-        if recheckedInterval != interval { order(.deep) }
+    mutating func requestDeepScrubOnce(in interval: Epoch) {
+        if recheckedInterval != interval { requestScrub(.deep) }
         recheckedInterval = interval
     }
 
@@ -113,7 +113,7 @@ struct Scrub {
     mutating func resume() { stage = .waitingHere }
 
     /// Waits for a member's reservation.
-    mutating func reserve(_ osd: OSDID) { stage = .reserving(osd) }
+    mutating func awaitReservation(_ osd: OSDID) { stage = .reserving(osd) }
 
     /// Pauses until the OSD has time for the next window.
     mutating func pause() { stage = .pausing }
@@ -121,7 +121,7 @@ struct Scrub {
     /// The reservations are released. An unfinished scrub is kept.
     mutating func endReservations() { stage = .idle }
 
-    /// Members must recover objects, which takes precedence. Returns the window whose comparison ends.
+    /// Interrupts the scrub, because recovery takes precedence. Returns the window whose comparison is abandoned.
     mutating func interrupt() -> ScrubWindow? {
         defer { window = nil }
         stage = .idle
@@ -150,15 +150,15 @@ struct Scrub {
     /// - Parameter version: the newest write to the window.
     mutating func openWindow(_ window: ScrubWindow, isDeep: Bool, version: Version, now: UInt64) {
         stage = .comparing
-        self.window = comparison(of: window, isDeep: isDeep, version: version, now: now)
+        self.window = makeComparison(of: window, isDeep: isDeep, version: version, now: now)
     }
 
     /// Blocks writes to an object that could not be read.
     mutating func beginReadErrorCheck(_ object: ObjectID, version: Version, now: UInt64) {
-        readErrorChecks[object] = comparison(of: .object(object), isDeep: true, version: version, now: now)
+        readErrorChecks[object] = makeComparison(of: .object(object), isDeep: true, version: version, now: now)
     }
 
-    private mutating func comparison(
+    private mutating func makeComparison(
         of window: ScrubWindow, isDeep: Bool, version: Version, now: UInt64
     ) -> Comparison {
         nextSerial &+= 1
@@ -221,13 +221,13 @@ struct Scrub {
         return readErrorChecks[object]?.add(entries, through: through, from: osd) == true ? .object(object) : nil
     }
 
-    /// Stops giving strays time to report an object.
+    /// Marks the object's read error check as overdue, so that it no longer waits for strays.
     mutating func setOverdue(_ object: ObjectID) { readErrorChecks[object]?.isOverdue = true }
 
     /// Only these OSDs are still waited for.
     mutating func awaitOnly(_ osds: Set<OSDID>, for object: ObjectID) { readErrorChecks[object]?.awaiting = osds }
 
-    /// The window is compared up to an object, or to its end. Returns the scrub's updated progress.
+    /// Records that the window has been compared up to `cursor`, or to its end. Returns the scrub's updated progress.
     mutating func closeWindow(through cursor: ObjectID?, unlisted: UInt32) -> Pass {
         guard var pass else { preconditionFailure("a window is compared, but no scrub is running") }
         window = nil
@@ -248,15 +248,15 @@ struct Scrub {
     }
 
     /// Stops blocking writes if no comparison is left.
-    mutating func unblock() { isBlocking = window != nil || !readErrorChecks.isEmpty }
+    mutating func unblockWritesIfIdle() { isBlocking = window != nil || !readErrorChecks.isEmpty }
 
     // MARK: Objects that cannot be read
 
     func isUnreadable(_ object: ObjectID) -> Bool { unreadable.contains(object) }
 
-    /// Failed reads of the object, or of all objects, are examined again.
-    mutating func retryReads(of object: ObjectID) { unreadable.remove(object) }
-    mutating func retryReads() { unreadable.removeAll() }
+    /// Clears the object's unreadable mark, so that its next failed read is examined again.
+    mutating func clearUnreadable(of object: ObjectID) { unreadable.remove(object) }
+    mutating func clearUnreadable() { unreadable.removeAll() }
 
     // MARK: Repair
 

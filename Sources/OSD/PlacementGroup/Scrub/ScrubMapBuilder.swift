@@ -64,7 +64,7 @@ struct ScrubMapBuilder {
     }
 
     /// The next step in building a scrub map; nil if it was abandoned.
-    func step(of number: UInt32) -> Step? { index(of: number).map { all[$0].step } }
+    func nextStep(of number: UInt32) -> Step? { index(of: number).map { all[$0].step } }
 
     /// The scrub maps that wait for another turn of the OSD's event loop.
     var waiting: [UInt32] { all.filter { !$0.isReading }.map(\.number) }

@@ -45,7 +45,7 @@ final class ScrubMapReader<Host: PGHost> {
     /// Continues a scrub map until it is complete, has to wait for data, or has read enough in this turn.
     private func continueScrubMap(_ number: UInt32) {
         var budget = ScrubLimits.omapEntries
-        while let step = scrubMaps.step(of: number) {
+        while let step = scrubMaps.nextStep(of: number) {
             switch step {
             case .omap(let object, let after):
                 guard budget > 0 else { return host.requestScrubStep(for: pg.slot, isUrgent: true) }

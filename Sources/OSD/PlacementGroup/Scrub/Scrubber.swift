@@ -63,19 +63,19 @@ final class Scrubber<Host: PGHost> {
     func reset(to damage: KnownDamage) { (scrub, self.damage) = (Scrub(), damage) }
 
     /// Forgets the damage of objects that a split has moved to other PGs.
-    func split(keeping isOwn: (ObjectID) -> Bool) { damage.shrink(where: isOwn) }
+    func split(keeping isOwn: (ObjectID) -> Bool) { damage.retainObjects(where: isOwn) }
 
     /// Combines the damage of merged PGs. Only a requested scrub is kept.
     func merge(_ parts: [KnownDamage]) {
         scrub.reset()
-        damage.join(parts)
+        damage.merge(parts)
     }
 
     // MARK: Scheduling
 
     /// Requests a scrub of the PG, which begins as soon as possible.
     func requestScrub(_ kind: Scrub.Kind) {
-        scrub.order(kind)
+        scrub.requestScrub(kind)
         tick()
     }
 
@@ -84,7 +84,7 @@ final class Scrubber<Host: PGHost> {
 
     /// Call this every second or so: begins a scrub that is due, or continues one that was interrupted.
     func tick() {
-        scrub.retryReads()
+        scrub.clearUnreadable()
         stopWaitingForStrays()
         guard mayScrub, scrub.stage == .idle else { return }
         recheckDamageOfFormerMembers()
@@ -112,7 +112,7 @@ final class Scrubber<Host: PGHost> {
         let now = host.wallNanoseconds / 1_000_000_000
         if damage.record.last.seconds == 0 {
             pg.commit(Transaction([damage.beginSchedule(at: now)]))
-            shareDamage()
+            sendDamageToMembers()
             return nil
         }
         guard host.isTimeForScrubs else { return nil }
@@ -139,7 +139,7 @@ final class Scrubber<Host: PGHost> {
             guard mayScrub, scrub.stage == .waitingHere else {
                 return host.releaseReservation(.scrubbing, for: pg.slot)
             }
-            reserve(after: nil)
+            reserveNextMember(after: nil)
         } else if case .replica = pg.phase, let primary = pg.primary {
             pg.send(.scrub(.reserved), to: primary)
         } else {
@@ -147,12 +147,12 @@ final class Scrubber<Host: PGHost> {
         }
     }
 
-    private func reserve(after last: OSDID?) {
+    private func reserveNextMember(after last: OSDID?) {
         guard let next = pg.others.sorted().first(where: { osd in last.map { osd > $0 } ?? true }) else {
             scrub.pause()
             return host.requestScrubStep(for: pg.slot, isUrgent: true)
         }
-        scrub.reserve(next)
+        scrub.awaitReservation(next)
         pg.send(.scrub(.reserve), to: next)
     }
 
@@ -165,13 +165,13 @@ final class Scrubber<Host: PGHost> {
         host.releaseReservation(.beingScrubbed, for: pg.slot)
     }
 
-    /// Members must recover objects, which takes precedence. Writes that waited continue.
+    /// Pauses the scrub, because recovery takes precedence. Writes that waited for the scrub continue.
     func pauseScrub() {
         guard scrub.stage != .idle else { return }
         if scrub.pass != nil { host.occurred(.scrubPreempted) }
         let window = scrub.interrupt()
         releaseReservations()
-        if let window { unblock(window) }
+        if let window { unblockWrites(window) }
     }
 
     /// Leaves clients their share of the time after a window. The reservations are kept during the pause, even after
@@ -208,16 +208,16 @@ final class Scrubber<Host: PGHost> {
                 guard pg.phase == .replica(activated: true) else { return }
                 maps.build(serial: serial, window, isDeep: isDeep, for: osd)
             case .spoiled(let missingItem): pg.markCorrupt(missingItem)
-            case .state(let record, let inconsistent): receivedDamage(record, inconsistent, from: osd)
+            case .state(let record, let inconsistent): handleScrubRecord(record, inconsistent, from: osd)
             case .reserved, .examined, .readBlocks, .blocks: break
             }
         } else if pg.isPrimary {
             switch message {
-            case .reserved: if scrub.stage == .reserving(osd) { reserve(after: osd) }
+            case .reserved: if scrub.stage == .reserving(osd) { reserveNextMember(after: osd) }
             case .examined(let serial, let entries, let through):
                 receivedScrubMap(serial: serial, entries, through: through, by: osd)
             case .state(let record, let inconsistent):
-                if pg.others.contains(osd) { receivedDamage(record, inconsistent, from: osd) }
+                if pg.others.contains(osd) { handleScrubRecord(record, inconsistent, from: osd) }
             case .blocks(let serial, let data): pg.salvager.blocksRead(serial: serial, data, by: osd)
             case .reserve, .release, .examine, .spoiled, .readBlocks: break
             }
@@ -225,7 +225,7 @@ final class Scrubber<Host: PGHost> {
     }
 
     /// The session to a member was reset: resends the outstanding messages.
-    func repeatScrub(to osd: OSDID) {
+    func resendScrubMessages(to osd: OSDID) {
         switch scrub.stage {
         case .idle, .waitingHere: pg.send(.scrub(.release), to: osd)
         case .reserving(osd): pg.send(.scrub(.reserve), to: osd)
@@ -248,7 +248,7 @@ final class Scrubber<Host: PGHost> {
 
     private func startNextWindow() {
         guard mayScrub, let run = scrub.pass, mayContinue(run) else { return releaseReservations() }
-        guard pg.erasure?.scanShards(for: run) ?? true else { return }
+        guard pg.erasure?.scanShardsIfNeeded(for: run) ?? true else { return }
         let limit = host.tuning.scrubObjects
         var objects = host.objects(in: pg.range, after: run.cursor, limit: limit)
         var isLast = objects.count < limit
@@ -310,7 +310,7 @@ final class Scrubber<Host: PGHost> {
         let run = scrub.closeWindow(through: reached, unlisted: unlisted)
         recordDamage(changed, forget: gone)
         // The whole window was blocked, even if the scrub maps cover only part of it.
-        unblock(.range(after: after, through: end))
+        unblockWrites(.range(after: after, through: end))
         // The requests that continue may have ended this comparison.
         guard scrub.stage == .comparing else { return }
         pauseBetweenWindows(took: host.nowMilliseconds - comparison.since)
@@ -341,8 +341,8 @@ final class Scrubber<Host: PGHost> {
     }
 
     /// Allows writes to the compared objects again, and resumes the waiting requests in order.
-    private func unblock(_ window: ScrubWindow) {
-        scrub.unblock()
+    private func unblockWrites(_ window: ScrubWindow) {
+        scrub.unblockWritesIfIdle()
         pg.wakeRequests(in: window)
     }
 
@@ -351,15 +351,15 @@ final class Scrubber<Host: PGHost> {
         let stamp = ScrubRecord.Stamp(version: run.version, seconds: host.wallNanoseconds / 1_000_000_000)
         scrub.finish()
         pg.erasure?.resetScrubProgress()
-        pg.startCounting()
+        pg.startCountingObjects()
         let step = damage.recordScrub(stamp, isDeep: run.kind.isDeep, unlisted: run.unlisted, in: pg.interval)
         pg.commit(Transaction([step]))
-        shareDamage()
+        sendDamageToMembers()
         host.occurred(damage.objects.isEmpty ? .scrubbedClean : .scrubFoundDamage)
         if run.kind == .repair {
-            repairListed(comparedSince: run.version, where: \.isRepairable)
+            repairInconsistentObjects(comparedSince: run.version, where: \.isRepairable)
         } else if run.isScheduled, host.repairsAutomatically, isWorthAutomaticRepair(run) {
-            repairListed(comparedSince: run.version, where: \.isCertainDamage)
+            repairInconsistentObjects(comparedSince: run.version, where: \.isCertainDamage)
         }
         if run.kind == .repair || run.kind.isDeep && run.isScheduled && host.repairsAutomatically {
             pg.salvager.searchListedCopies()
@@ -386,12 +386,12 @@ final class Scrubber<Host: PGHost> {
         guard !damage.objects.isEmpty, pg.isClean else { return }
         let bad = damage.objects.values.lazy.flatMap(\.shards).filter { !$0.errors.isEmpty }.map(\.osd)
         if bad.contains(where: { !pg.acting.contains($0) && !pg.shardHolders.contains($0) }) {
-            scrub.recheck(in: pg.interval)
+            scrub.requestDeepScrubOnce(in: pg.interval)
         }
     }
 
     /// Sends the scrub record and the inconsistent objects to the members.
-    func shareDamage() {
+    func sendDamageToMembers() {
         for osd in pg.others { sendDamage(to: osd) }
     }
 
@@ -402,19 +402,19 @@ final class Scrubber<Host: PGHost> {
     }
 
     /// Handles another member's scrub record, which may be newer or older than this member's.
-    private func receivedDamage(_ record: ScrubRecord, _ inconsistent: [InconsistentObject], from osd: OSDID) {
+    private func handleScrubRecord(_ record: ScrubRecord, _ inconsistent: [InconsistentObject], from osd: OSDID) {
         if record.serial < damage.record.serial { return sendDamage(to: osd) }
         guard record.serial > damage.record.serial, inconsistent.allSatisfy({ pg.range.contains($0.object) }) else {
             return
         }
-        pg.commit(Transaction(damage.adopt(record, inconsistent)))
+        pg.commit(Transaction(damage.replaceRecord(record, inconsistent)))
     }
 
     // MARK: Repair
 
     /// Repairs the listed objects that have a good copy. If the log no longer reaches back to the start of the scrub,
     /// it cannot tell what was written to an object since the comparison. Then the object is compared again.
-    private func repairListed(comparedSince begin: Version, where isChosen: (InconsistentObject) -> Bool) {
+    private func repairInconsistentObjects(comparedSince begin: Version, where isChosen: (InconsistentObject) -> Bool) {
         for finding in damage.objects.values.sorted(by: { $0.object < $1.object }) where isChosen(finding) {
             if pg.log.tail <= begin {
                 repair(finding, afterDeepScrub: true)
@@ -450,11 +450,11 @@ final class Scrubber<Host: PGHost> {
 
     /// Clears a member's errors for an object, once it has a copy that was verified at its source.
     func copyReplaced(_ object: ObjectID, on osd: OSDID) {
-        guard let finding = damage.copyReplaced(object, on: osd) else { return }
+        guard let finding = damage.recordReplacedCopy(object, on: osd) else { return }
         guard !finding.hasErrors else { return recordDamage([finding], forget: []) }
         scrub.endRepair(of: object)
         recordDamage([], forget: [object])
-        if scrub.repairing.isEmpty { shareDamage() }
+        if scrub.repairing.isEmpty { sendDamageToMembers() }
     }
 
     // MARK: Reads that fail
@@ -471,7 +471,7 @@ final class Scrubber<Host: PGHost> {
 
     /// Compares the copies, even if they were compared a moment ago.
     func repeatReadErrorCheck(_ object: ObjectID) {
-        scrub.retryReads(of: object)
+        scrub.clearUnreadable(of: object)
         _ = beginReadErrorCheck(object)
     }
 
@@ -533,12 +533,12 @@ final class Scrubber<Host: PGHost> {
             recordDamage([], forget: [object])
         }
         if let finding, finding.isRepairable {
-            scrub.retryReads(of: object)
+            scrub.clearUnreadable(of: object)
             repair(finding, afterDeepScrub: wasListed)
         } else {
             pg.retryPush(of: object, isReadable: finding == nil)
         }
-        unblock(comparison.window)
+        unblockWrites(comparison.window)
         beginComparisons()
         pg.continueRecovery()
     }
@@ -547,12 +547,12 @@ final class Scrubber<Host: PGHost> {
     func forgetFindings(of objects: some Collection<ObjectID>) {
         for object in objects {
             scrub.endRepair(of: object)
-            scrub.retryReads(of: object)
+            scrub.clearUnreadable(of: object)
         }
         let listed = objects.filter { damage.objects[$0] != nil }
         guard !listed.isEmpty else { return }
         recordDamage([], forget: listed)
-        shareDamage()
+        sendDamageToMembers()
     }
 
     /// Discards the result of a comparison, because this copy has changed, and compares the copies again.
@@ -565,7 +565,7 @@ final class Scrubber<Host: PGHost> {
 
     /// A client has read the object. If an earlier comparison found no damage, the next failed read begins a new one.
     func readSucceeded(of object: ObjectID) {
-        if scrub.isUnreadable(object), damage.objects[object] == nil { scrub.retryReads(of: object) }
+        if scrub.isUnreadable(object), damage.objects[object] == nil { scrub.clearUnreadable(of: object) }
     }
 
     /// The store has read data for the scrub map with this number.

@@ -23,7 +23,7 @@ extension PlacementGroup {
         var snap = request.snap
         if case .rollback(let target)? = request.steps.first { snap = target }
         guard snap != .head else { return nil }
-        return store.snapSet(of: request.object).candidate(for: snap).map { request.object.at($0) }
+        return store.snapSet(of: request.object).candidateClone(for: snap).map { request.object.at($0) }
     }
 
     /// Selects the heads of the objects that exist now, or existed at a snapshot. For `.none`, selects all that have
@@ -41,7 +41,7 @@ extension PlacementGroup {
                 id: .none, epoch: interval, group: id, object: object, steps: [], snap: snap)
             // Wait for a missing clone: the head alone does not tell whether that clone serves the snapshot.
             if let clone = clone(neededBy: request), copy.missing[clone] != nil { return true }
-            return store.draft(of: request).exists
+            return store.makeDraft(of: request).exists
         }
     }
 
@@ -63,7 +63,7 @@ extension PlacementGroup {
         }
         var versions = VersionChanges()
         if let errno = cloneIfNeeded(head, size, exists: draft.isStored, for: request, in: &set, &versions) {
-            return refuse(request, client, errno: errno, prior: prior)
+            return refuseForFailedClone(request, client, errno: errno, prior: prior)
         }
         let hasRemoved = Self.recordChanges(draft.clientOperations ?? draft.operations, size, in: &set)
         versions.operations += draft.operations
@@ -79,7 +79,7 @@ extension PlacementGroup {
             let flags: ObjectFlags = draft.exists ? [.hasSnapshots] : [.hasSnapshots, .isWhiteout]
             setInfo(of: head, flags, &versions, modified: request.dialect?.modified)
         }
-        order(
+        logAndReplicate(
             versions.operations, kind: isKept ? .modify : .delete, prior: prior, outputs: draft.outputs, errno: 0,
             for: request, from: client, after: versions.entries)
     }
@@ -115,7 +115,7 @@ extension PlacementGroup {
             .clone(head, to: clone),
             .setAttribute(clone, name: Name.snapshotsAttribute, value: made.record.encoded),
             .removeAttribute(clone, name: Name.watchersAttribute),
-            .setPGKeys(id, entries: made.record.snaps.map { KeyValue(PGKeys.snap($0, clone), .empty) }),
+            .setPGKeys(id, entries: made.record.snaps.map { KeyValue(PGKeys.snapIndexKey($0, clone), .empty) }),
         ]
         setInfo(of: clone, [.hasSnapshots], &changes, modified: store.objectInfo(of: head).modified)
         changes.entries.append(
@@ -125,11 +125,12 @@ extension PlacementGroup {
     }
 
     /// Refuses a change because its clone cannot be created. A refusal with EAGAIN is not logged.
-    private func refuse(_ request: OperationRequest, _ client: SessionID, errno: Int32, prior: Version) {
+    private func refuseForFailedClone(_ request: OperationRequest, _ client: SessionID, errno: Int32, prior: Version) {
         guard errno == Errno.tryAgain else {
-            return order([], kind: .error, prior: prior, outputs: [], errno: errno, for: request, from: client)
+            return logAndReplicate(
+                [], kind: .error, prior: prior, outputs: [], errno: errno, for: request, from: client)
         }
-        postpone(request, client, errno: errno)
+        refuseUntilRetry(request, client, errno: errno)
     }
 
     /// Records which parts of the head no longer match its newest clone. True if one of the operations removes the
@@ -167,13 +168,13 @@ extension PlacementGroup {
         let info = store.objectInfo(of: head)
         let (prior, flags) = (info.version, info.flags)
         func nothing(errno: Int32) {
-            order([], kind: .error, prior: prior, outputs: [.empty], errno: errno, for: request, from: client)
+            logAndReplicate([], kind: .error, prior: prior, outputs: [.empty], errno: errno, for: request, from: client)
         }
         guard request.steps.count == 1 else { return nothing(errno: Errno.invalid) }
         guard !self.isRemoved(snap) else { return nothing(errno: Errno.stale) }
         let exists = prior != .zero && !flags.contains(.isWhiteout)
         var set = flags.contains(.hasSnapshots) ? store.snapSet(of: head) : SnapSet()
-        let records = { [self] (clone: SnapID) in store.record(of: head.at(clone)) }
+        let records = { [self] (clone: SnapID) in store.cloneRecord(of: head.at(clone)) }
         switch set.version(at: snap, headExists: exists, records: records) {
         case .head:
             nothing(errno: 0)
@@ -182,13 +183,13 @@ extension PlacementGroup {
             var draft = ObjectDraft(head, exists: true, flags: flags)
             draft.outputs = [.empty]
             draft.append(.remove(head))
-            finish(&draft, before: info, request, client)
+            submitDraft(&draft, before: info, request, client)
         case .clone(let id):
             let clone = head.at(id)
             var changes = VersionChanges()
             let size = store.size(of: head) ?? 0
             if let errno = cloneIfNeeded(head, size, exists: exists, for: request, in: &set, &changes) {
-                return refuse(request, client, errno: errno, prior: prior)
+                return refuseForFailedClone(request, client, errno: errno, prior: prior)
             }
             host.occurred(.rolledBack)
             let made = changes.newClone
@@ -205,7 +206,7 @@ extension PlacementGroup {
                 changes.operations.append(.setAttribute(head, name: Name.watchersAttribute, value: watchers))
             }
             setInfo(of: head, [.hasSnapshots], &changes)
-            order(
+            logAndReplicate(
                 changes.operations, kind: .modify, prior: prior, outputs: [.empty], errno: 0, for: request,
                 from: client, after: changes.entries)
         }
@@ -231,12 +232,12 @@ extension PlacementGroup {
 
     /// Removes a clone that this copy has, or is about to replace, from the index.
     func removalFromIndex(of object: ObjectID) -> [Transaction.Operation] {
-        guard object.snap != .head, let record = store.record(of: object) else { return [] }
+        guard object.snap != .head, let record = store.cloneRecord(of: object) else { return [] }
         return record.snaps.map { removalFromIndex(of: object, $0) }
     }
 
     func removalFromIndex(of clone: ObjectID, _ snap: SnapID) -> Transaction.Operation {
-        PGKeys.removal(of: PGKeys.snap(snap, clone), in: id)
+        PGKeys.removal(of: PGKeys.snapIndexKey(snap, clone), in: id)
     }
 
     /// Indexes a clone that another member sends.
@@ -248,7 +249,7 @@ extension PlacementGroup {
         else { return [] }
         return [
             .setPGKeys(
-                id, entries: record.snaps.map { KeyValue(PGKeys.snap($0, part.object), .empty) })
+                id, entries: record.snaps.map { KeyValue(PGKeys.snapIndexKey($0, part.object), .empty) })
         ]
     }
 
@@ -273,7 +274,7 @@ extension PlacementGroup {
     /// True if no request, scrub or recovery stands in the way of trimming the clone.
     func mayTrim(_ clone: ObjectID) -> Bool {
         guard !scrubber.isBeingCompared(clone.head) else { return false }
-        guard !requests.isInUse(clone.head), !requests.isAwaited(clone.head) else { return false }
+        guard !requests.isInUse(clone.head), !requests.hasWaitingRequests(clone.head) else { return false }
         return !recovery.isWorking || mayTrimDuringRecovery(clone.head)
     }
 

@@ -43,12 +43,12 @@ package struct SnapSet: Hashable, Sendable {
     package func version(
         at snap: SnapID, headExists: Bool, records: (SnapID) -> CloneRecord?
     ) -> Version {
-        guard let candidate = candidate(for: snap) else { return headExists && snap > sequence ? .head : .none }
+        guard let candidate = candidateClone(for: snap) else { return headExists && snap > sequence ? .head : .none }
         return records(candidate)?.snaps.contains(snap) == true ? .clone(candidate) : .none
     }
 
     /// The only clone that may serve the snapshot; nil when none can.
-    package func candidate(for snap: SnapID) -> SnapID? {
+    package func candidateClone(for snap: SnapID) -> SnapID? {
         snap > sequence ? nil : clones.first { $0 >= snap }
     }
 

@@ -52,7 +52,7 @@ final class SnapTrimmer<Host: PGHost> {
         while inProgress.count < SnapLimits.trimsInFlight, pg.writesInFlight < PGLimits.writesInFlight {
             // Read more entries than are trimmed at once, so that a clone that is being read does not delay the others.
             let entries = host.pgKeys(
-                pg.id, from: PGKeys.snap(snap.rawValue), to: PGKeys.snap(snap.rawValue + 1),
+                pg.id, from: PGKeys.snapIndexKey(snap.rawValue), to: PGKeys.snapIndexKey(snap.rawValue + 1),
                 limit: SnapLimits.trimsInFlight * 8)
             guard
                 let clone = entries.lazy.map({ self.pg.decodeIndexKey(by: $0.key).clone }).first(where: { mayBegin($0) }
@@ -75,7 +75,7 @@ final class SnapTrimmer<Host: PGHost> {
         var next: SnapID?
         for run in left.runs.prefix(SnapLimits.rangesPerCheck) {
             let rest = host.pgKeys(
-                pg.id, from: PGKeys.snap(run.lowerBound), to: PGKeys.snap(run.upperBound + 1), limit: 1)
+                pg.id, from: PGKeys.snapIndexKey(run.lowerBound), to: PGKeys.snapIndexKey(run.upperBound + 1), limit: 1)
             next = rest.first.map { pg.decodeIndexKey(by: $0.key).snap }
             let end = next?.rawValue ?? run.upperBound + 1
             if end > run.lowerBound { emptied.append(run.lowerBound...end - 1) }
@@ -107,10 +107,10 @@ final class SnapTrimmer<Host: PGHost> {
         let head = clone.head
         func order(_ changes: VersionChanges, _ kind: LogEntry.Kind, _ object: ObjectID, prior: Version) {
             inProgress[pg.nextVersion(after: changes.entries.count)] = clone
-            pg.submit(changes, kind, of: object, prior: prior)
+            pg.submitInternalWrite(changes, kind, of: object, prior: prior)
         }
         var changes = VersionChanges()
-        guard let record = store.record(of: clone) else {
+        guard let record = store.cloneRecord(of: clone) else {
             changes.operations = [pg.removalFromIndex(of: clone, snap)]
             return order(changes, .error, head, prior: store.version(of: head))
         }
@@ -121,7 +121,7 @@ final class SnapTrimmer<Host: PGHost> {
         var set = flags.contains(.hasSnapshots) ? store.snapSet(of: head) : SnapSet()
         let before = set
         let trim = set.trim(
-            clone.snap, record, isRemoved: { gone.contains($0) }, records: { self.store.record(of: head.at($0)) })
+            clone.snap, record, isRemoved: { gone.contains($0) }, records: { self.store.cloneRecord(of: head.at($0)) })
         let prior = store.version(of: clone)
         switch trim {
         case .keep(let next):

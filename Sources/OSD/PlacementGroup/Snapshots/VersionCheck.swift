@@ -23,8 +23,8 @@ package enum VersionCheck {
                     problems += try checkHead(object, attributes)
                 } else {
                     let record = try CloneRecord(decoding: attributes["snapset"] ?? .empty)
-                    problems += check(object, record, trimmed)
-                    for snap in record.snaps { expected.insert(PGKeys.snap(snap, object)) }
+                    problems += checkClone(object, record, trimmed)
+                    for snap in record.snaps { expected.insert(PGKeys.snapIndexKey(snap, object)) }
                 }
             } catch {
                 problems.append("\(object): its snap set cannot be read: \(error)")
@@ -56,7 +56,7 @@ package enum VersionCheck {
         return problems
     }
 
-    private static func check(_ clone: ObjectID, _ record: CloneRecord, _ trimmed: SnapIntervals) -> [String] {
+    private static func checkClone(_ clone: ObjectID, _ record: CloneRecord, _ trimmed: SnapIntervals) -> [String] {
         var problems: [String] = []
         if record.snaps.isEmpty || record.snaps.contains(where: { $0 > clone.snap }) {
             problems.append("\(clone) stands for \(record.snaps)")

@@ -8,14 +8,14 @@ import Wire
 /// `nacre pg ls`: lists PGs with their statistics.
 extension Administration {
     /// The monitor's dump of all PGs.
-    func pgs() async throws(CommandError) -> PGDump { try await report("pg dump") }
+    func fetchPGDump() async throws(CommandError) -> PGDump { try await report("pg dump") }
 
     /// Lists PGs with their statistics, optionally only those of one pool or in certain states.
-    func pgList(
+    func listPGs(
         pool: Name? = nil, states: [String], on osd: String? = nil, isPrimary: Bool = false
     ) async throws(CommandError) {
         let words = states.flatMap { $0.split(separator: "+").map(String.init) }
-        if let wrong = words.first(where: { Int64($0) == nil && !Self.isState($0) }) {
+        if let wrong = words.first(where: { Int64($0) == nil && !Self.isPGStateName($0) }) {
             let all = PGStatistics.State.named.map(\.word).sorted().joined(separator: ", ")
             throw CommandError(errno: EINVAL, "'\(wrong)' is not a state of PGs: there are \(all)", isUsage: true)
         }
@@ -27,7 +27,7 @@ extension Administration {
                 return output.show(text: output.text(reply, as: XMLNames("report")))
             }
         }
-        var dump = try await pgs()
+        var dump = try await fetchPGDump()
         if let osd {
             guard let number = Int32(osd.hasPrefix("osd.") ? String(osd.dropFirst(4)) : osd) else {
                 throw CommandError(errno: EINVAL, "'\(osd)' is not an OSD: give a number or osd.NUMBER", isUsage: true)
@@ -44,12 +44,12 @@ extension Administration {
     }
 
     /// Also accepts states that only Ceph's PGs can be in.
-    private static func isState(_ word: String) -> Bool {
+    private static func isPGStateName(_ word: String) -> Bool {
         let others: Set<String> = [
             "activating", "backfill_unfound", "creating", "failed_repair", "forced_backfill", "forced_recovery",
             "laggy", "recovery_wait", "snaptrim_error", "stale",
         ]
-        return PGStatistics.State.isWord(word) || others.contains(word)
+        return PGStatistics.State.isStateName(word) || others.contains(word)
     }
 
     private func poolNumber(_ name: Name) async throws(CommandError) -> Int64 {
@@ -66,7 +66,7 @@ extension Administration {
     func listInconsistentPGs(of rados: RadosAdministration) async throws(CommandError) {
         // This reports a missing pool in the same way as all commands of `rados`.
         let pool = try await rados.openPool().id
-        let found = try await pgs().pgStats.filter {
+        let found = try await fetchPGDump().pgStats.filter {
             $0.pgid.hasPrefix("\(pool.rawValue).") && $0.state.split(separator: "+").contains("inconsistent")
         }
         output.asStructured.show(found.map(\.pgid)) { _ in "" }

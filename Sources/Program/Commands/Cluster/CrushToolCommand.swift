@@ -38,7 +38,7 @@ struct CrushToolCommand: ParsableCommand {
     func run() throws {
         var tool = CrushTool(source: try source(), write: Terminal.show, printError: Terminal.printError)
         tool.tunables = tunables.values
-        tool.changes = try changes.list()
+        tool.changes = try changes.orderedChanges()
         tool.location = try pairs(changes.loc, "--loc TYPE NAME")
         tool.deviceClass = changes.deviceClass
         tool.showsTree = tree
@@ -105,31 +105,31 @@ struct CrushChangeOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Remove a rule.", valueName: "name")) var removeRule: String?
 
     /// The changes in the order in which Ceph's tool makes them.
-    func list() throws(CommandError) -> [CrushTool.Change] {
+    func orderedChanges() throws(CommandError) -> [CrushTool.Change] {
         var list: [CrushTool.Change] = []
-        if let arguments = try words(reweightItem, "--reweight-item NAME WEIGHT", 2) {
+        if let arguments = try requireArguments(reweightItem, "--reweight-item NAME WEIGHT", 2) {
             list.append(.reweightItem(arguments[0], weight: arguments[1]))
         }
         if let removeItem { list.append(.removeItem(removeItem)) }
-        if let arguments = try words(addItem, "--add-item ID WEIGHT NAME", 3) {
+        if let arguments = try requireArguments(addItem, "--add-item ID WEIGHT NAME", 3) {
             guard let id = Int32(arguments[0]) else {
                 throw CommandError(
                     errno: EINVAL, "crushtool: --add-item: '\(arguments[0])' is not a number of a device")
             }
             list.append(.addItem(id, weight: arguments[1], name: arguments[2]))
         }
-        if let arguments = try words(addBucket, "--add-bucket NAME TYPE", 2) {
+        if let arguments = try requireArguments(addBucket, "--add-bucket NAME TYPE", 2) {
             list.append(.addBucket(arguments[0], type: arguments[1]))
         }
         if let move { list.append(.move(move)) }
-        if let arguments = try words(createSimpleRule, "--create-simple-rule NAME ROOT TYPE MODE", 4) {
+        if let arguments = try requireArguments(createSimpleRule, "--create-simple-rule NAME ROOT TYPE MODE", 4) {
             guard ["firstn", "indep"].contains(arguments[3]) else {
                 throw CommandError(errno: EINVAL, "crushtool: the mode '\(arguments[3])' is neither firstn nor indep")
             }
             list.append(
                 .createRule(arguments[0], root: arguments[1], type: arguments[2], indep: arguments[3] == "indep"))
         }
-        if let arguments = try words(createReplicatedRule, "--create-replicated-rule NAME ROOT TYPE", 3) {
+        if let arguments = try requireArguments(createReplicatedRule, "--create-replicated-rule NAME ROOT TYPE", 3) {
             list.append(.createRule(arguments[0], root: arguments[1], type: arguments[2], indep: false))
         }
         if let removeRule { list.append(.removeRule(removeRule)) }
@@ -137,7 +137,9 @@ struct CrushChangeOptions: ParsableArguments {
         return list
     }
 
-    private func words(_ arguments: [String], _ usage: String, _ count: Int) throws(CommandError) -> [String]? {
+    private func requireArguments(_ arguments: [String], _ usage: String, _ count: Int) throws(CommandError)
+        -> [String]?
+    {
         if arguments.isEmpty { return nil }
         guard arguments.count == count else { throw CommandError(errno: EINVAL, "crushtool: \(usage)") }
         return arguments
@@ -202,9 +204,11 @@ struct CrushTestOptions: ParsableArguments {
     func mappingTest() throws(CommandError) -> MappingTest? {
         guard test else { return nil }
         var trial = MappingTest()
-        if let low = rule ?? minRule, let high = rule ?? maxRule { trial.rules = try range(low, high, "rule") }
-        if let low = numRep ?? minRep, let high = numRep ?? maxRep { trial.replicas = try range(low, high, "rep") }
-        if let low = x ?? minX, let high = x ?? maxX { trial.inputs = try range(low, high, "x") }
+        if let low = rule ?? minRule, let high = rule ?? maxRule { trial.rules = try validatedRange(low, high, "rule") }
+        if let low = numRep ?? minRep, let high = numRep ?? maxRep {
+            trial.replicas = try validatedRange(low, high, "rep")
+        }
+        if let low = x ?? minX, let high = x ?? maxX { trial.inputs = try validatedRange(low, high, "x") }
         for (device, text) in try pairs(weight, "--weight DEVICE WEIGHT") {
             guard let number = Int32(device), number >= 0, let weight = CRUSHWeight(text: text) else {
                 throw CommandError(
@@ -222,7 +226,7 @@ struct CrushTestOptions: ParsableArguments {
         return trial
     }
 
-    private func range<Number: FixedWidthInteger>(
+    private func validatedRange<Number: FixedWidthInteger>(
         _ low: Number, _ high: Number, _ name: String
     ) throws(CommandError) -> ClosedRange<Number> {
         guard low >= 0, low <= high else {

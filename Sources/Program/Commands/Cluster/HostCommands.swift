@@ -34,7 +34,7 @@ struct HostCommand: AsyncParsableCommand {
                 clientOptions.output.printMessage(try await monitor.sendChange("host drain", ["host": host]))
                 var last = -1
                 while true {
-                    guard let now = try await Self.hosts(monitor).first(where: { $0.host == host }) else {
+                    guard let now = try await Self.fetchHosts(monitor).first(where: { $0.host == host }) else {
                         throw CommandError(errno: ENOENT, "host \(host) was removed meanwhile")
                     }
                     guard now.state == .draining || now.state == .drained || now.osds.isEmpty else {
@@ -56,7 +56,7 @@ struct HostCommand: AsyncParsableCommand {
             }
         }
 
-        private static func hosts(_ monitor: Administration) async throws(CommandError) -> [HostReport] {
+        private static func fetchHosts(_ monitor: Administration) async throws(CommandError) -> [HostReport] {
             try await monitor.report("host ls")
         }
     }
@@ -157,7 +157,7 @@ struct HostRemovalSteps: Sendable {
 extension ClusterConnection {
     /// Returns the current versions of the keys in `kept` that have been rotated. An empty result also confirms to the
     /// monitors that the host's keys are current.
-    package static func changedKeys(
+    package static func fetchRotatedKeys(
         of host: String, _ kept: [Keyring.Entry], through cluster: Cluster
     ) async throws(CommandError) -> [Keyring.Entry] {
         let asked = ClusterConnection(cluster: cluster)

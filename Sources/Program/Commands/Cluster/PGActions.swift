@@ -51,7 +51,7 @@ struct PGActions: Sendable {
     /// Schedules a scrub or repair of all PGs of a pool, or of all PGs whose primary is an OSD. The name `all` selects
     /// every OSD.
     func requestScrubOfAll(_ order: ScrubMode, of name: String, isPool: Bool) async throws(CommandError) {
-        let dump = try await Administration(monitor: connection, output: output).pgs()
+        let dump = try await Administration(monitor: connection, output: output).fetchPGDump()
         let pools: [Pool]
         do throws(RADOSError) { pools = try await connection.cluster.pools() } catch { throw CommandError(error) }
         let isSelected: (PGDump.PG) -> Bool
@@ -264,7 +264,7 @@ struct PGActions: Sendable {
                 errno: EINVAL, "'\(name.prefix(80))' is no placement group: give POOL-ID.NUMBER, such as 1.2f")
         }
         let administration = Administration(monitor: connection, output: output)
-        let dump = try await administration.pgs()
+        let dump = try await administration.fetchPGDump()
         guard let state = dump.pgStats.first(where: { $0.pgid == id.description }) else {
             throw CommandError(errno: ENOENT, "pg \(id) does not exist: `nacre pg ls` lists those that do")
         }

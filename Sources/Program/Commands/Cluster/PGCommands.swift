@@ -20,7 +20,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Option(help: "Only PGs of this pool.") var pool: Name?
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.withAdministration { try await $0.pgList(pool: pool, states: states) }
+            try await clientOptions.withAdministration { try await $0.listPGs(pool: pool, states: states) }
         }
     }
 
@@ -31,7 +31,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Argument(help: "States; a PG in any of them is shown. Default: all.") var states: [String] = []
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.withAdministration { try await $0.pgList(pool: pool, states: states) }
+            try await clientOptions.withAdministration { try await $0.listPGs(pool: pool, states: states) }
         }
     }
 
@@ -42,7 +42,7 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Argument(help: "States; a PG in any of them is shown. Default: all.") var states: [String] = []
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.withAdministration { try await $0.pgList(states: states, on: osd) }
+            try await clientOptions.withAdministration { try await $0.listPGs(states: states, on: osd) }
         }
     }
 
@@ -53,7 +53,9 @@ struct PlacementGroupCommand: AsyncParsableCommand {
         @Argument(help: "States; a PG in any of them is shown. Default: all.") var states: [String] = []
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.withAdministration { try await $0.pgList(states: states, on: osd, isPrimary: true) }
+            try await clientOptions.withAdministration {
+                try await $0.listPGs(states: states, on: osd, isPrimary: true)
+            }
         }
     }
 

@@ -27,7 +27,7 @@ package enum PoolDeletion {
     }
 
     /// Monitors of earlier releases do not check, so the client does.
-    static func check(
+    static func requireDeletable(
         _ command: String, _ arguments: [String: String], _ monitor: any CommandTransport
     ) async throws(CommandError) {
         guard let pool = PoolInspection.pool(command, arguments), let connection = monitor as? ClusterConnection,

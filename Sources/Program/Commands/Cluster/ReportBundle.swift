@@ -84,7 +84,7 @@ struct ReportBundle {
             + pools.enumerated().map {
                 ("mirror-\($0)", ["rbd", "mirror", "pool", "status", "--verbose", "--pool=\($1)"])
             }
-        let program = LocalFile.resolved("/proc/self/exe") ?? "nacre"
+        let program = LocalFile.resolvedPath("/proc/self/exe") ?? "nacre"
         for (name, words) in commands {
             // A pool that is not available blocks these commands.
             let end = Subprocess.run(["timeout", "20", program] + words + options, textLimit: Self.textLimit)

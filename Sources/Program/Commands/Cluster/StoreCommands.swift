@@ -45,7 +45,7 @@ struct StoreCommand: AsyncParsableCommand {
         @OptionGroup var format: FormatOptions
         @Flag(help: "Check the metadata only, not the data.")
         var quick = false
-        func run() throws { try format.tools.repairReport(directory: format.directory, isQuick: quick) }
+        func run() throws { try format.tools.showRepairReport(directory: format.directory, isQuick: quick) }
     }
 
     struct Export: ParsableCommand {

@@ -48,7 +48,7 @@ struct StoreTools {
     /// throws with status 1 if there was one.
     func check(directory: String, isQuick: Bool) throws(CommandError) {
         var listed: [StoreFinding] = []
-        let contents = try inspect(directory, readingData: !isQuick, name: "Checking store") { finding in
+        let contents = try runStoreCheck(directory, readingData: !isQuick, name: "Checking store") { finding in
             if listed.count < Self.listedFindings { listed.append(finding) }
             if output.format == .plain { output.show(line: Self.text(of: finding)) }
         }
@@ -65,9 +65,9 @@ struct StoreTools {
 
     /// Checks like `check`, and shows for each finding what would repair it. At the end, shows which objects must be
     /// recovered from other OSDs. Throws with status 1 if there was a finding.
-    func repairReport(directory: String, isQuick: Bool) throws(CommandError) {
+    func showRepairReport(directory: String, isQuick: Bool) throws(CommandError) {
         var report = RepairReport()
-        let contents = try inspect(directory, readingData: !isQuick, name: "Checking store") { finding in
+        let contents = try runStoreCheck(directory, readingData: !isQuick, name: "Checking store") { finding in
             report.add(finding)
             if output.format == .plain { output.show(line: Self.text(of: finding) + "\n    " + finding.remedy.text) }
         }
@@ -81,7 +81,7 @@ struct StoreTools {
     /// Exports the store's PGs, or the one that `only` names, to the file `path` or to standard output (`-`). The file
     /// appears only when it is complete.
     func export(directory: String, only: String?, to path: String) throws(CommandError) {
-        let pg = try only.map { text throws(CommandError) in try Self.pg(text) }
+        let pg = try only.map { text throws(CommandError) in try Self.parsePGID(text) }
         let file = try ExportFile(path)
         let summary: TransferSummary
         do throws(StoreError) {
@@ -101,7 +101,7 @@ struct StoreTools {
     /// file. Writes nothing unless everything can be added.
     func importPGs(directory: String, from path: String) throws(CommandError) {
         let file = try ImportFile(path)
-        let summary = try attempt { () throws(StoreError) in
+        let summary = try withCommandErrors { () throws(StoreError) in
             try StoreDirectory(directory, holdsStore: true).importPGs { () throws(StoreError) in
                 try file.rewind()
                 return file.read
@@ -110,7 +110,7 @@ struct StoreTools {
         output.show(summary) { Self.text(of: $0, "imported") }
     }
 
-    private static func pg(_ text: String) throws(CommandError) -> PGID {
+    private static func parsePGID(_ text: String) throws(CommandError) -> PGID {
         guard let pg = PGID(text) else {
             throw CommandError(errno: EINVAL, "'\(text)' is no placement group: say POOL.SEED, as 3.1f")
         }
@@ -125,9 +125,10 @@ struct StoreTools {
 
     /// Shows the owner and the contents of a store.
     func stat(directory: String) throws(CommandError) {
-        let identity = try attempt { () throws(StoreError) in try StoreDirectory(directory, holdsStore: true).identity()
+        let identity = try withCommandErrors { () throws(StoreError) in
+            try StoreDirectory(directory, holdsStore: true).identity()
         }
-        let contents = try inspect(directory, readingData: false, name: "Reading store") { _ in }
+        let contents = try runStoreCheck(directory, readingData: false, name: "Reading store") { _ in }
         let summary = StoreSummary(
             osd: identity.osd.description, cluster: identity.cluster.description, store: identity.store.description,
             contents: contents)
@@ -136,11 +137,11 @@ struct StoreTools {
         }
     }
 
-    private func inspect(
+    private func runStoreCheck(
         _ directory: String, readingData: Bool, name: String, _ report: @escaping (StoreFinding) -> Void
     ) throws(CommandError) -> StoreContents {
         do {
-            let contents = try attempt { () throws(StoreError) in
+            let contents = try withCommandErrors { () throws(StoreError) in
                 try StoreDirectory(directory, holdsStore: true).check(
                     readingData: readingData,
                     progress: { progress?.show(name, UInt64($0 * 1000), 1000) }, report: report)
@@ -153,7 +154,7 @@ struct StoreTools {
         }
     }
 
-    private func attempt<Value>(_ body: () throws(StoreError) -> Value) throws(CommandError) -> Value {
+    private func withCommandErrors<Value>(_ body: () throws(StoreError) -> Value) throws(CommandError) -> Value {
         do throws(StoreError) { return try body() } catch {
             throw CommandError(errno: error.status, error.description)
         }

@@ -46,18 +46,18 @@ extension Administration {
         case "injectargs":
             let options = try Self.options(words.dropFirst())
             // Query first, so that no options are set for a daemon that does not exist.
-            let reply = try await reply(of: name, "injectargs")
+            let reply = try await queryDaemon(of: name, "injectargs")
             for (option, value) in options { try await set(option, to: value, for: name) }
             output.show(text: reply)
         case "config" where words.count == 4 && words[1] == "set":
-            let reply = try await reply(of: name, "config set")
+            let reply = try await queryDaemon(of: name, "config set")
             try await set(words[2], to: words[3], for: name)
             output.show(text: reply)
-        default: output.show(text: try await reply(of: name, words.joined(separator: " ")))
+        default: output.show(text: try await queryDaemon(of: name, words.joined(separator: " ")))
         }
     }
 
-    private func reply(of name: String, _ words: String) async throws(CommandError) -> String {
+    private func queryDaemon(of name: String, _ words: String) async throws(CommandError) -> String {
         var arguments = ["who": name, "args": words]
         if Invocation.current.program.isOfCeph { arguments["form"] = Invocation.current.program.rawValue }
         let reply: CephReport = try await report("tell", arguments)

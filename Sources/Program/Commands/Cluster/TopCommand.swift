@@ -13,7 +13,7 @@ struct TopCommand: AsyncParsableCommand {
         guard let screen = KeyScreen(write: Terminal.show) else {
             throw CommandError(errno: 25, "there is no terminal to draw on: see `nacre overview`")
         }
-        try await clientOptions.withAdministration { try await $0.top(on: screen) }
+        try await clientOptions.withAdministration { try await $0.runOverviewScreen(on: screen) }
     }
 }
 
@@ -22,7 +22,7 @@ extension Administration {
     private static let refreshMilliseconds: Int32 = 2000
 
     /// Redraws until the user presses q. Other keys select the sort order of the images.
-    fileprivate func top(on screen: KeyScreen) async throws(CommandError) {
+    fileprivate func runOverviewScreen(on screen: KeyScreen) async throws(CommandError) {
         var order = ImageOrder.writes
         var overview: Overview = try await report("overview")
         screen.begin()

@@ -18,7 +18,7 @@ struct UpgradeCommand: AsyncParsableCommand {
     @OptionGroup var lockOptions: MaintenanceLockOptions
 
     func run() async throws {
-        try await lockOptions.administrate("upgrade") { own, output in
+        try await lockOptions.withMaintenanceLockClient("upgrade") { own, output in
             if services { try await ServiceMigration(lock: own, output: output).run(isDryRun: dryRun) }
             let upgrade = HostUpgrade(LocalServices(), own, output: output)
             guard !dryRun else { return try upgrade.show() }
@@ -46,7 +46,7 @@ struct MaintenanceLockCommand: AsyncParsableCommand {
 
         func run() async throws {
             var status: Int32 = 0
-            try await lockOptions.administrate(command[0]) { own, output in
+            try await lockOptions.withMaintenanceLockClient(command[0]) { own, output in
                 status = try await LockedCommand(LocalServices(), own, output: output).run(command)
             }
             if status != 0 { Glibc.exit(status) }
@@ -60,7 +60,9 @@ struct MaintenanceLockOptions: ParsableArguments {
     var yesIReallyMeanIt = false
     @OptionGroup var clientOptions: ClientOptions
 
-    func administrate(_ purpose: String, _ body: (OwnMaintenanceLock, Output) async throws -> Void) async throws {
+    func withMaintenanceLockClient(_ purpose: String, _ body: (OwnMaintenanceLock, Output) async throws -> Void)
+        async throws
+    {
         try await clientOptions.withAdministration { asked in
             let own = OwnMaintenanceLock(
                 host: HostName.current, purpose: purpose, administration: asked, isForced: yesIReallyMeanIt

@@ -48,7 +48,7 @@ struct RadosAdministration: Sendable {
     }
 
     /// All entries of an object's omap, in order.
-    func entries(_ doing: String, _ object: String) async throws(CommandError) -> [KeyValue] {
+    func readOmapEntries(_ doing: String, _ object: String) async throws(CommandError) -> [KeyValue] {
         try await run(doing, object) { pool, name in
             var all: [KeyValue] = []
             while true {

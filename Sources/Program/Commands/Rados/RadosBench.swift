@@ -32,7 +32,7 @@ extension RadosCommand {
             let plan = try ObjectBench.Plan(
                 seconds: seconds, mode: mode, concurrency: concurrency, blockSize: blockSize,
                 objectSize: objectSize ?? blockSize, isCleaned: !noCleanup, runName: runName)
-            try await options.rados { try await $0.bench(plan) }
+            try await options.withRadosAdministration { try await $0.bench(plan) }
         }
     }
 
@@ -223,12 +223,12 @@ final class BenchDriver: ReplyReceiver, @unchecked Sendable {
             printProgressRow(perSecond.count)
             lastFinished = finishedCount
         }
-        for _ in 0..<plan.concurrency { begin() }
+        for _ in 0..<plan.concurrency { startNextRequest() }
         endIfDone()
         return promise.futureResult
     }
 
-    private func begin() {
+    private func startNextRequest() {
         guard failure == nil, NIODeadline.now() < deadline, plan.mode != .seq || nextBlock < record.blocks else {
             isEnding = true
             return
@@ -258,7 +258,7 @@ final class BenchDriver: ReplyReceiver, @unchecked Sendable {
             lastLatency = Double((NIODeadline.now() - start).nanoseconds) / 1e9
             latencies.append(lastLatency)
         }
-        begin()
+        startNextRequest()
         endIfDone()
     }
 
@@ -322,7 +322,7 @@ extension RadosAdministration {
     fileprivate func bench(_ plan: ObjectBench.Plan) async throws(CommandError) {
         let pool = try await openPool()
         do {
-            let record = try await record(for: plan, pool)
+            let record = try await loadOrCreateRecord(for: plan, pool)
             let (isShown, write) = (output.format == .plain, write)
             let printLine: @Sendable (String) -> Void = { if isShown { write($0) } }
             if plan.mode == .write {
@@ -351,7 +351,7 @@ extension RadosAdministration {
         }
     }
 
-    private func record(for plan: ObjectBench.Plan, _ pool: RADOSPool) async throws -> ObjectBench.Record {
+    private func loadOrCreateRecord(for plan: ObjectBench.Plan, _ pool: RADOSPool) async throws -> ObjectBench.Record {
         if plan.mode == .write {
             return ObjectBench.Record(
                 prefix: "benchmark_data_\(HostName.current)_\(getpid())", blockSize: UInt64(plan.blockSize),

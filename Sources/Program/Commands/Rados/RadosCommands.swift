@@ -24,9 +24,9 @@ struct PoolOptions: ParsableArguments {
     @OptionGroup var clientOptions: ClientOptions
 
     /// Runs `body` with the objects of the pool.
-    func rados(_ body: (RadosAdministration) async throws -> Void) async throws {
+    func withRadosAdministration(_ body: (RadosAdministration) async throws -> Void) async throws {
         guard let pool else { throw CommandError(errno: 1, "a pool name is needed: give -p POOL") }
-        try await clientOptions.rados(pool, namespace: namespace ?? "", body)
+        try await clientOptions.withRadosAdministration(pool, namespace: namespace ?? "", body)
     }
 }
 
@@ -37,12 +37,12 @@ protocol RadosPoolCommand: AsyncParsableCommand {
 }
 
 extension RadosPoolCommand {
-    func run() async throws { try await options.rados { try await run(in: $0) } }
+    func run() async throws { try await options.withRadosAdministration { try await run(in: $0) } }
 }
 
 extension ClientOptions {
     /// Runs `body` with the objects of a pool.
-    func rados(
+    func withRadosAdministration(
         _ pool: Name, namespace: Name = "", _ body: (RadosAdministration) async throws -> Void
     ) async throws {
         let output = output

@@ -139,7 +139,7 @@ extension RadosCommand {
                 throw CommandError(
                     errno: EINVAL, "\(rados.poolName)/\(object) would be its own copy: give another name")
             }
-            let entries = try await rados.entries("getting omap vals", object)
+            let entries = try await rados.readOmapEntries("getting omap vals", object)
             try await rados.run("copying", object) { pool, from in
                 guard let to = ObjectName(Array(name.utf8)) else {
                     throw RADOSError(errno: ENAMETOOLONG, "the name of the copy is too long")

@@ -57,7 +57,7 @@ extension RadosCommand {
         @Argument(help: "The pool's name.") var name: Name
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.rados(name) { rados in
+            try await clientOptions.withRadosAdministration(name) { rados in
                 try await clientOptions.withAdministration { try await $0.listInconsistentPGs(of: rados) }
             }
         }

@@ -91,7 +91,7 @@ extension RadosCommand {
         @OptionGroup var options: PoolOptions
 
         func run(in rados: RadosAdministration) async throws {
-            let entries = try await rados.entries("getting omap keys", object)
+            let entries = try await rados.readOmapEntries("getting omap keys", object)
             rados.output.show(entries.map { String($0.key) }) { _ in
                 entries.map { HexDump.key($0.key) + "\n" }.joined()
             }
@@ -105,7 +105,7 @@ extension RadosCommand {
         @OptionGroup var options: PoolOptions
 
         func run(in rados: RadosAdministration) async throws {
-            let entries = try await rados.entries("getting omap vals", object)
+            let entries = try await rados.readOmapEntries("getting omap vals", object)
             rados.output.show(entries.map { Entry(String($0.key), $0.value) }) { _ in
                 entries.map { "\(HexDump.key($0.key))\n\(HexDump.value($0.value))\n" }.joined()
             }

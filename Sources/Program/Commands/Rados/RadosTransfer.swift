@@ -33,7 +33,9 @@ extension RadosCommand {
         @Flag(help: "Yes.") var yesIReallyReallyMeanIt = false
         @OptionGroup var clientOptions: ClientOptions
         func run() async throws {
-            try await clientOptions.rados(name) { try await $0.purge(isConfirmed: yesIReallyReallyMeanIt) }
+            try await clientOptions.withRadosAdministration(name) {
+                try await $0.purge(isConfirmed: yesIReallyReallyMeanIt)
+            }
         }
     }
 }
@@ -131,7 +133,9 @@ extension RadosAdministration {
                         offset += UInt64(data.count)
                         if data.count < Self.part { break }
                     }
-                    for entries in Self.batches(try await entries(of: name, in: pool)) { try write(.entries(entries)) }
+                    for entries in Self.batches(try await readAllOmapEntries(of: name, in: pool)) {
+                        try write(.entries(entries))
+                    }
                 }
                 next = listing.next
             }
@@ -246,7 +250,7 @@ extension RadosAdministration {
         }
     }
 
-    private func entries(of name: ObjectName, in pool: RADOSPool) async throws -> [KeyValue] {
+    private func readAllOmapEntries(of name: ObjectName, in pool: RADOSPool) async throws -> [KeyValue] {
         var all: [KeyValue] = []
         while true {
             let step = ObjectOperation.listOmap(after: all.last?.key ?? .empty, prefix: .empty, limit: 512)

@@ -63,7 +63,7 @@ package enum HostUnits {
                 + (servesS3 ? [.s3] : [])
             needed = needed.filter { $0 == "nacre-s3.service" }.union(parts.map(\.unit))
         }
-        for unit in needed.union([timer]) { try add(unit) }
+        for unit in needed.union([timer]) { try addToTarget(unit) }
         for unit in present.subtracting(needed) { unlink("\(wanted)/\(unit)") }
         // Start these units only through the target, so that `systemctl disable nacre` also applies to them.
         for unit in enabled { unlink("\(wantedAtBoot)/\(unit)") }
@@ -72,7 +72,7 @@ package enum HostUnits {
 
     /// Enables a service under the target, and starts it.
     package static func enable(_ part: HostPart) throws(CommandError) {
-        try add(part.unit)
+        try addToTarget(part.unit)
         try reload()
         try systemctl("start", part.unit)
     }
@@ -97,7 +97,7 @@ package enum HostUnits {
         try reload()
     }
 
-    private static func add(_ unit: String) throws(CommandError) {
+    private static func addToTarget(_ unit: String) throws(CommandError) {
         let file = unit.hasPrefix("nacre-osd@") ? "nacre-osd@.service" : unit
         try link("\(wanted)/\(unit)", to: "/lib/systemd/system/\(file)")
     }

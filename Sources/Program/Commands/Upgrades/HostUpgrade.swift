@@ -27,13 +27,13 @@ package struct HostUpgrade: Sendable {
     }
 
     /// The processes that still need a restart, in order.
-    private func plan() throws(CommandError) -> [HostService] {
+    private func servicesToRestart() throws(CommandError) -> [HostService] {
         try services.running().filter(\.isOld).sorted(by: HostService.isBefore)
     }
 
     /// Shows what `run` would do.
     package func show() throws(CommandError) {
-        let restarts = try plan().map { service in
+        let restarts = try servicesToRestart().map { service in
             let monitors = service.daemons.monitors.sorted().map { "mon.\($0)" }
             return PlannedRestart(
                 service: service.name, daemons: monitors + service.daemons.osds.sorted().map { "osd.\($0)" })
@@ -52,7 +52,7 @@ package struct HostUpgrade: Sendable {
     /// Restarts the processes. Throws if one does not start, and leaves the remaining ones as they are.
     package func run() async throws(CommandError) {
         var done: Set<String> = []
-        while let next = try plan().first {
+        while let next = try servicesToRestart().first {
             guard done.insert(next.name).inserted else {
                 throw CommandError(
                     errno: EINVAL, "\(next.name) still runs another program than this one: install this one there")

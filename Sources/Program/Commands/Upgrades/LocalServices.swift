@@ -21,14 +21,14 @@ package struct LocalServices: HostServices {
 
     package func running() throws(CommandError) -> [HostService] {
         var found: [HostService] = []
-        for process in Self.entries("/proc").compactMap({ pid_t($0) }) {
+        for process in Self.directoryEntries("/proc").compactMap({ pid_t($0) }) {
             if let service = try Process(process)?.service { found.append(service) }
         }
         return found
     }
 
     package func restart(_ service: HostService) async throws(CommandError) {
-        for process in Self.entries("/proc").compactMap({ pid_t($0) }) {
+        for process in Self.directoryEntries("/proc").compactMap({ pid_t($0) }) {
             guard let process = try Process(process), process.name == service.name else { continue }
             let result: Result<Void, CommandError> = await runBlocking {
                 Result { () throws(CommandError) in try process.restart() }
@@ -53,7 +53,7 @@ package struct LocalServices: HostServices {
             proc = "/proc/\(number)"
             guard
                 let call = DaemonCommandLine(
-                    LocalServices.text("\(proc)/cmdline").split(separator: "\0").map(String.init))
+                    LocalServices.readProcFile("\(proc)/cmdline").split(separator: "\0").map(String.init))
             else { return nil }
             for space in ["net", "pid"] {
                 guard let own = LocalFile.target(ofLink: "/proc/self/ns/\(space)") else { return nil }
@@ -66,7 +66,7 @@ package struct LocalServices: HostServices {
                 guard own == other else { return nil }
             }
             (self.number, self.call) = (number, call)
-            unit = Self.unit(of: number, LocalServices.text("\(proc)/cgroup"))
+            unit = Self.unit(of: number, LocalServices.readProcFile("\(proc)/cgroup"))
             name = unit ?? "`\(call.command)`" + (call.directory.map { " in \($0)" } ?? "") + " (process \(number))"
         }
 
@@ -85,7 +85,7 @@ package struct LocalServices: HostServices {
         var service: HostService { HostService(name, call.kind, daemons, isOld: !isNew) }
 
         /// Whether the process runs the same program as this one.
-        private var isNew: Bool { LocalServices.areSame("\(proc)/exe", LocalServices.program) }
+        private var isNew: Bool { LocalServices.haveSameContent("\(proc)/exe", LocalServices.program) }
 
         /// The daemon's data directory, as a path that this process can open.
         private var directory: String? {
@@ -95,7 +95,7 @@ package struct LocalServices: HostServices {
         private var daemons: HostDaemons {
             guard let directory else { return HostDaemons() }
             func osd(_ path: String) -> [Int32] { StoreDirectory.identity(in: path).map { [$0.osd.rawValue] } ?? [] }
-            let names = LocalServices.entries(directory)
+            let names = LocalServices.directoryEntries(directory)
             let monitors = names.filter { $0.hasPrefix("mon.") && access("\(directory)/\($0)/maps", F_OK) == 0 }
                 .map { String($0.dropFirst(4)) }
             if case .osd(let id) = call.part { return HostDaemons(osds: [id.rawValue]) }
@@ -134,19 +134,19 @@ package struct LocalServices: HostServices {
             let poller = Poller(every: .milliseconds(100), timeout: .seconds(LocalServices.stoppingSeconds))
             repeat {
                 // During exec, a process briefly has neither an executable nor arguments.
-                let fields = LocalServices.text("\(proc)/cmdline")
+                let fields = LocalServices.readProcFile("\(proc)/cmdline")
                 if isNew, !fields.isEmpty { return }
                 absences = fields.isEmpty ? absences + 1 : 0
                 guard absences < LocalServices.checksUntilExited else {
                     throw CommandError(errno: EIO, "\(name) has ended, and does not start again: see its log")
                 }
-            } while poller.nextBlocking()
+            } while poller.blockUntilNextAttempt()
             throw CommandError(errno: ETIMEDOUT, "\(name) does not restart: see its log")
         }
 
         /// Whether the process handles the restart signal. Earlier releases would simply exit.
         private var handlesRestartSignal: Bool {
-            LocalServices.text("\(proc)/status").split(whereSeparator: \.isNewline).contains { line in
+            LocalServices.readProcFile("\(proc)/status").split(whereSeparator: \.isNewline).contains { line in
                 let fields = line.split(whereSeparator: \.isWhitespace)
                 guard fields.count == 2, ["SigIgn:", "SigCgt:"].contains(fields[0]) else { return false }
                 return UInt64(fields[1], radix: 16).map { $0 >> UInt64(LocalServices.renewal - 1) & 1 == 1 } ?? false
@@ -157,10 +157,10 @@ package struct LocalServices: HostServices {
     // MARK: Files
 
     /// The names in a directory; none if it cannot be read.
-    private static func entries(_ path: String) -> [String] { (try? LocalFile.entries(of: path)) ?? [] }
+    private static func directoryEntries(_ path: String) -> [String] { (try? LocalFile.entries(of: path)) ?? [] }
 
     /// The text of a file in `/proc`; empty if it cannot be read.
-    private static func text(_ path: String) -> String {
+    private static func readProcFile(_ path: String) -> String {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return "" }
         defer { close(file) }
@@ -173,7 +173,7 @@ package struct LocalServices: HostServices {
     }
 
     /// Whether two files have the same content. Reinstalling a package replaces the program with an identical file.
-    private static func areSame(_ one: String, _ other: String) -> Bool {
+    private static func haveSameContent(_ one: String, _ other: String) -> Bool {
         let files = [open(one, O_RDONLY | O_CLOEXEC), open(other, O_RDONLY | O_CLOEXEC)]
         defer { for file in files where file >= 0 { close(file) } }
         var (first, second) = (stat(), stat())

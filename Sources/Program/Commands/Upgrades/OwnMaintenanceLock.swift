@@ -47,7 +47,7 @@ package struct OwnMaintenanceLock: Sendable {
         _ daemons: HostDaemons, restarts: Bool = false, stopping: Bool = false
     ) async throws(CommandError) -> LockStatus {
         var arguments = [
-            "host": host, "purpose": purpose, "ids": Self.list(daemons.osds),
+            "host": host, "purpose": purpose, "ids": Self.formatOSDList(daemons.osds),
             "monitors": daemons.monitors.sorted().joined(separator: " "),
         ]
         if restarts { arguments["restarts"] = "true" }
@@ -65,7 +65,9 @@ package struct OwnMaintenanceLock: Sendable {
     /// True for a transient error, which ends when the monitors have elected a leader.
     private static func isTransient(_ error: CommandError) -> Bool { [ETIMEDOUT, EAGAIN].contains(error.errno) }
 
-    private static func list(_ osds: Set<Int32>) -> String { osds.sorted().map(String.init).joined(separator: " ") }
+    private static func formatOSDList(_ osds: Set<Int32>) -> String {
+        osds.sorted().map(String.init).joined(separator: " ")
+    }
 
     // MARK: Waiting
 
@@ -115,7 +117,7 @@ package struct OwnMaintenanceLock: Sendable {
             }
             let up = Set(try await fetchUpEpochs().keys), stopping = up.intersection(part.osds)
             guard !stopping.isEmpty, stopping != up else { return nil }
-            _ = try await administration.sendChange("osd ok-to-stop", ["ids": Self.list(stopping)])
+            _ = try await administration.sendChange("osd ok-to-stop", ["ids": Self.formatOSDList(stopping)])
             return nil
         } catch {
             guard error.errno == EBUSY || Self.isTransient(error) else { throw error }

@@ -26,7 +26,7 @@ package enum DiskKeys: Sendable {
 
     /// The key for a disk that is about to be formatted. The monitors have committed it when this returns.
     @discardableResult
-    func newKey(of id: UniqueID, for device: String) async throws(CommandError) -> String {
+    func createKey(of id: UniqueID, for device: String) async throws(CommandError) -> String {
         try await requestKey("disk key create", ["id": "\(id)", "origin": "\(HostName.current) \(device)"])
     }
 

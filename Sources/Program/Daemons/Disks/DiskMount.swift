@@ -8,7 +8,7 @@ enum DiskMount {
     private static let options = "noatime,nosuid,nodev,errors=remount-ro"
 
     static func mount(_ device: String, at mountPoint: String) throws(CommandError) {
-        try check(device)
+        try repairFileSystem(device)
         let end = Subprocess.run(["mount", "-t", "ext4", "-o", options, device, mountPoint])
         guard end?.status == 0 else {
             throw CommandError(errno: EIO, "\(device) cannot be mounted: \(end?.lastLine ?? "there is no mount")")
@@ -35,7 +35,7 @@ enum DiskMount {
     }
 
     /// Makes the safe repairs if the kernel has recorded an error. Otherwise, this only replays the journal.
-    static func check(_ device: String) throws(CommandError) {
+    static func repairFileSystem(_ device: String) throws(CommandError) {
         guard let end = Subprocess.run(["e2fsck", "-p", device]) else {
             throw CommandError(errno: ENOENT, "there is no e2fsck to check \(device) with: install e2fsprogs")
         }

@@ -17,7 +17,7 @@ struct EmptyDisk {
 
     /// Refuses a disk that is in use or not empty, and reports its contents. Also refuses a disk that is too small for
     /// this many OSDs.
-    func check(for osds: Int = 1) throws(CommandError) {
+    func requireUsableAndEmpty(for osds: Int = 1) throws(CommandError) {
         guard let content = try describeContents(for: osds) else { return }
         throw CommandError(
             errno: EEXIST,
@@ -38,14 +38,14 @@ struct EmptyDisk {
         }
         defer { close(descriptor) }
         let size = size(descriptor)
-        try Self.checkSpace(size, for: osds, at: "the disk \(path)")
+        try Self.requireSpace(size, for: osds, at: "the disk \(path)")
         if owner != nil { return "belongs to an OSD" }
         if let signatures { return "holds \(signatures)" }
         return try findNonzeroData(descriptor, size).map { "holds \($0)" }
     }
 
     /// Refuses a disk or directory with too little space for this many OSDs.
-    static func checkSpace(_ bytes: UInt64, for osds: Int, at location: String) throws(CommandError) {
+    static func requireSpace(_ bytes: UInt64, for osds: Int, at location: String) throws(CommandError) {
         let least = UInt64(osds) * smallest
         guard bytes < least else { return }
         let takers = osds == 1 ? "an OSD takes" : "\(osds) OSDs take"
@@ -92,7 +92,7 @@ struct EmptyDisk {
     }
 
     /// Overwrites just enough of the disk that it counts as empty. The ownership mark is erased last.
-    func clear(_ id: UniqueID) throws(CommandError) {
+    func makeAppearEmpty(_ id: UniqueID) throws(CommandError) {
         guard let size else { throw failure("cannot be opened") }
         try wipe(for: id)
         for offset in Self.sampleOffsets(size) where offset >= 32 << 20 && offset < size - Self.tail {
@@ -122,7 +122,7 @@ struct EmptyDisk {
     /// Whether the disk is marked with this id. If so, everything on it was created for this id.
     func belongs(to id: UniqueID) -> Bool { owner?.id == id || fileSystemID == id }
 
-    /// Fewer bytes, or none, if the disk cannot be read.
+    /// Reads `count` bytes. Returns fewer, or none, if the disk cannot be read.
     private func read(at offset: UInt64, _ count: Int) -> [UInt8] {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return [] }
@@ -176,7 +176,7 @@ struct EmptyDisk {
 
     /// Marks a disk that is about to be formatted. It must be empty, or have only the mark of an interrupted attempt.
     func claim(for id: UniqueID, isNew: Bool) throws(CommandError) {
-        if belongs(to: id) { try requireUnformatted(isNew: isNew) } else { try check() }
+        if belongs(to: id) { try requireUnformatted(isNew: isNew) } else { try requireUsableAndEmpty() }
         try writeMark(id)
     }
 
@@ -232,7 +232,7 @@ struct EmptyDisk {
     }
 
     /// Extends the mounted file system over the disk. The mark with `id` moves to the new end first.
-    func grow(marking id: UniqueID?) throws(CommandError) {
+    func growFileSystem(marking id: UniqueID?) throws(CommandError) {
         guard let size else { throw failure("cannot be opened") }
         // Ignore a failure: some kernels forbid writes to a mounted device, and the file system also stores the id.
         if let id { try? writeMark(id, isMounted: true) }

@@ -24,9 +24,9 @@ struct EncryptedDisk {
     }
 
     /// The decrypted device, while the disk is open.
-    static func mapping(of id: UniqueID) -> EmptyDisk { EmptyDisk(path: "/dev/mapper/\(prefix)\(id)") }
+    static func decryptedDevice(of id: UniqueID) -> EmptyDisk { EmptyDisk(path: "/dev/mapper/\(prefix)\(id)") }
 
-    static func isOpen(_ id: UniqueID) -> Bool { access(mapping(of: id).path, F_OK) == 0 }
+    static func isOpen(_ id: UniqueID) -> Bool { access(decryptedDevice(of: id).path, F_OK) == 0 }
 
     var hasHeader: Bool { disk.owner == .encrypted(id) }
 

@@ -41,13 +41,13 @@ extension HostDisks {
 
     /// `nacre disk add`.
     package func add(_ paths: [String], _ options: NewDiskOptions) async throws(CommandError) {
-        try await start(try await create(paths, options))
+        try await startOSDs(try await createOSDs(paths, options))
     }
 
-    func start(_ disks: [LocalDisk]) async throws(CommandError) {
+    func startOSDs(_ disks: [LocalDisk]) async throws(CommandError) {
         for osd in disks.flatMap(\.osds) {
             let started: Void? = try? await blocking { () throws(CommandError) in try HostUnits.enable(osd.part) }
-            guard started != nil, try await newestMap().isUp(osd.id) else {
+            guard started != nil, try await fetchNewestMap().isUp(osd.id) else {
                 throw CommandError(errno: EIO, "\(osd.id) does not start: see `journalctl -u \(osd.part.unit)`")
             }
             printMessage("\(osd.id) is up")
@@ -56,13 +56,13 @@ extension HostDisks {
 
     /// Checks all disks, and then creates their OSDs, without starting them. `rebuilt` is an unmounted disk of this host
     /// that may be wiped.
-    func create(_ paths: [String], _ options: NewDiskOptions, rebuilding rebuilt: LocalDisk? = nil)
+    func createOSDs(_ paths: [String], _ options: NewDiskOptions, rebuilding rebuilt: LocalDisk? = nil)
         async throws(CommandError) -> [LocalDisk]
     {
-        let lock = try lock()
+        let lock = try lockDiskList()
         defer { withExtendedLifetime(lock) {} }
         var disks = try OSDDisks(in: directory)
-        let map = try await newestMap(), count = options.osdsPerDisk ?? 1
+        let map = try await fetchNewestMap(), count = options.osdsPerDisk ?? 1
         if options.journal != nil, let refusal = map.level.refusal(of: .separateJournals, subject: "--journal") {
             throw CommandError(errno: EOPNOTSUPP, refusal)
         }
@@ -70,7 +70,7 @@ extension HostDisks {
         if options.encrypts == nil { encrypts = await administration.encryptsNewDisks }
         var resolved: [String] = [], candidates: [Candidate] = []
         for path in paths + [options.journal].compactMap(\.self) {
-            guard let real = LocalFile.resolved(path) else {
+            guard let real = LocalFile.resolvedPath(path) else {
                 throw CommandError(errno: errno, "there is no disk \(path): \(String(cString: strerror(errno)))")
             }
             guard !resolved.contains(real) else { throw CommandError(errno: EINVAL, "the disk \(path) is named twice") }
@@ -81,18 +81,18 @@ extension HostDisks {
                 candidates.append(try confirmWiping(real, which: "holds \(rebuilt.title)", encrypts: encrypts, options))
             } else {
                 candidates.append(
-                    try await examine(real, isJournal: isJournal, encrypts: encrypts, options, disks, map))
+                    try await classifyCandidate(real, isJournal: isJournal, encrypts: encrypts, options, disks, map))
             }
         }
-        try checkJournals(of: candidates, disks)
+        try requireJournalDevices(of: candidates, disks)
         for candidate in candidates { try await prepare(candidate) }
 
         var fastDirectory: String?
         if options.journal != nil, let journal = candidates.popLast() {
-            fastDirectory = try await recordJournal(journal, in: &disks)
+            fastDirectory = try await recordAndMountJournalDisk(journal, in: &disks)
         }
         var names: [String] = []
-        for candidate in candidates { names.append(try record(candidate, count, in: &disks, map)) }
+        for candidate in candidates { names.append(try recordDataDisk(candidate, count, in: &disks, map)) }
         for name in names {
             let shared = disks.osds(on: name)
             for osd in shared.isEmpty ? [name] : shared { try await createOSD(osd, on: disks, fastDirectory, options) }
@@ -102,12 +102,12 @@ extension HostDisks {
 
     // MARK: Checks
 
-    private func examine(
+    private func classifyCandidate(
         _ path: String, isJournal: Bool, encrypts: Bool, _ options: NewDiskOptions, _ disks: OSDDisks, _ map: OSDMap
     ) async throws(CommandError) -> Candidate {
         let count = isJournal ? 1 : options.osdsPerDisk ?? 1
         if let name = disks.name(ofDisk: path) {
-            try await checkKnown(
+            try await validateKnownDisk(
                 name, at: path, isJournal: isJournal, encrypts: isJournal ? encrypts : options.encrypts, disks, map)
             if !isJournal { _ = try disks.validate([path], for: options.osdsPerDisk) }
             return .known(name)
@@ -136,7 +136,7 @@ extension HostDisks {
                 }
             }
             if let used, !used.osds.isEmpty {
-                try checkMoved(used, kind, at: path, isJournal: isJournal, options, map)
+                try validateMovedDisk(used, kind, at: path, isJournal: isJournal, options, map)
                 return .moved(.init(path: path, kind: kind), used)
             }
             if isMarked {
@@ -169,7 +169,7 @@ extension HostDisks {
         return OSDDisks.Disk(path: path, kind: encrypts ? .encrypted(id) : .device(id))
     }
 
-    private func checkKnown(
+    private func validateKnownDisk(
         _ name: String, at path: String, isJournal: Bool, encrypts: Bool?, _ disks: OSDDisks, _ map: OSDMap
     ) async throws(CommandError) {
         guard name.hasPrefix(OSDDisks.journalPrefix) == isJournal else {
@@ -180,13 +180,15 @@ extension HostDisks {
             let advice = isJournal ? "give another one as --journal" : "replace it to encrypt its data"
             throw CommandError(errno: EEXIST, "the disk \(path) is in use without encryption: " + advice)
         }
-        if let removed = try await localDisks().first(where: { $0.name == name })?.osds.first(where: { !map.has($0) }) {
+        if let removed = try await localDisks().first(where: { $0.name == name })?.osds.first(where: {
+            !map.isRegistered($0)
+        }) {
             throw CommandError(
                 errno: EEXIST, "the disk \(path) holds the removed \(removed.id): run `nacre disk rm \(path)` first")
         }
     }
 
-    private func checkMoved(
+    private func validateMovedDisk(
         _ used: UsedDisk, _ kind: OSDDisks.Kind, at path: String, isJournal: Bool, _ options: NewDiskOptions,
         _ map: OSDMap
     ) throws(CommandError) {
@@ -208,7 +210,7 @@ extension HostDisks {
     }
 
     /// Refuses a disk from another host if its journal device is missing.
-    private func checkJournals(of candidates: [Candidate], _ disks: OSDDisks) throws(CommandError) {
+    private func requireJournalDevices(of candidates: [Candidate], _ disks: OSDDisks) throws(CommandError) {
         var present = Set(disks.disks.keys)
         for case .moved(let disk, let used) in candidates where !used.journals.isEmpty {
             present.insert(Self.journalName(of: disk))
@@ -236,7 +238,7 @@ extension HostDisks {
         case .empty(let disk), .wiped(let disk):
             if case .encrypted(let id) = disk.kind {
                 try EncryptedDisk.requireCryptsetup()
-                try await keys.newKey(of: id, for: disk.path)
+                try await keys.createKey(of: id, for: disk.path)
             }
             guard case .wiped = candidate, let id = disk.kind.id else { return }
             let device = EmptyDisk(path: disk.path), former = device.owner
@@ -257,7 +259,9 @@ extension HostDisks {
     }
 
     /// Records and mounts the disk for journals. Returns its directory.
-    private func recordJournal(_ candidate: Candidate, in disks: inout OSDDisks) async throws(CommandError) -> String {
+    private func recordAndMountJournalDisk(_ candidate: Candidate, in disks: inout OSDDisks) async throws(CommandError)
+        -> String
+    {
         let name: String
         switch candidate {
         case .known(let known): name = known
@@ -272,17 +276,17 @@ extension HostDisks {
     }
 
     /// Records a disk for OSDs, and returns its name.
-    private func record(_ candidate: Candidate, _ count: Int, in disks: inout OSDDisks, _ map: OSDMap)
+    private func recordDataDisk(_ candidate: Candidate, _ count: Int, in disks: inout OSDDisks, _ map: OSDMap)
         throws(CommandError) -> String
     {
         let names: [String]
         switch candidate {
         case .known(let name): return name
         case .empty(let disk), .wiped(let disk):
-            names = try disks.freeNames(count, in: map)
+            names = try disks.unusedNames(count, in: map)
             try disks.assign(disk, to: names)
         case .moved(let disk, let used):
-            names = try disks.freeNames(used.stores.count, in: map, preferring: used.osds)
+            names = try disks.unusedNames(used.stores.count, in: map, preferring: used.osds)
             let folders = used.stores.compactMap(\.folder)
             try disks.assign(disk, to: names, folders: folders.isEmpty ? nil : folders)
         }
@@ -290,14 +294,14 @@ extension HostDisks {
     }
 
     /// Creates OSDs in the data directory itself, until the host has this many.
-    func addDirectories(upTo count: Int, _ options: NewDiskOptions) async throws(CommandError) {
-        let lock = try lock()
+    func addDirectoryOSDs(upTo count: Int, _ options: NewDiskOptions) async throws(CommandError) {
+        let lock = try lockDiskList()
         defer { withExtendedLifetime(lock) {} }
-        let map = try await newestMap(), disks = try OSDDisks(in: directory)
-        let present = try await localDisks().flatMap(\.osds).count(where: map.has)
-        let names = try disks.freeNames(max(0, count - present), in: map)
+        let map = try await fetchNewestMap(), disks = try OSDDisks(in: directory)
+        let present = try await localDisks().flatMap(\.osds).count(where: map.isRegistered)
+        let names = try disks.unusedNames(max(0, count - present), in: map)
         for name in names { try await createOSD(name, on: disks, nil, options, besides: names) }
-        try await start(try await localDisks().filter { names.contains($0.name) })
+        try await startOSDs(try await localDisks().filter { names.contains($0.name) })
     }
 
     /// Mounts the OSD's disk, creates its store unless it has one, and records it.

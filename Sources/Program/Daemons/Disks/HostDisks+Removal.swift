@@ -10,7 +10,7 @@ import Wire
 extension HostDisks {
     /// `nacre disk rm`. With `wipes`, the disk is overwritten afterwards, and its key is deleted.
     package func remove(_ text: String, wipes: Bool) async throws(CommandError) {
-        let disk = try await find(text)
+        let disk = try await findDisk(text)
         guard !(wipes && disk.isAbsent) else {
             throw CommandError(
                 errno: ENODEV, "the disk of \(disk.title) is not in use here: add it first, or leave out --wipe")
@@ -21,29 +21,29 @@ extension HostDisks {
 
     /// `nacre disk eject`: releases a disk whose OSDs stay in the cluster.
     package func eject(_ text: String) async throws(CommandError) {
-        let disk = try await find(text, mayBeAbsent: false), map = try await newestMap()
+        let disk = try await findDisk(text, mayBeAbsent: false), map = try await fetchNewestMap()
         guard try OSDDisks(in: directory).disks[disk.name]?.kind.id != nil else {
             throw CommandError(
                 errno: EINVAL, "\(disk.title) is in a directory, and only devices can move: use `nacre disk rm`")
         }
         let running = disk.osds.filter {
-            map.has($0) && map.isUp($0.id) && map.osds[$0.id]?.machine == HostName.current
+            map.isRegistered($0) && map.isUp($0.id) && map.osds[$0.id]?.machine == HostName.current
         }
         if !running.isEmpty {
-            _ = try await administration.sendChange("osd ok-to-stop", ["ids": Self.list(running.map(\.id))])
+            _ = try await administration.sendChange("osd ok-to-stop", ["ids": Self.formatOSDList(running.map(\.id))])
         }
-        try await stop(disk)
-        let paths = try await release(disk, wipes: false)
+        try await stopOSDs(disk)
+        let paths = try await unmountAndForget(disk, wipes: false)
         printMessage(
             "\(paths.isEmpty ? "the disk" : paths.joined(separator: " and ")) can be pulled; "
                 + "`nacre disk add` on any host starts \(disk.title) again")
     }
 
-    static func list(_ osds: [OSDID]) -> String { osds.map { "\($0.rawValue)" }.joined(separator: " ") }
+    static func formatOSDList(_ osds: [OSDID]) -> String { osds.map { "\($0.rawValue)" }.joined(separator: " ") }
 
     /// The disk's OSDs that are still in the cluster. Throws if one of them has moved to another host.
     func registeredOSDs(of disk: LocalDisk) async throws(CommandError) -> [OSDID] {
-        let map = try await newestMap(), osds = disk.osds.filter(map.has).map(\.id)
+        let map = try await fetchNewestMap(), osds = disk.osds.filter(map.isRegistered).map(\.id)
         let isHere = try OSDDisks(in: directory).currentPath(of: disk.name) != nil
         for osd in osds where map.isUp(osd) || !isHere {
             guard let machine = map.osds[osd]?.machine, machine != HostName.current else { continue }
@@ -55,16 +55,18 @@ extension HostDisks {
 
     func drain(_ disk: LocalDisk) async throws(CommandError) {
         let osds = try await registeredOSDs(of: disk)
-        if !osds.isEmpty { printMessage(try await administration.sendChange("disk drain", ["ids": Self.list(osds)])) }
+        if !osds.isEmpty {
+            printMessage(try await administration.sendChange("disk drain", ["ids": Self.formatOSDList(osds)]))
+        }
     }
 
     /// Waits until the data is complete elsewhere, and then removes the OSDs and the disk.
     func removeWhenDrained(_ disk: LocalDisk, wipes: Bool) async throws(CommandError) {
         try await waitUntilDrained(disk)
-        try await stop(disk)
+        try await stopOSDs(disk)
         while case let osds = try await registeredOSDs(of: disk), !osds.isEmpty {
             do throws(CommandError) {
-                _ = try await administration.sendChange("osd purge", ["ids": Self.list(osds)])
+                _ = try await administration.sendChange("osd purge", ["ids": Self.formatOSDList(osds)])
             } catch {
                 // The OSD may not be marked down yet, or another one has failed meanwhile.
                 guard [EBUSY, EAGAIN].contains(error.errno) else { throw error }
@@ -73,16 +75,16 @@ extension HostDisks {
             }
         }
         let recorded = try OSDDisks(in: directory), kind = recorded.disks[disk.name]?.kind
-        let location = LocalFile.resolved("\(directory)/\(disk.name)"),
+        let location = LocalFile.resolvedPath("\(directory)/\(disk.name)"),
             isMissing = recorded.device(of: disk.name) == nil
         await mountJournals(recorded)
         for osd in disk.osds {
             guard let journal = journalDirectory(of: osd, recorded), access(journal, W_OK) == 0 else { continue }
-            try delete(journal, overwriting: wipes)
+            try emptyDirectory(journal, overwriting: wipes)
             rmdir(journal)
         }
-        if wipes, kind?.id == nil, let location { try delete(location, overwriting: false) }
-        let paths = try await release(disk, wipes: wipes)
+        if wipes, kind?.id == nil, let location { try emptyDirectory(location, overwriting: false) }
+        let paths = try await unmountAndForget(disk, wipes: wipes)
         printMessage(
             "removed \(disk.title)" + (paths.isEmpty ? "" : "; no longer in use: " + paths.joined(separator: ", ")))
         guard wipes else { return }
@@ -96,7 +98,7 @@ extension HostDisks {
     }
 
     /// Empties a directory.
-    private func delete(_ path: String, overwriting overwrites: Bool) throws(CommandError) {
+    private func emptyDirectory(_ path: String, overwriting overwrites: Bool) throws(CommandError) {
         let find = ["find", path, "-xdev", "-mindepth", "1"]
         if overwrites {
             try Subprocess.require(find + ["-type", "f", "-exec", "shred", "-zn0", "{}", "+"], from: "findutils")
@@ -108,7 +110,7 @@ extension HostDisks {
         var last = ""
         while true {
             do throws(CommandError) {
-                let map = try await newestMap(), osds = disk.osds.filter(map.has).map(\.id)
+                let map = try await fetchNewestMap(), osds = disk.osds.filter(map.isRegistered).map(\.id)
                 if let back = osds.first(where: { map.osds[$0]?.isIn == true }) {
                     throw CommandError(errno: ECANCELED, "\(back) was marked in again, so it is not removed")
                 }
@@ -143,11 +145,13 @@ extension HostDisks {
         )
     }
 
-    func stop(_ disk: LocalDisk) async throws(CommandError) {
+    func stopOSDs(_ disk: LocalDisk) async throws(CommandError) {
         // A newer OSD may have reused a removed OSD's id, and so its service name. That service must keep running.
         let others = Set(
-            try await localDisks().filter { $0.name != disk.name }.flatMap(\.osds).filter(try await newestMap().has)
-                .map(\.part))
+            try await localDisks().filter { $0.name != disk.name }.flatMap(\.osds).filter(
+                try await fetchNewestMap().isRegistered
+            )
+            .map(\.part))
         for osd in disk.osds where !others.contains(osd.part) {
             try await blocking { () throws(CommandError) in try HostUnits.disable(osd.part) }
         }
@@ -173,15 +177,15 @@ extension HostDisks {
         let recorded = journalDisk(of: LocalDisk(name: osd.name, osds: [osd]), disks).map {
             "\(directory)/\($0)/\(osd.store)"
         }
-        let path = recorded ?? LocalFile.resolved("\(directory)/\(osd.name)/fast")
+        let path = recorded ?? LocalFile.resolvedPath("\(directory)/\(osd.name)/fast")
         return path?.hasSuffix("/\(osd.store)") == true ? path : nil
     }
 
     /// Unmounts a disk and removes its record. Does the same for journal devices that no other OSD uses. Returns the
     /// paths of the released devices that are present. The records remain until wiping has finished, so that an
     /// interrupted command can be repeated.
-    private func release(_ disk: LocalDisk, wipes: Bool) async throws(CommandError) -> [String] {
-        let lock = try lock()
+    private func unmountAndForget(_ disk: LocalDisk, wipes: Bool) async throws(CommandError) -> [String] {
+        let lock = try lockDiskList()
         defer { withExtendedLifetime(lock) {} }
         var disks = try OSDDisks(in: directory)
         let others = try await localDisks().filter { $0.name != disk.name }
@@ -221,7 +225,7 @@ extension HostDisks {
         else { return nil }
         try disks.unmount(name)
         // An interrupted `add` can leave a disk with OSDs that this host does not list yet.
-        if let osd = try? await UsedDisk(device, kind, in: try await newestMap(), keys: keys).osds.first {
+        if let osd = try? await UsedDisk(device, kind, in: try await fetchNewestMap(), keys: keys).osds.first {
             throw CommandError(
                 errno: EBUSY, "the disk \(device.path) belongs to \(osd): run `nacre disk add` with it first")
         }

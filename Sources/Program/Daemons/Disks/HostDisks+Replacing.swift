@@ -12,8 +12,8 @@ extension HostDisks {
     package func replace(_ text: String, by path: String, _ options: NewDiskOptions) async throws(CommandError) {
         let disks = try OSDDisks(in: directory)
         // After an interruption, the new disk is known, and may have the old one's name.
-        let known = LocalFile.resolved(path).flatMap(disks.name(ofDisk:))
-        let old = try await find(text, besides: known), isInPlace = old.name == known
+        let known = LocalFile.resolvedPath(path).flatMap(disks.name(ofDisk:))
+        let old = try await findDisk(text, besides: known), isInPlace = old.name == known
         guard !old.osds.isEmpty else {
             throw CommandError(errno: EINVAL, "\(text) has no OSD: name one, as `nacre disk ls` shows it")
         }
@@ -25,11 +25,11 @@ extension HostDisks {
         if isInPlace {
             try await releaseForReformat(old, at: path, options, disks)
         } else if let known {
-            try await checkUnused(known, at: path, replacing: old)
+            try await requireUnusedDisk(known, at: path, replacing: old)
         }
-        let new = try await create([path], options, rebuilding: isInPlace ? old : nil)
+        let new = try await createOSDs([path], options, rebuilding: isInPlace ? old : nil)
         guard Set(new.flatMap(\.osds).map(\.store)).isDisjoint(with: old.osds.map(\.store)) else {
-            try await start(new)
+            try await startOSDs(new)
             throw CommandError(
                 errno: EEXIST, "\(path) is the disk of \(old.title), which runs again: nothing was replaced")
         }
@@ -37,7 +37,7 @@ extension HostDisks {
         // The new OSDs must run even if the old ones cannot be drained.
         var refusal: CommandError?
         do throws(CommandError) { try await drain(old) } catch { refusal = error }
-        try await start(new)
+        try await startOSDs(new)
         do throws(CommandError) { if refusal != nil { try await drain(old) } } catch {
             throw CommandError(
                 errno: error.errno, "\(path) was added, but is not enough to replace \(old.title): \(error)")
@@ -59,7 +59,7 @@ extension HostDisks {
     private func inheritedJournal(of old: LocalDisk, _ disks: OSDDisks) async -> String? {
         await mountJournals(disks)
         guard let name = journalDisk(of: old, disks) else {
-            return journalDirectory(of: old.osds[0], disks).flatMap { LocalFile.resolved($0 + "/..") }
+            return journalDirectory(of: old.osds[0], disks).flatMap { LocalFile.resolvedPath($0 + "/..") }
         }
         if access("\(directory)/\(name)", W_OK) == 0, let path = disks.currentPath(of: name) { return path }
         printMessage("the journal device of \(old.title) has failed, so the new disk keeps its own journal")
@@ -67,11 +67,12 @@ extension HostDisks {
     }
 
     /// Refuses a new disk that is in service already, unless an interrupted replacement has added it.
-    private func checkUnused(_ name: String, at path: String, replacing old: LocalDisk) async throws(CommandError) {
-        let map = try await newestMap()
-        let hasWeight = old.osds.filter(map.has).contains { map.crush.weight(of: $0.id) ?? .zero != .zero }
+    private func requireUnusedDisk(_ name: String, at path: String, replacing old: LocalDisk) async throws(CommandError)
+    {
+        let map = try await fetchNewestMap()
+        let hasWeight = old.osds.filter(map.isRegistered).contains { map.crush.weight(of: $0.id) ?? .zero != .zero }
         guard hasWeight, let disk = try await localDisks().first(where: { $0.name == name }),
-            disk.osds.contains(where: { map.has($0) && map.osds[$0.id]?.upFrom != Epoch.none })
+            disk.osds.contains(where: { map.isRegistered($0) && map.osds[$0.id]?.upFrom != Epoch.none })
         else { return }
         throw CommandError(
             errno: EBUSY,
@@ -86,8 +87,8 @@ extension HostDisks {
         guard disks.disks[old.name]?.kind.id != nil else {
             throw CommandError(errno: EINVAL, "\(path) is the directory of \(old.title): give a new one")
         }
-        let map = try await newestMap()
-        if let up = old.osds.first(where: { map.has($0) && map.isUp($0.id) }) {
+        let map = try await fetchNewestMap()
+        if let up = old.osds.first(where: { map.isRegistered($0) && map.isUp($0.id) }) {
             throw CommandError(
                 errno: EBUSY,
                 "\(up.id) runs on \(path): give a new disk. To rebuild this one from the other copies, stop \(up.part.unit) first"
@@ -114,18 +115,19 @@ extension HostDisks {
                 errno: EBUSY,
                 "\(path) may have the only good copy of some data: wait until no placement group is \(state)")
         }
-        try await stop(old)
+        try await stopOSDs(old)
         try disks.unmount(old.name)
     }
 
     /// Gives the new OSDs the old disk's device class if CRUSH rules select that class.
     private func inheritDeviceClass(of old: LocalDisk, for new: [LocalDisk]) async throws(CommandError) {
-        let map = try await newestMap(), ids = new.flatMap(\.osds).map(\.id)
-        guard let name = old.osds.first(where: map.has).flatMap({ map.crush.device($0.id)?.deviceClass }),
+        let map = try await fetchNewestMap(), ids = new.flatMap(\.osds).map(\.id)
+        guard let name = old.osds.first(where: map.isRegistered).flatMap({ map.crush.device($0.id)?.deviceClass }),
             map.crush.hasRule(forClass: name), ids.contains(where: { map.crush.device($0)?.deviceClass != name })
         else { return }
         printMessage(
-            try await administration.sendChange("osd crush set-device-class", ["class": name, "ids": Self.list(ids)]))
+            try await administration.sendChange(
+                "osd crush set-device-class", ["class": name, "ids": Self.formatOSDList(ids)]))
     }
 }
 

@@ -63,7 +63,7 @@ package struct HostDisks: Sendable {
     }
 
     /// Waits until no other command changes the list of disks.
-    func lock() throws(CommandError) -> FileLock? {
+    func lockDiskList() throws(CommandError) -> FileLock? {
         let path = "\(directory)/\(OSDDisks.lock)"
         if let lock = try FileLock(path, waits: false) { return lock }
         printMessage("waits for another `nacre disk` command")
@@ -71,7 +71,7 @@ package struct HostDisks: Sendable {
     }
 
     /// Fetches an OSD map that includes all changes acknowledged so far.
-    func newestMap() async throws(CommandError) -> OSDMap {
+    func fetchNewestMap() async throws(CommandError) -> OSDMap {
         struct Stat: Report { var epoch: UInt32 }
         let newest: Stat = try await administration.report("osd stat")
         while true {
@@ -103,7 +103,7 @@ package struct HostDisks: Sendable {
         let all: [Metadata] = try await administration.report("osd metadata")
         return try LocalFile.entries(of: directory).compactMap { name in
             guard case .osd(let number) = HostPart(name) else { return nil }
-            let path = LocalFile.resolved("\(directory)/\(name)")
+            let path = LocalFile.resolvedPath("\(directory)/\(name)")
             if let known = all.first(where: { $0.hostname == HostName.current && $0.osdData == path }),
                 let store = UniqueID(known.osdFsid)
             {
@@ -118,7 +118,7 @@ package struct HostDisks: Sendable {
     /// The OSDs that the map has on this host, although their disks were ejected, or the host was installed again.
     private func absentDisks(besides local: [LocalDisk]) async throws(CommandError) -> [LocalDisk] {
         let stores = Set(local.flatMap(\.osds).map(\.store))
-        return try await newestMap().osdsInOrder.compactMap { id, record in
+        return try await fetchNewestMap().osdsInOrder.compactMap { id, record in
             guard record.machine == HostName.current, !record.isUp, !stores.contains(record.uuid) else { return nil }
             let name = "absent-\(id)"
             return LocalDisk(
@@ -128,24 +128,26 @@ package struct HostDisks: Sendable {
 
     /// Finds a disk by an OSD, a device path or a directory that the user has typed. The disk called `other` is chosen
     /// only if no other disk matches.
-    func find(_ text: String, besides other: String? = nil, mayBeAbsent: Bool = true) async throws(CommandError)
+    func findDisk(_ text: String, besides other: String? = nil, mayBeAbsent: Bool = true) async throws(CommandError)
         -> LocalDisk
     {
         var all = try await localDisks()
         if mayBeAbsent { all += try await absentDisks(besides: all) }
-        if other != nil, let disk = try? await find(text, among: all.filter { $0.name != other }), !disk.osds.isEmpty {
+        if other != nil, let disk = try? await findDisk(text, among: all.filter { $0.name != other }),
+            !disk.osds.isEmpty
+        {
             return disk
         }
-        return try await find(text, among: all)
+        return try await findDisk(text, among: all)
     }
 
-    private func find(_ text: String, among all: [LocalDisk]) async throws(CommandError) -> LocalDisk {
+    private func findDisk(_ text: String, among all: [LocalDisk]) async throws(CommandError) -> LocalDisk {
         let disks = try OSDDisks(in: directory)
-        let map = try await newestMap()
+        let map = try await fetchNewestMap()
         if case .osd(let id) = HostPart(text.hasPrefix("osd.") ? text : "osd." + text) {
             // The number of a removed OSD may have been given to a new one.
             let found = all.filter { $0.osds.contains { $0.id == id } }
-            guard let disk = found.first(where: { $0.osds.contains { map.has($0) } }) ?? found.first else {
+            guard let disk = found.first(where: { $0.osds.contains { map.isRegistered($0) } }) ?? found.first else {
                 let advice =
                     switch map.osds[id]?.machine {
                     case HostName.current: "`nacre disk add` brings an ejected disk back"
@@ -162,11 +164,11 @@ package struct HostDisks: Sendable {
             }
             return disk
         }
-        let path = LocalFile.resolved(text) ?? text, name = disks.name(ofDisk: path)
-        let present = all.first { $0.name == name || LocalFile.resolved("\(directory)/\($0.name)") == path }
+        let path = LocalFile.resolvedPath(text) ?? text, name = disks.name(ofDisk: path)
+        let present = all.first { $0.name == name || LocalFile.resolvedPath("\(directory)/\($0.name)") == path }
         // A dead disk can be matched only by its former name.
         let dead = all.filter { disk in
-            disks.disks[disk.name]?.path == path && !disk.osds.contains { map.has($0) && map.isUp($0.id) }
+            disks.disks[disk.name]?.path == path && !disk.osds.contains { map.isRegistered($0) && map.isUp($0.id) }
         }
         let unused = name.map { LocalDisk(name: $0, osds: []) }
         guard let disk = present ?? (dead.count == 1 ? dead[0] : nil) ?? unused else {
@@ -212,11 +214,11 @@ package struct HostDisks: Sendable {
             throw CommandError(errno: EINVAL, "\(path) is not a disk that Nacre has encrypted")
         }
         if !EncryptedDisk.isOpen(id) { try EncryptedDisk(disk: device, id: id).open(key: try await keys.key(of: id)) }
-        return EncryptedDisk.mapping(of: id).path
+        return EncryptedDisk.decryptedDevice(of: id).path
     }
 }
 
 extension OSDMap {
     /// False if the OSD was removed, even if another one has its number.
-    func has(_ osd: HostDisks.LocalOSD) -> Bool { osds[osd.id]?.uuid == osd.store }
+    func isRegistered(_ osd: HostDisks.LocalOSD) -> Bool { osds[osd.id]?.uuid == osd.store }
 }

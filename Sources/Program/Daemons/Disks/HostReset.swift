@@ -88,7 +88,7 @@ package struct HostReset {
         guard let path = disks.currentPath(of: name) else {
             return printMessage("the disk of \(name) is not there, so it keeps its data")
         }
-        try EmptyDisk(path: path).clear(id)
+        try EmptyDisk(path: path).makeAppearEmpty(id)
         printMessage("cleared \(path)")
     }
 

@@ -15,8 +15,8 @@ package enum MountPoints {
     private static let markedLimit = 64
 
     /// Refuses to create something in a directory whose disk is not mounted.
-    static func check(_ directory: String) throws(CommandError) {
-        let path = absolute(directory)
+    static func requireMounted(_ directory: String) throws(CommandError) {
+        let path = resolvedPath(directory)
         if let place = missing(for: path, fstab: text(of: "/etc/fstab"), mounts: text(of: "/proc/self/mountinfo")) {
             throw CommandError(
                 errno: ENODEV,
@@ -39,7 +39,7 @@ package enum MountPoints {
         let wanted = fstab.split(separator: "\n").compactMap { line -> String? in
             let fields = line.split(whereSeparator: \.isWhitespace)
             guard fields.count >= 3, !fields[0].hasPrefix("#"), fields[1].hasPrefix("/") else { return nil }
-            return trimmed(unescape(fields[1]))
+            return withoutTrailingSlash(unescape(fields[1]))
         }
         return ancestors(of: path).first { $0 != "/" && wanted.contains($0) && !mounted.contains($0) }
     }
@@ -57,7 +57,7 @@ package enum MountPoints {
     /// Writes the marker file underneath the mount that holds this directory. Does nothing if the directory is on the
     /// root file system, or without root privileges.
     static func writeMarker(for directory: String) {
-        let path = absolute(directory), mounted = parseMounts(text(of: "/proc/self/mountinfo"))
+        let path = resolvedPath(directory), mounted = parseMounts(text(of: "/proc/self/mountinfo"))
         guard let place = ancestors(of: path).first(where: { place in mounted.contains { $0.place == place } }),
             place != "/", let type = mounted.last(where: { $0.place == place })?.type,
             // File systems in memory do not survive being unmounted.
@@ -86,7 +86,7 @@ package enum MountPoints {
         return (0...names.count).reversed().map { "/" + names.prefix($0).joined(separator: "/") }
     }
 
-    private static func trimmed(_ path: String) -> String {
+    private static func withoutTrailingSlash(_ path: String) -> String {
         path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
     }
 
@@ -110,7 +110,7 @@ package enum MountPoints {
     }
 
     /// The path with symlinks resolved, as far as it exists.
-    private static func absolute(_ path: String) -> String {
+    private static func resolvedPath(_ path: String) -> String {
         var rest: [Substring] = []
         var names = path.split(separator: "/")
         let root = path.hasPrefix("/") ? "/" : "./"

@@ -38,7 +38,7 @@ extension OSDDisks {
         guard disk.kind == .directory || DiskMount.isMounted(disk.path) else {
             throw CommandError(errno: ENODEV, "nothing is mounted at \(disk.path)")
         }
-        if disk.shared != nil { try Self.make("\(directory)/\(disk.path)") }
+        if disk.shared != nil { try Self.makeDirectory("\(directory)/\(disk.path)") }
         guard symlink(disk.path, "\(directory)/\(osd)") == 0 || errno == EEXIST else {
             throw LocalFile.failure("\(directory)/\(osd)")
         }
@@ -58,7 +58,7 @@ extension OSDDisks {
         if let encrypted, !EncryptedDisk.isOpen(id) {
             // A key is created only for a disk that has never been used.
             let isUnused = !encrypted.hasHeader && access(location, F_OK) != 0
-            key = isUnused ? try await keys.newKey(of: id, for: device.path) : try await keys.key(of: id)
+            key = isUnused ? try await keys.createKey(of: id, for: device.path) : try await keys.key(of: id)
         }
         try await blocking { [key] () throws(CommandError) in
             // The OSDs of a shared disk start at the same time.
@@ -76,7 +76,7 @@ extension OSDDisks {
 
     /// Returns the decrypted device, with a file system.
     private func open(_ disk: EncryptedDisk, key: String, isNew: Bool) throws(CommandError) -> EmptyDisk {
-        let mapping = EncryptedDisk.mapping(of: disk.id)
+        let mapping = EncryptedDisk.decryptedDevice(of: disk.id)
         if !EncryptedDisk.isOpen(disk.id) {
             if isNew, disk.hasHeader, disk.lacksKeyslot { try disk.disk.wipe(for: disk.id) }
             if !disk.hasHeader { try disk.format(key: key, isNew: isNew) }
@@ -93,14 +93,14 @@ extension OSDDisks {
     /// Creates the mount point durably, because its existence shows that the disk is in use. A marker file in it
     /// prevents daemons from creating a new OSD there while the disk is missing.
     static func makeMountPoint(_ location: String) throws(CommandError) {
-        try make(location)
+        try makeDirectory(location)
         let marker = "\(location)/\(MountPoints.mark)"
         guard access(marker, F_OK) != 0 else { return }
-        try LocalFile.replace(Bytes((LocalFile.resolved(location) ?? location) + "\n"), at: marker)
+        try LocalFile.replace(Bytes((LocalFile.resolvedPath(location) ?? location) + "\n"), at: marker)
         try LocalFile.flush(location + "/..")
     }
 
-    private static func make(_ directory: String) throws(CommandError) {
+    private static func makeDirectory(_ directory: String) throws(CommandError) {
         guard nacre_make_directory(directory) == 0 || errno == EEXIST else {
             throw CommandError(errno: errno, "cannot make \(directory): \(String(cString: strerror(errno)))")
         }

@@ -115,7 +115,7 @@ package struct OSDDisks: Sendable {
     package func osds(on shared: String) -> [String] { disks.filter { $0.value.shared == shared }.keys.sorted() }
 
     /// Refuses to change the number of OSDs on a known disk.
-    private func check(_ number: Int?, against name: String, called path: String) throws(CommandError) {
+    private func requireOSDCount(_ number: Int?, against name: String, called path: String) throws(CommandError) {
         let count = max(1, osds(on: name).count)
         guard let number, number != count else { return }
         throw CommandError(
@@ -148,7 +148,7 @@ package struct OSDDisks: Sendable {
                 throw CommandError(errno: EINVAL, "the disk \(named) is named twice")
             }
             if let known = Self.name(ofDisk: path, among: disks, in: directory) {
-                try check(number, against: known, called: named)
+                try requireOSDCount(number, against: known, called: named)
             } else {
                 new.append(Disk(path: path, kind: try kind(of: path, for: number ?? 1)))
             }
@@ -179,7 +179,7 @@ package struct OSDDisks: Sendable {
     /// by now.
     func currentPath(of name: String) -> String? {
         guard let disk = disks[name] else { return nil }
-        return disk.kind.id == nil ? disk.path : device(of: name).flatMap { LocalFile.resolved($0.path) }
+        return disk.kind.id == nil ? disk.path : device(of: name).flatMap { LocalFile.resolvedPath($0.path) }
     }
 
     /// Finds an OSD's device among the candidate paths in `names`.
@@ -188,7 +188,7 @@ package struct OSDDisks: Sendable {
         if let own = devices.first(where: { $0.belongs(to: id) }) { return own }
         // The directory is created with the disk's file system. If it is missing, the disk is recorded but not yet
         // formatted.
-        return access(location, F_OK) == 0 ? nil : devices.first { (try? $0.check()) != nil }
+        return access(location, F_OK) == 0 ? nil : devices.first { (try? $0.requireUsableAndEmpty()) != nil }
     }
 
     func kind(of path: String, for osds: Int) throws(CommandError) -> Kind {
@@ -198,7 +198,7 @@ package struct OSDDisks: Sendable {
         }
         switch status.st_mode & S_IFMT {
         case S_IFBLK:
-            try EmptyDisk(path: path).check(for: osds)
+            try EmptyDisk(path: path).requireUsableAndEmpty(for: osds)
             var random = SystemRandomNumberGenerator()
             return .device(UniqueID(using: &random))
         case S_IFDIR:
@@ -209,7 +209,7 @@ package struct OSDDisks: Sendable {
             var space = statvfs()
             if osds > 1, statvfs(path, &space) == 0 {
                 let free = UInt64(space.f_bavail) * UInt64(space.f_frsize)
-                try EmptyDisk.checkSpace(free, for: osds, at: "the directory \(path)")
+                try EmptyDisk.requireSpace(free, for: osds, at: "the directory \(path)")
             }
             return DiskMount.isMounted(path) ? .mounted : .directory
         default:
@@ -240,7 +240,7 @@ package struct OSDDisks: Sendable {
     }
 
     /// Names for the directories of new OSDs, preferably with the numbers that these will get.
-    func freeNames(_ count: Int, in map: OSDMap, preferring ids: [OSDID] = []) throws(CommandError) -> [String] {
+    func unusedNames(_ count: Int, in map: OSDMap, preferring ids: [OSDID] = []) throws(CommandError) -> [String] {
         let known = try Membership(in: directory)?.known.stores ?? [:]
         let taken = Set(try LocalFile.entries(of: directory)).union(disks.keys).union(known.keys)
         let unused = (0..<Int32(MapLimits.osds)).lazy.map { OSDID($0) }.filter { map.osds[$0] == nil }
@@ -251,10 +251,10 @@ package struct OSDDisks: Sendable {
         return Array(names.prefix(count))
     }
 
-    /// Renames the records of OSDs that have not been created yet, using `freeNames`. Returns the new names.
+    /// Renames the records of OSDs that have not been created yet, using `unusedNames`. Returns the new names.
     mutating func rename(new osds: [String], in map: OSDMap) throws(CommandError) -> [String] {
         let records = osds.map { disks.removeValue(forKey: $0) }
-        let names = try freeNames(osds.count, in: map)
+        let names = try unusedNames(osds.count, in: map)
         for (name, record) in zip(names, records) {
             disks[name] = record?.shared.map { Disk(path: "\($0)/\(name)", kind: .directory) } ?? record
         }

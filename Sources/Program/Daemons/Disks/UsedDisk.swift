@@ -21,7 +21,7 @@ struct UsedDisk {
         // Another host may have the disk mounted, so the first pass changes nothing.
         guard try !read(source.path, in: map), device.owner != nil else { return }
         // After a power cut or an error, the newest files may exist only in the file system's journal.
-        try DiskMount.check(source.path)
+        try DiskMount.repairFileSystem(source.path)
         _ = try read(source.path, in: map)
     }
 

@@ -28,7 +28,7 @@ extension S3Configuration {
         }
     }
 
-    fileprivate func encryption() throws(CommandError) -> TLSContext? {
+    fileprivate func makeTLSContext() throws(CommandError) -> TLSContext? {
         guard let certificates else { return nil }
         do throws(TLSError) {
             let context = try TLSContext.server(certificates: certificates, wantsCertificate: false)
@@ -100,7 +100,7 @@ private actor S3Daemon {
 
     /// Starts serving. Returns the address with the port that the system chose. Restarts keep that port.
     func start() async throws(CommandError) -> Endpoint {
-        let (encryption, masterKeys) = (try configuration.encryption(), try configuration.readMasterKeys())
+        let (encryption, masterKeys) = (try configuration.makeTLSContext(), try configuration.readMasterKeys())
         try openAccessLog()
         let cluster = try await RunningDaemon.connect(to: monitors, key, logger, as: "s3")
         do throws(CommandError) {
@@ -126,7 +126,7 @@ private actor S3Daemon {
     private func serve(_ encryption: TLSContext?, _ masterKeys: MasterKeys?, _ cluster: Cluster)
         async throws(CommandError) -> (Instance, Endpoint)
     {
-        configuration.polling.begin(on: cluster.loop)
+        configuration.polling.enable(on: cluster.loop)
         // The settings determine whether reads prefer this host.
         cluster.followClientSettings(for: self)
         let pools = try await S3Pools(of: cluster)
@@ -233,7 +233,7 @@ private actor S3Daemon {
             logger.error("the master keys stay as they were: \(error)")
         }
         do throws(CommandError) {
-            guard let encryption = try configuration.encryption(), let instance else { return }
+            guard let encryption = try configuration.makeTLSContext(), let instance else { return }
             await instance.server.use(encryption)
             logger.notice("new connections use the reloaded certificate")
         } catch {

@@ -119,7 +119,8 @@ package actor MetricsServer {
 
     private func respond(_ request: MetricsRequest) async -> MetricsResponse {
         switch request.path {
-        case "/metrics": return MetricsResponse(await text(), type: "text/plain; version=0.0.4; charset=utf-8")
+        case "/metrics":
+            return MetricsResponse(await collectMetrics(), type: "text/plain; version=0.0.4; charset=utf-8")
         case "/", "/overview.json":
             if let denial = request.denial(on: HostName.current) { return MetricsResponse(.forbidden, denial) }
             let monitors = sources.flatMap(\.monitors)
@@ -134,7 +135,7 @@ package actor MetricsServer {
     }
 
     /// The concatenated metrics of all daemons.
-    private func text() async -> Bytes {
+    private func collectMetrics() async -> Bytes {
         var parts: [UInt8] = []
         for source in sources { parts += await source.text().array }
         return Bytes(parts)

@@ -41,7 +41,7 @@ package struct MetricsSource: Sendable {
             }, monitors: monitors)
     }
 
-    /// The settings are followed while this object exists.
+    /// Keeps the subscription to settings changes alive as long as this object exists.
     private final class Subscriber: Sendable {}
 }
 

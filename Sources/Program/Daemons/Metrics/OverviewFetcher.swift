@@ -26,19 +26,20 @@ actor OverviewFetcher {
 
     func overview(as key: Keyring.Entry?, from monitors: [Endpoint]) async -> MetricsResponse {
         do throws(RADOSError) {
-            let reply = try await cluster(as: key, monitors).command(["overview"], timeout: .seconds(5))
+            let reply = try await connectedCluster(as: key, monitors).command(["overview"], timeout: .seconds(5))
             if reply.errno == 0 { return MetricsResponse(reply.output, type: "application/json") }
-            return Self.needsKey(reply.errno) ? .unauthorized : MetricsResponse(.serviceUnavailable, reply.message)
+            return Self.isAccessError(reply.errno) ? .unauthorized : MetricsResponse(.serviceUnavailable, reply.message)
         } catch {
             if let visit = viewers.removeValue(forKey: key) { await visit.cluster.shutdown() }
-            return Self.needsKey(error.errno) ? .unauthorized : MetricsResponse(.serviceUnavailable, error.description)
+            return Self.isAccessError(error.errno)
+                ? .unauthorized : MetricsResponse(.serviceUnavailable, error.description)
         }
     }
 
     /// Lists all images with the viewer's rights.
     func images(as key: Keyring.Entry?, from monitors: [Endpoint]) async -> MetricsResponse {
         do throws(RADOSError) {
-            let cluster = try await cluster(as: key, monitors)
+            let cluster = try await connectedCluster(as: key, monitors)
             let pools = try await cluster.map().poolsInOrder.filter { $0.application != "s3" }.map(\.name)
             let listings = pools.map { pool in
                 viewers[key]?.listings[pool] ?? Task { await ImageListing(of: pool, in: cluster) }
@@ -53,15 +54,16 @@ actor OverviewFetcher {
             }
             return MetricsResponse(images.json(), type: "application/json")
         } catch {
-            return Self.needsKey(error.errno) ? .unauthorized : MetricsResponse(.serviceUnavailable, error.description)
+            return Self.isAccessError(error.errno)
+                ? .unauthorized : MetricsResponse(.serviceUnavailable, error.description)
         }
     }
 
-    private static func needsKey(_ errno: Int32) -> Bool {
+    private static func isAccessError(_ errno: Int32) -> Bool {
         [Errno.notPermitted, Errno.accessDenied].contains(errno)
     }
 
-    private func cluster(as key: Keyring.Entry?, _ monitors: [Endpoint]) async throws(RADOSError) -> Cluster {
+    private func connectedCluster(as key: Keyring.Entry?, _ monitors: [Endpoint]) async throws(RADOSError) -> Cluster {
         if let visit = viewers[key] {
             viewers[key]?.last = .now
             return visit.cluster

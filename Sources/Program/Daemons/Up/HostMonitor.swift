@@ -35,7 +35,7 @@ struct HostMonitor {
         }
         let others = member.monitors.filter { $0 != listen }
         do throws(CommandError) {
-            if name == nil, let known = member.known.monitor { try await checkRemoved(known, others, key) }
+            if name == nil, let known = member.known.monitor { try await requireRemovedFromMap(known, others, key) }
             guard var configuration = try await configuration(listen, others, key) else { return nil }
             configuration.join = others
             let (daemon, place) = try await RunningDaemon.startMonitorWithInfo(configuration)
@@ -49,9 +49,11 @@ struct HostMonitor {
         }
     }
 
-    /// Refuses to replace a monitor that is still in the map. If its disk were mounted again, it would return with its
-    /// earlier promises.
-    private func checkRemoved(_ known: String, _ others: [Endpoint], _ key: KeySource) async throws(CommandError) {
+    /// Refuses to replace a monitor that is still in the map. If its disk were mounted again, the old monitor would
+    /// rejoin with its outdated voting state.
+    private func requireRemovedFromMap(_ known: String, _ others: [Endpoint], _ key: KeySource)
+        async throws(CommandError)
+    {
         guard !others.isEmpty else { return }
         let connection = try await ClusterConnection.open(monitors: others, key: key, timeoutSeconds: 10)
         let map = try? await connection.map()
@@ -82,7 +84,7 @@ struct HostMonitor {
             )
         }
         guard
-            let bootstrapState = try await ClusterConnection.bootstrapState(
+            let bootstrapState = try await ClusterConnection.fetchBootstrapState(
                 forCandidate: Self.ownName, at: listen, always: isWanted, of: others, key: key)
         else { return nil }
         guard let entry = bootstrapState.key else {

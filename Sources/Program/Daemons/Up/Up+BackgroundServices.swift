@@ -41,7 +41,7 @@ extension Up {
                 isNeeded = true
                 var current = clusterContext
                 current.monitors = monitors(clusterContext)
-                let key = try await key(of: name, service.capabilities, current, isRefused: isRefused)
+                let key = try await getOrCreateKey(of: name, service.capabilities, current, isRefused: isRefused)
                 if service == .mds {
                     try await FurtherServices.startMetadataServer(
                         metadataServerConfiguration(current), monitors: current.monitors, key: key, logger)()
@@ -79,7 +79,7 @@ extension Up {
         return configuration
     }
 
-    /// The monitors may have changed while the service has waited.
+    /// The current monitor addresses. They may have changed while the service was waiting to start.
     private func monitors(_ clusterContext: ClusterContext) -> [Endpoint] {
         let known = clusterContext.isOfSeveral ? (try? Membership(in: directory))?.monitors ?? [] : []
         return known + clusterContext.monitors.filter { !known.contains($0) }

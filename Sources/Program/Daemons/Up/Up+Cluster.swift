@@ -30,7 +30,8 @@ extension Up {
     private static let standardListen = Endpoint(host: "127.0.0.1", port: MonitorAddresses.port)
 
     /// Starts this host's monitor, if it has one, and finds the others.
-    func findCluster(_ plan: Plan, _ serving: @Sendable (RunningDaemon) -> Void) async throws(CommandError)
+    func startMonitorAndFindCluster(_ plan: Plan, _ serving: @Sendable (RunningDaemon) -> Void)
+        async throws(CommandError)
         -> ClusterContext
     {
         var member = try Membership(in: directory)
@@ -117,7 +118,7 @@ extension Up {
         let isOpen = !listen.isLoopback
         if !isOpen, Membership.key(in: directory).entry != nil { warnOfLoopback(listen) }
         let makesKeys = isOpen && plan.isNew
-        if makesKeys { try await makeKeys(monitorDirectory) }
+        if makesKeys { try await enableAuthentication(monitorDirectory) }
         let (monitor, address) = try await RunningDaemon.startMonitorWithInfo(
             MonitorConfiguration(directory: monitorDirectory, listen: listen))
         serving(monitor)
@@ -141,7 +142,7 @@ extension Up {
                 printClientSetup()
                 printMessage(
                     try await Self.withAdministration(clusterContext) { asked throws(CommandError) in
-                        try await asked.invitation()
+                        try await asked.createInvitation()
                     })
             }
         }
@@ -157,11 +158,11 @@ extension Up {
     /// The key of the NBD server. It has its own key, so that the administrator's can be changed. If the directory has
     /// none, as with an earlier release, or if `isRefused` is true, the administrator's key is used to get one.
     func serverKey(_ clusterContext: ClusterContext, isRefused: Bool = false) async throws(CommandError) -> KeySource {
-        try await key(of: Self.serverEntity, serverCapabilities, clusterContext, isRefused: isRefused)
+        try await getOrCreateKey(of: Self.serverEntity, serverCapabilities, clusterContext, isRefused: isRefused)
     }
 
     /// The key of one of this host's clients, which is created with these capabilities if necessary.
-    func key(
+    func getOrCreateKey(
         of name: EntityName, _ capabilities: [String: String], _ clusterContext: ClusterContext, isRefused: Bool
     ) async throws(CommandError) -> KeySource {
         let own = Membership.key(of: name, in: directory), administrator = Membership.key(in: directory)
@@ -189,7 +190,7 @@ extension Up {
     }
 
     /// Enables authentication in a new cluster before any other host can reach it. This is idempotent.
-    private func makeKeys(_ monitorDirectory: String) async throws(CommandError) {
+    private func enableAuthentication(_ monitorDirectory: String) async throws(CommandError) {
         let (monitor, address) = try await RunningDaemon.startMonitorWithInfo(
             MonitorConfiguration(directory: monitorDirectory, listen: Endpoint(host: "127.0.0.1", port: 0)))
         let result: Result<Void, CommandError>

@@ -10,7 +10,7 @@ extension Up {
     func markForEncryption(_ new: [OSDDisks.Disk], _ known: OSDDisks) throws(CommandError) -> [OSDDisks.Disk] {
         try EncryptedDisk.requireCryptsetup()
         for path in disks {
-            guard let name = LocalFile.resolved(path).flatMap(known.name(ofDisk:)),
+            guard let name = LocalFile.resolvedPath(path).flatMap(known.name(ofDisk:)),
                 known.disks[name]?.kind.isEncrypted == false
             else { continue }
             throw CommandError(
@@ -36,7 +36,7 @@ extension Up {
             for name in Set(plan.newDisks.map { plan.disks.sharedDisk(of: $0) ?? $0 }) {
                 guard let disk = plan.disks.disks[name] else { continue }
                 guard let id = disk.kind.id else { throw OSDDisks.cannotEncryptError(disk.path) }
-                try await clusterContext.diskKeys.newKey(of: id, for: disk.path)
+                try await clusterContext.diskKeys.createKey(of: id, for: disk.path)
                 try plan.disks.markForEncryption(name)
             }
         } catch {

@@ -64,7 +64,7 @@ extension Up {
         let names = [Self.serverEntity, .administrator] + ServiceReport.Service.allCases.map(Self.entity)
         var kept: [Keyring.Entry] = []
         for name in names { if let entry = try Membership.entry(of: name, in: directory) { kept.append(entry) } }
-        let changed = try await ClusterConnection.changedKeys(of: Self.machine, kept, through: cluster)
+        let changed = try await ClusterConnection.fetchRotatedKeys(of: Self.machine, kept, through: cluster)
         for entry in changed where names.contains(entry.name) {
             try Membership.keep(entry, in: directory)
             DaemonLog.logger("up").notice(

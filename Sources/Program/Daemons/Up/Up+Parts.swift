@@ -23,7 +23,7 @@ extension Up {
         case .monitor:
             plan.isOfMonitor = true
             try checkAddress(for: member)
-            _ = try await findCluster(plan, serving)
+            _ = try await startMonitorAndFindCluster(plan, serving)
         case .osd(let id):
             try checkNetworks()
             try rememberNetworks()

@@ -67,18 +67,18 @@ extension Up {
         guard isSetup, isService, HostUnits.areAvailable, token != nil else { return [] }
         let known = try OSDDisks(in: directory)
         return disks.filter { path in
-            guard let path = LocalFile.resolved(path), SysfsDevice(node: path) != nil else { return false }
+            guard let path = LocalFile.resolvedPath(path), SysfsDevice(node: path) != nil else { return false }
             return EmptyDisk(path: path).owner != nil && known.name(ofDisk: path) == nil
         }
     }
 
     /// Records the OSDs of used disks, so that their services start them.
-    func adopt(_ paths: [String], _ clusterContext: ClusterContext) async throws(CommandError) {
+    func importUsedDisks(_ paths: [String], _ clusterContext: ClusterContext) async throws(CommandError) {
         guard !paths.isEmpty else { return }
         do throws(CommandError) {
             try await HostDisks.with(
                 monitors: clusterContext.monitors, key: clusterContext.key, printMessage: printMessage
-            ) { host throws(CommandError) in _ = try await host.create(paths, NewDiskOptions()) }
+            ) { host throws(CommandError) in _ = try await host.createOSDs(paths, NewDiskOptions()) }
         } catch {
             throw CommandError(
                 errno: error.errno,
@@ -111,13 +111,13 @@ extension Up {
             let clusterContext = try await existingCluster(member), known = try OSDDisks(in: directory)
             // A known disk may have died.
             let new = disks.filter { path in
-                !known.disks.values.contains { $0.path == LocalFile.resolved(path) ?? path }
+                !known.disks.values.contains { $0.path == LocalFile.resolvedPath(path) ?? path }
             }
             try await HostDisks.with(
                 monitors: clusterContext.monitors, key: clusterContext.key, printMessage: printMessage
             ) { host throws(CommandError) in
                 try await host.add(new, options)
-                if let osds { try await host.addDirectories(upTo: osds, options) }
+                if let osds { try await host.addDirectoryOSDs(upTo: osds, options) }
             }
         } catch {
             DaemonLog.logger("up").error("no OSD was added: \(error.description)")
@@ -171,5 +171,5 @@ extension Up {
         return CommandError(errno: code, "cannot make \(path): \(String(cString: strerror(code)))")
     }
 
-    private static func absolute(_ path: String) -> String { LocalFile.resolved(path) ?? path }
+    private static func absolute(_ path: String) -> String { LocalFile.resolvedPath(path) ?? path }
 }

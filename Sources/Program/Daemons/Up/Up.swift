@@ -111,8 +111,8 @@ package struct Up: Sendable {
         async throws(CommandError)
     {
         try checkNetworks()
-        var plan = try prepare()
-        let clusterContext = try await findCluster(plan, serving)
+        var plan = try prepareDirectoryAndPlan()
+        let clusterContext = try await startMonitorAndFindCluster(plan, serving)
         try rememberNetworks()
         try await nameNewDisks(&plan, clusterContext)
         try await encryptNewDisks(&plan, clusterContext)
@@ -130,7 +130,7 @@ package struct Up: Sendable {
         // The process ends now, and with it the connection that the tasks below would use.
         if isSetup {
             try finishSetup()
-            return try await adopt(used, clusterContext)
+            return try await importUsedDisks(used, clusterContext)
         }
         if let cluster {
             for service in ServiceReport.Service.allCases {
@@ -201,7 +201,7 @@ package struct Up: Sendable {
     }
 
     /// Creates the directory if necessary, and reads its contents.
-    private func prepare() throws(CommandError) -> Plan {
+    private func prepareDirectoryAndPlan() throws(CommandError) -> Plan {
         let member = try Membership(in: directory)
         var known = member?.known ?? KnownDaemons()
         var disks = try OSDDisks(in: directory)
@@ -217,8 +217,8 @@ package struct Up: Sendable {
         let perDisk = osdsPerDisk ?? 1
         try checkAddress(for: member)
         // Release 0.1 recorded nothing about a cluster of one host.
-        let isThere = RunningDaemon.hasMaps(in: "\(directory)/\(Self.monitorPrefix)a")
-        if member == nil, disks.disks.isEmpty, !isThere { try MountPoints.check(directory) }
+        let isThere = RunningDaemon.hasMonitorStore(in: "\(directory)/\(Self.monitorPrefix)a")
+        if member == nil, disks.disks.isEmpty, !isThere { try MountPoints.requireMounted(directory) }
         let isAlone = token == nil && member?.isSingleHost != false
         let hasNoDisks = disks.disks.isEmpty && named.isEmpty
         let osds = osds ?? member?.osds ?? (hasNoDisks ? (isAlone ? Self.defaultOSDCount : 1) : 0)
@@ -273,13 +273,14 @@ package struct Up: Sendable {
     /// The name of this host's monitor; nil if it has none.
     func monitorName() throws(CommandError) -> String? {
         try LocalFile.entries(of: directory).last { name in
-            name.hasPrefix(Self.monitorPrefix) && RunningDaemon.hasMaps(in: "\(directory)/\(name)") && !isCopy(name)
+            name.hasPrefix(Self.monitorPrefix) && RunningDaemon.hasMonitorStore(in: "\(directory)/\(name)")
+                && !isCopiedMonitorDirectory(name)
         }.map { String($0.dropFirst(Self.monitorPrefix.count)) }
     }
 
     /// True if this directory is a copy of another monitor directory next to it. The maps in a copy contain the
     /// original monitor's name.
-    private func isCopy(_ name: String) -> Bool {
+    private func isCopiedMonitorDirectory(_ name: String) -> Bool {
         MonitorDaemon.name(in: "\(directory)/\(name)").map { Self.monitorPrefix + $0 != name } ?? false
     }
 

@@ -48,14 +48,14 @@ package struct ChunkDecoder {
             switch state {
             case .line:
                 guard let line = try takeLine(&rest) else { return }
-                try begin(line)
+                try beginChunk(line)
             case .data(let count):
                 let data = rest[0..<min(count, rest.count)]
                 rest = rest[data.count..<rest.count]
                 digest?.add(data)
                 take(data)
                 state = data.count < count ? .data(count - data.count) : .dataEnd
-                if case .dataEnd = state { try checkChunk() }
+                if case .dataEnd = state { try verifyChunkSignature() }
             case .dataEnd:
                 guard let line = try takeLine(&rest) else { return }
                 guard line.isEmpty else { throw Self.malformedBodyError }
@@ -85,7 +85,7 @@ package struct ChunkDecoder {
         return nil
     }
 
-    private mutating func begin(_ line: String) throws(S3Error) {
+    private mutating func beginChunk(_ line: String) throws(S3Error) {
         let parts = line.split(separator: ";", maxSplits: 1)
         guard let size = parts.first, size.utf8.count <= 15, size.first?.isHexDigit == true,
             let count = Int(size, radix: 16)
@@ -99,12 +99,12 @@ package struct ChunkDecoder {
         if count > 0 {
             state = .data(count)
         } else {
-            try checkChunk()
+            try verifyChunkSignature()
             state = .trailers
         }
     }
 
-    private mutating func checkChunk() throws(S3Error) {
+    private mutating func verifyChunkSignature() throws(S3Error) {
         guard let signatures, let digest else { return }
         let signature = signatures.by.signature(ofChunk: digest.finish(), after: signatures.previous)
         guard signature.isSameSecret(as: chunkSignature) else { throw Self.signatureMismatchError }

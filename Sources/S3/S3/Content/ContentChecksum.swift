@@ -29,7 +29,7 @@ package enum ChecksumKind: String, CaseIterable, Sendable {
     }
 
     /// Whether `text` is well-formed for this algorithm.
-    func isValue(_ text: String) -> Bool { Base64.decode(text)?.count == size }
+    func isWellFormed(_ text: String) -> Bool { Base64.decode(text)?.count == size }
 
     var mismatch: S3Error {
         S3Error(.badDigest, "The \(rawValue) you specified did not match the calculated checksum.")

@@ -37,8 +37,8 @@ final class ContentReader: ContentSource, @unchecked Sendable {
 
     func next() async throws(S3Error) -> Bytes? {
         currentLease = nil
-        let first = ahead.isEmpty ? takePart(mayBeSmall: true) : nil
-        while ahead.count < S3Limits.readsAhead, let (part, lease) = takePart(mayBeSmall: false) {
+        let first = ahead.isEmpty ? takeNextExtent(mayBeSmall: true) : nil
+        while ahead.count < S3Limits.readsAhead, let (part, lease) = takeNextExtent(mayBeSmall: false) {
             ahead.append(Task(executorPreference: executor) { await self.read(part, ahead: lease) })
         }
         if let (part, lease) = first {
@@ -58,7 +58,7 @@ final class ContentReader: ContentSource, @unchecked Sendable {
     }
 
     /// The extent for the next read, and its memory lease; nil at the end.
-    private func takePart(mayBeSmall: Bool) -> (Extent, MemoryBudget.Lease)? {
+    private func takeNextExtent(mayBeSmall: Bool) -> (Extent, MemoryBudget.Lease)? {
         guard var part = extents.first else { return nil }
         let start = ContentPools.locate(part.offset, order: part.order).offset
         let wanted = min(part.length, UInt64(S3Limits.transferBytes), 1 << UInt64(part.order) - start)

@@ -58,7 +58,7 @@ package final class FormReader: ContentSource, @unchecked Sendable {
         }
     }
 
-    private func fill() async throws(S3Error) {
+    private func fillBuffer() async throws(S3Error) {
         guard let more = try await source.next() else { throw Self.malformed }
         more.withUnsafeBytes { buffer += $0 }
     }
@@ -72,7 +72,7 @@ package final class FormReader: ContentSource, @unchecked Sendable {
                     .malformedPOSTRequest, "The fields before the file have more than \(S3Limits.maxFormBytes) bytes")
             }
             guard let end else {
-                try await fill()
+                try await fillBuffer()
                 continue
             }
             guard let text = String(validating: buffer[..<end], as: UTF8.self) else { throw Self.malformed }
@@ -87,7 +87,7 @@ package final class FormReader: ContentSource, @unchecked Sendable {
         var fields: [String: String] = [:]
         _ = try await readText(before: delimiter)
         while true {
-            while buffer.count < 2 { try await fill() }
+            while buffer.count < 2 { try await fillBuffer() }
             guard !buffer.starts(with: "--".utf8) else {
                 throw S3Error(.invalidArgument, "The form has no field 'file'")
             }
@@ -118,7 +118,7 @@ package final class FormReader: ContentSource, @unchecked Sendable {
                 defer { buffer.removeFirst(count) }
                 return buffer.withUnsafeBytes { Bytes(copying: UnsafeRawBufferPointer(rebasing: $0[..<count])) }
             }
-            if end == nil { try await fill() } else { try await finish() }
+            if end == nil { try await fillBuffer() } else { try await finish() }
         }
         return nil
     }

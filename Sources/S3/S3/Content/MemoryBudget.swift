@@ -87,7 +87,7 @@ package final class MemoryBudget: Sendable {
     }
 
     /// Leases memory for an XML document, waiting until it is free. Throws SlowDown on timeout.
-    func lease(_ wanted: Int) async throws(S3Error) -> Lease {
+    func leaseForDocument(_ wanted: Int) async throws(S3Error) -> Lease {
         let count = min(wanted, size.buffers)
         guard await acquire(of: count) else { throw Self.slowDown }
         return Lease(self, size: wanted, Amounts(buffers: count))

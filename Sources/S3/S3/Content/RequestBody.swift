@@ -50,7 +50,7 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
 
     /// The content's MD5, valid after the last byte.
     private(set) var digest = Bytes.empty
-    /// The client's checksum and those added by `compute`, valid once the whole body is verified.
+    /// The client's checksum and those added by `addChecksumAlgorithm`, valid once the whole body is verified.
     private(set) var checksums: [ChecksumKind: String] = [:]
 
     /// `signatures` verifies the chunk signatures of a request that is signed in its header.
@@ -64,15 +64,15 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
         case .whole(let digest):
             expectedSHA256 = digest
             sha256 = digest == nil ? nil : Digest(.sha256)
-            let decoded = try Self.number(fields["x-amz-decoded-content-length"])
-            length = try Self.number(fields["content-length"]) ?? decoded
+            let decoded = try Self.parseLength(fields["x-amz-decoded-content-length"])
+            length = try Self.parseLength(fields["content-length"]) ?? decoded
             guard decoded ?? length == length else {
                 throw S3Error(.invalidRequest, "x-amz-decoded-content-length is not the length of the body")
             }
             guard length ?? 0 <= S3Limits.maxPutBytes else { throw Self.tooLarge }
         case .chunks(let isSigned, let hasTrailers):
             (expectedSHA256, sha256) = (nil, nil)
-            guard let count = try Self.number(fields["x-amz-decoded-content-length"]) else {
+            guard let count = try Self.parseLength(fields["x-amz-decoded-content-length"]) else {
                 throw S3Error(.missingContentLength, "You must provide the x-amz-decoded-content-length HTTP header")
             }
             length = count
@@ -97,7 +97,7 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
         (sha256, expectedSHA256, expectedMD5) = (nil, nil, nil)
     }
 
-    private static func number(_ text: String?) throws(S3Error) -> UInt64? {
+    private static func parseLength(_ text: String?) throws(S3Error) -> UInt64? {
         guard let text else { return nil }
         guard let number = UInt64(text) else { throw S3Error(.invalidArgument, "'\(text)' is not a length of a body") }
         return number
@@ -105,7 +105,9 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
 
     private func findChecksum(_ fields: HeaderFields) throws(S3Error) {
         if let (kind, value) = try fields.declaredChecksum() {
-            guard kind.isValue(value) else { throw S3Error(.badDigest, "Value for \(kind.field) header is invalid.") }
+            guard kind.isWellFormed(value) else {
+                throw S3Error(.badDigest, "Value for \(kind.field) header is invalid.")
+            }
             declaredChecksum = (kind, value)
         } else if let trailer = fields["x-amz-trailer"]?.lowercased() {
             guard let kind = ChecksumKind.allCases.first(where: { $0.field == trailer }) else {
@@ -116,14 +118,14 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
             throw S3Error(
                 .invalidRequest, "The algorithm type you specified in x-amz-sdk-checksum-algorithm is invalid.")
         }
-        if let declaredKind { compute(declaredKind) }
+        if let declaredKind { addChecksumAlgorithm(declaredKind) }
     }
 
     /// The kind of the checksum that the client sends.
     var declaredKind: ChecksumKind? { declaredChecksum?.kind }
 
     /// Adds an algorithm to `checksums`. Call it before reading the content.
-    func compute(_ kind: ChecksumKind) {
+    func addChecksumAlgorithm(_ kind: ChecksumKind) {
         if !runningChecksums.contains(where: { $0.kind == kind }) { runningChecksums.append(ContentChecksum(kind)) }
     }
 
@@ -205,7 +207,7 @@ package final class RequestBody: ContentSource, @unchecked Sendable {
             if lease == nil, parts.count + part.count > S3Limits.smallBuffer {
                 let size = length.map { Int($0) } ?? S3Limits.maxDocumentBytes
                 // The parsed elements need about as much memory again.
-                lease = try await memory.lease(2 * size)
+                lease = try await memory.leaseForDocument(2 * size)
                 parts.reserveCapacity(size)
             }
             part.withUnsafeBytes { parts += $0 }

@@ -191,7 +191,7 @@ extension S3Store {
             extents = [ContentReader.Extent(body: body, order: order, offset: 0, length: part.size)]
         }
         let body = RequestBody(copying: ContentReader(self, extents, key), length: part.size)
-        body.compute(kind)
+        body.addChecksumAlgorithm(kind)
         while try await body.next() != nil {}
         return body.checksums[kind] ?? ""
     }

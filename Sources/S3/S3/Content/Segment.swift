@@ -39,7 +39,7 @@ struct Segment: Sendable {
 extension [Segment] {
     /// The combined size and ETag of the segments. The ETag includes a part count, so that S3 clients do not check it
     /// as an MD5.
-    func joined() throws(S3Error) -> ObjectEntry.Joined {
+    func combinedSizeAndETag() throws(S3Error) -> ObjectEntry.Joined {
         let size = reduce(0) { Swift.min($0 + $1.size, S3Limits.maxJoinedBytes + 1) }
         guard size <= S3Limits.maxJoinedBytes else {
             throw S3Error(.entityTooLarge, "A large object has at most \(S3Limits.maxJoinedBytes) bytes")

@@ -52,7 +52,7 @@ package final class MasterKeyring: Sendable {
 
     /// Sets the key of a new version, and wraps it. `old` is the key of content that is already encrypted; without it,
     /// a key is generated.
-    func encrypt(_ draft: inout VersionDraft, _ encryption: Encryption, keeping old: ObjectKey? = nil)
+    func assignObjectKey(_ draft: inout VersionDraft, _ encryption: Encryption, keeping old: ObjectKey? = nil)
         async throws(S3Error)
     {
         switch encryption {
@@ -139,7 +139,7 @@ package final class MasterKeyring: Sendable {
     }
 
     /// Checks every key that this gateway has or the registry lists, and describes those that are wrong or missing.
-    func faults() async throws(S3Error) -> [String] {
+    func findKeyFaults() async throws(S3Error) -> [String] {
         let (recorded, secrets) = (try await index.registry.masterKeys(), keys?.secrets ?? [:])
         var faults: [String] = []
         for number in Set(recorded.keys).union(secrets.keys) where !Task.isCancelled {

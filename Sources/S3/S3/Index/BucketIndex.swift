@@ -69,12 +69,13 @@ final class BucketIndex: Sendable {
             }
             let range = try decode(what) { () throws(WireError) in try IndexShardRange(decoding: outputs[0]) }
             if range.bucket != bucket.record.id {
-                bucket = try await successor(of: bucket)
+                bucket = try await recreatedBucket(of: bucket)
                 shardID = .first
             } else if range.contains(name) {
                 shardMaps.record(shardID, from: range.start, in: bucket.record.id)
                 return ShardOutput(shardID: shardID, range: range, outputs: Array(outputs.dropFirst()))
-            } else if attempt == 1 || shardID == .first, let hint = try await resharder.hint(for: name, in: bucket),
+            } else if attempt == 1 || shardID == .first,
+                let hint = try await resharder.lookUpHint(for: name, in: bucket),
                 hint != shardID,
                 !missing.contains(hint)
             {
@@ -120,7 +121,7 @@ final class BucketIndex: Sendable {
                 switch error.errno {
                 case Errno.canceled: return false
                 case Errno.noEntry where shardID == .first: throw evictRemoved(bucket)
-                case Errno.stale: bucket = try await successor(of: bucket)
+                case Errno.stale: bucket = try await recreatedBucket(of: bucket)
                 case Errno.range where changes.count > 1:
                     // The changes now belong to several shards.
                     for change in changes { try await apply([change], at: change.name ?? name, of: bucket) }
@@ -212,7 +213,7 @@ final class BucketIndex: Sendable {
     }
 
     /// The bucket that was created again under the same name. Throws if other rules apply to it.
-    private func successor(of bucket: S3Bucket) async throws(S3Error) -> S3Bucket {
+    private func recreatedBucket(of bucket: S3Bucket) async throws(S3Error) -> S3Bucket {
         let gone = evictRemoved(bucket)
         guard let new = try await catalog.findBucket(bucket.name) else { throw gone }
         guard new.record.owner == bucket.record.owner else { throw .denied }
@@ -221,7 +222,7 @@ final class BucketIndex: Sendable {
     }
 
     /// Groups names by their probable shard, for one request each.
-    func groups(of keys: [Name], in bucket: S3Bucket) -> [[Name]] {
+    func groupsByShard(of keys: [Name], in bucket: S3Bucket) -> [[Name]] {
         var groups: [IndexShardID: [Name]] = [:]
         for key in keys {
             groups[shardMaps.shardID(of: Bytes(key.text), in: bucket.record.id), default: []].append(key)

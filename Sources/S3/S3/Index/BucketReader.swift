@@ -36,7 +36,7 @@ struct BucketReader: Sendable {
             let rows: [IndexShardRow] = hasContent ? [.entry, .details, .content] : [.entry, .details]
             let reply = try await bucketIndex.read([.getOmap(keys: rows.map { $0.key(name) })], at: name, of: bucket)
             let current = try decode(what) { () throws(WireError) -> StoredObject? in
-                let found = try Omap.rows(in: reply.outputs[0])
+                let found = try Omap.decodeRows(in: reply.outputs[0])
                 func value(_ row: IndexShardRow) -> Bytes? { found.first { $0.key[0] == row.rawValue }?.value }
                 guard let row = value(.entry) else { return nil }
                 return try object(row, value(.details), value(.content))
@@ -71,7 +71,7 @@ struct BucketReader: Sendable {
             let reply = try await bucketIndex.read([.getOmap(keys: keys)], at: Bytes(first.name.text), of: bucket)
             let names = Dictionary(zip(keys, batch.map(\.name))) { $1 }
             try decode("listing bucket \(bucket.name)") { () throws(WireError) in
-                for row in try Omap.rows(in: reply.outputs[0]) {
+                for row in try Omap.decodeRows(in: reply.outputs[0]) {
                     if let name = names[row.key] { found[name] = try ObjectDetails(decoding: row.value) }
                 }
             }
@@ -94,7 +94,7 @@ struct BucketReader: Sendable {
                 limit: UInt32(count))
             let reply = try await bucketIndex.read([step], at: position, of: bucket)
             let rows = try decode(what) { () throws(WireError) in
-                let rows = try Omap.page(reply.outputs[0])
+                let rows = try Omap.decodePage(reply.outputs[0])
                 for row in rows.rows where !collection.page.isTruncated {
                     try collection.add(IndexShardRow.name(in: row.key), row.value)
                 }
@@ -136,7 +136,7 @@ struct BucketReader: Sendable {
         var (found, complete): ([ListedVersion], [VersionPosition]) = ([], [])
         try decode("listing bucket \(bucket.name)") { () throws(WireError) in
             for output in reply.outputs {
-                let page = try Omap.page(output)
+                let page = try Omap.decodePage(output)
                 found += try page.rows.map(ListedVersion.init)
                 guard page.hasMore, let last = found.last else { continue }
                 complete.append(last.isLatest ? VersionPosition(after: last.name) : last.position)
@@ -257,7 +257,7 @@ struct BucketReader: Sendable {
                 after: after, prefix: IndexShardRow.upload.key(prefix), limit: UInt32(limit + 1 - found.count))
             let reply = try await bucketIndex.read([step], at: position, of: bucket)
             let page = try decode(what) { () throws(WireError) in
-                let page = try Omap.page(reply.outputs[0])
+                let page = try Omap.decodePage(reply.outputs[0])
                 found += try page.rows.map { row throws(WireError) in try UploadEntry.read(row) }
                 return page
             }

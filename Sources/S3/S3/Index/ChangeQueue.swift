@@ -4,7 +4,7 @@ import Synchronization
 /// Batches the changes that arrive for an index shard while a request to it is in flight. An OSD starts a request to a
 /// shard only when the previous one is on all disks.
 final class ChangeQueue: Sendable {
-    /// The result for changes that another task has sent.
+    /// The result that a waiting task gets after another task has sent its changes in a batch.
     enum Outcome: Sendable {
         case done
         /// The batch failed as a whole, so each task must send its own changes.

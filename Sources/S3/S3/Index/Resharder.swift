@@ -74,7 +74,7 @@ final class Resharder: Sendable {
     }
 
     /// The range and totals of a shard; nil if it no longer exists.
-    func state(of shardID: IndexShardID, in bucket: S3Bucket) async throws(S3Error) -> (
+    func readState(of shardID: IndexShardID, in bucket: S3Bucket) async throws(S3Error) -> (
         range: IndexShardRange, sums: IndexShardUsage
     )? {
         let what = "reading an index shard of bucket \(bucket.name)"
@@ -103,7 +103,7 @@ final class Resharder: Sendable {
     }
 
     /// Changes a shard's range, and adds the omap entries in `rows`.
-    private func reshape(
+    private func changeRange(
         _ shardID: IndexShardID, of bucket: S3Bucket, _ change: IndexShardReshape, adding rows: [KeyValue] = []
     ) async throws(S3Error) -> ReshapeResult {
         var change = change
@@ -139,7 +139,7 @@ final class Resharder: Sendable {
 
     /// Splits a shard that is too large, or finishes its interrupted move.
     func splitNow(_ shardID: IndexShardID, of bucket: S3Bucket) async throws(S3Error) {
-        guard let (range, sums) = try await state(of: shardID, in: bucket), range.bucket == bucket.record.id else {
+        guard let (range, sums) = try await readState(of: shardID, in: bucket), range.bucket == bucket.record.id else {
             return
         }
         guard range.moving == nil else { return try await finishMove(of: shardID, in: bucket) }
@@ -151,7 +151,7 @@ final class Resharder: Sendable {
         _ = try await index.perform([.create(exclusive: true)], on: target.object(of: bucket.name), "dividing a bucket")
         var frozen = range
         frozen.moving = IndexShardRange.Move(start: splitPoint, other: target, isArriving: false)
-        guard case .done = try await reshape(shardID, of: bucket, IndexShardReshape(range, to: frozen)) else {
+        guard case .done = try await changeRange(shardID, of: bucket, IndexShardReshape(range, to: frozen)) else {
             _ = try await index.perform([.remove], on: target.object(of: bucket.name), unless: [Errno.noEntry], "")
             return
         }
@@ -179,7 +179,7 @@ final class Resharder: Sendable {
     }
 
     /// All omap entries of a shard for the names from `start` on, and their totals.
-    private func rows(
+    private func readRows(
         of shardID: IndexShardID, in bucket: S3Bucket, from start: Bytes, _ kinds: [IndexShardRow]
     ) async throws(S3Error) -> (rows: [KeyValue], sums: IndexShardUsage) {
         var (found, sums): ([KeyValue], IndexShardUsage) = ([], IndexShardUsage())
@@ -205,32 +205,32 @@ final class Resharder: Sendable {
     }
 
     private func finishMoveNow(of shardID: IndexShardID, in bucket: S3Bucket) async throws(S3Error) {
-        guard let (range, _) = try await state(of: shardID, in: bucket), let move = range.moving else { return }
+        guard let (range, _) = try await readState(of: shardID, in: bucket), let move = range.moving else { return }
         if move.isArriving { return try await endMerge(into: shardID, range, move, in: bucket) }
         // The whole shard is merging into the preceding one.
         if move.start == range.start {
             _ = try await merge(shardID, range, into: move.other, in: bucket)
             return
         }
-        let (rows, sums) = try await rows(of: shardID, in: bucket, from: move.start, IndexShardRow.ofNames)
-        guard let target = try await copy(rows, sums, of: range, move, in: bucket) else {
+        let (rows, sums) = try await readRows(of: shardID, in: bucket, from: move.start, IndexShardRow.ofNames)
+        guard let target = try await fillNewShard(rows, sums, of: range, move, in: bucket) else {
             // The copy has not completed, and can no longer complete. Keep the range in this shard, and unfreeze it.
             var whole = range
             whole.moving = nil
-            _ = try await reshape(shardID, of: bucket, IndexShardReshape(range, to: whole))
+            _ = try await changeRange(shardID, of: bucket, IndexShardReshape(range, to: whole))
             return
         }
         var rest = range
         (rest.end, rest.next, rest.moving) = (move.start, move.other, nil)
         var truncation = IndexShardReshape(range, to: rest)
         truncation.leaving = sums
-        guard case .done = try await reshape(shardID, of: bucket, truncation) else { return }
+        guard case .done = try await changeRange(shardID, of: bucket, truncation) else { return }
         shardMaps.record(move.other, from: move.start, in: bucket.record.id)
         await storeHints([(shardID, rest.end), (move.other, target.end)], in: bucket)
     }
 
     /// Fills the new shard and activates it. Returns nil if that shard is gone, or was removed for lack of space.
-    private func copy(
+    private func fillNewShard(
         _ rows: [KeyValue], _ sums: IndexShardUsage, of range: IndexShardRange, _ move: IndexShardRange.Move,
         in bucket: S3Bucket
     ) async throws(S3Error) -> IndexShardRange? {
@@ -280,13 +280,13 @@ final class Resharder: Sendable {
     /// Merges small shards into their predecessors. Returns true if there was any work.
     func mergeShards(of bucket: S3Bucket) async throws(S3Error) -> Bool {
         var (shardID, hasMerged) = (IndexShardID.first, false)
-        while let (range, sums) = try await state(of: shardID, in: bucket), range.bucket == bucket.record.id {
+        while let (range, sums) = try await readState(of: shardID, in: bucket), range.bucket == bucket.record.id {
             if range.moving != nil {
                 try await finishMove(of: shardID, in: bucket)
                 hasMerged = true
                 continue
             }
-            guard let next = range.next, let (other, more) = try await state(of: next, in: bucket) else { break }
+            guard let next = range.next, let (other, more) = try await readState(of: next, in: bucket) else { break }
             var both = sums
             both.add(more)
             guard other.moving == nil else {
@@ -301,7 +301,7 @@ final class Resharder: Sendable {
             var frozen = other
             frozen.moving = IndexShardRange.Move(
                 start: other.start, other: shardID, isArriving: false, otherChanges: range.changes)
-            if case .done(let frozen) = try await reshape(next, of: bucket, IndexShardReshape(other, to: frozen)),
+            if case .done(let frozen) = try await changeRange(next, of: bucket, IndexShardReshape(other, to: frozen)),
                 try await merge(next, frozen, into: shardID, in: bucket)
             {
                 hasMerged = true
@@ -316,12 +316,12 @@ final class Resharder: Sendable {
     private func merge(
         _ shardID: IndexShardID, _ range: IndexShardRange, into target: IndexShardID, in bucket: S3Bucket
     ) async throws(S3Error) -> Bool {
-        let old = try await state(of: target, in: bucket)?.range
+        let old = try await readState(of: target, in: bucket)?.range
         if let old, let move = old.moving, move.isArriving, move.other == shardID {
             try await endMerge(into: target, old, move, in: bucket)
             return true
         }
-        let (rows, sums) = try await rows(of: shardID, in: bucket, from: .empty, IndexShardRow.ofNames + [.garbage])
+        let (rows, sums) = try await readRows(of: shardID, in: bucket, from: .empty, IndexShardRow.ofNames + [.garbage])
         guard let old, old.changes == range.moving?.otherChanges, old.next == shardID, old.moving == nil,
             Self.batches(of: rows).count <= 1
         else {
@@ -333,7 +333,7 @@ final class Resharder: Sendable {
         new.moving = IndexShardRange.Move(start: range.start, other: shardID, isArriving: true)
         var change = IndexShardReshape(old, to: new)
         change.arriving = sums
-        switch try await reshape(target, of: bucket, change, adding: rows) {
+        switch try await changeRange(target, of: bucket, change, adding: rows) {
         case .done(let new):
             if let move = new.moving { try await endMerge(into: target, new, move, in: bucket) }
             return true
@@ -351,13 +351,13 @@ final class Resharder: Sendable {
         in bucket: S3Bucket
     ) async throws(S3Error) -> Bool {
         if let old, old.changes == range.moving?.otherChanges {
-            guard case .done = try await reshape(target, of: bucket, IndexShardReshape(old, to: old)) else {
+            guard case .done = try await changeRange(target, of: bucket, IndexShardReshape(old, to: old)) else {
                 return true
             }
         }
         var free = range
         free.moving = nil
-        _ = try await reshape(shardID, of: bucket, IndexShardReshape(range, to: free))
+        _ = try await changeRange(shardID, of: bucket, IndexShardReshape(range, to: free))
         return false
     }
 
@@ -370,7 +370,9 @@ final class Resharder: Sendable {
         shardMaps.forget(move.other, in: bucket.record.id)
         var free = range
         free.moving = nil
-        guard case .done = try await reshape(shardID, of: bucket, IndexShardReshape(range, to: free)) else { return }
+        guard case .done = try await changeRange(shardID, of: bucket, IndexShardReshape(range, to: free)) else {
+            return
+        }
         await storeHints([(shardID, range.end)], without: move.start, in: bucket)
     }
 
@@ -398,7 +400,7 @@ final class Resharder: Sendable {
     }
 
     /// The shard that the bucket's hints give for a name.
-    func hint(for name: Bytes, in bucket: S3Bucket) async throws(S3Error) -> IndexShardID? {
+    func lookUpHint(for name: Bytes, in bucket: S3Bucket) async throws(S3Error) -> IndexShardID? {
         let what = "finding an index shard of bucket \(bucket.name)"
         let step = ObjectOperation.listOmap(
             after: IndexShardRow.shardHint.key(name), prefix: IndexShardRow.shardHint.prefix, limit: 1)
@@ -407,7 +409,7 @@ final class Resharder: Sendable {
                 [step], on: BucketRecord.object(bucket.name), unless: [Errno.noEntry], what)
         else { return nil }
         return try decode(what) { () throws(WireError) in
-            guard let row = try Omap.page(output[0]).rows.first else { return nil }
+            guard let row = try Omap.decodePage(output[0]).rows.first else { return nil }
             var reader = ByteReader(row.value)
             return IndexShardID(try reader.readU64())
         }

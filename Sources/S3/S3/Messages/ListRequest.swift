@@ -22,7 +22,7 @@ struct ListRequest {
         }
     }
 
-    func text(_ name: Name) -> String {
+    func encodedName(_ name: Name) -> String {
         isEncoded ? PercentCoding.encode(name.text, keepsSlashes: true) : name.text
     }
 
@@ -30,16 +30,16 @@ struct ListRequest {
     func addParameters(_ xml: inout XMLDocument, _ bucket: S3Bucket, isTruncated: Bool, isVersion1: Bool = false) {
         xml.add("Name", bucket.name.text)
         // In version 1, clients do not decode the prefix.
-        xml.add("Prefix", isVersion1 ? PercentCoding.encodeForXML(listing.prefix.text) : text(listing.prefix))
-        if !listing.delimiter.isEmpty { xml.add("Delimiter", text(listing.delimiter)) }
+        xml.add("Prefix", isVersion1 ? PercentCoding.encodeForXML(listing.prefix.text) : encodedName(listing.prefix))
+        if !listing.delimiter.isEmpty { xml.add("Delimiter", encodedName(listing.delimiter)) }
         xml.add("MaxKeys", limit)
         if isEncoded { xml.add("EncodingType", "url") }
         xml.add("IsTruncated", isTruncated)
     }
 
     /// Adds the elements that describe an object or a version.
-    func describe(_ name: Name, _ entry: ObjectEntry, _ owner: Owner?, in xml: inout XMLDocument) {
-        xml.add("Key", text(name))
+    func addObjectElements(_ name: Name, _ entry: ObjectEntry, _ owner: Owner?, in xml: inout XMLDocument) {
+        xml.add("Key", encodedName(name))
         xml.add("LastModified", S3Timestamp(milliseconds: entry.modified).inWholeSeconds.text)
         if !entry.isMarker {
             xml.add("ETag", "\"\(entry.joined?.tag ?? entry.tag)\"")
@@ -50,13 +50,13 @@ struct ListRequest {
     }
 
     func add(prefix: Name, to xml: inout XMLDocument) {
-        xml.add("CommonPrefixes") { $0.add("Prefix", text(prefix)) }
+        xml.add("CommonPrefixes") { $0.add("Prefix", encodedName(prefix)) }
     }
 
     /// Adds the objects, and then the common prefixes.
     func addItems(_ xml: inout XMLDocument, _ page: ListingPage, _ owner: Owner?) {
         for case .object(let name, let entry) in page.items {
-            xml.add("Contents") { describe(name, entry, owner, in: &$0) }
+            xml.add("Contents") { addObjectElements(name, entry, owner, in: &$0) }
         }
         for case .prefix(let name) in page.items { add(prefix: name, to: &xml) }
     }

@@ -88,18 +88,18 @@ struct RequestOptions: Sendable {
     mutating func read(_ address: Address, for kind: S3Operation.Kind) throws(S3Error) {
         switch kind {
         case .onObject(.beginUpload, _), .onObject(.putPart, _), .onObject(.copyPart, _): isUploadStep = true
-        case .onObject: version = try Self.version(address["versionId"])
+        case .onObject: version = try Self.parseVersionID(address["versionId"])
         case .onBucket(_, let action) where action.isListing:
             listing = Listing(
-                prefix: try address.key("prefix"), delimiter: Name(address["delimiter"] ?? ""),
-                limit: try address.count(action == .listBucketMultipartUploads ? "max-uploads" : "max-keys"))
+                prefix: try address.keyParameter("prefix"), delimiter: Name(address["delimiter"] ?? ""),
+                limit: try address.numericParameter(action == .listBucketMultipartUploads ? "max-uploads" : "max-keys"))
         default: break
         }
     }
 
     /// Parses a version ID; nil if absent. An empty ID is an error, so that it cannot select the current version by
     /// accident.
-    static func version(_ text: String?) throws(S3Error) -> VersionID? {
+    static func parseVersionID(_ text: String?) throws(S3Error) -> VersionID? {
         guard let text else { return nil }
         guard !text.isEmpty else { throw S3Error(.invalidArgument, "Version id cannot be the empty string") }
         guard let version = VersionID(text) else { throw S3Call.noSuchVersion }
@@ -118,7 +118,7 @@ extension RequestOptions.Object {
         self.init(bucket: bucket, key: key)
         guard parts.count > 1, !parts[1].isEmpty else { return }
         guard let text = Name(String(parts[1])).dropping("versionId=") else { throw invalid }
-        version = try RequestOptions.version(text.text)
+        version = try RequestOptions.parseVersionID(text.text)
     }
 }
 

@@ -120,7 +120,7 @@ package struct Address: Sendable {
     ]
 
     /// A numeric limit or start position of a listing; nil if absent.
-    func count(_ name: String) throws(S3Error) -> Int? {
+    func numericParameter(_ name: String) throws(S3Error) -> Int? {
         guard let text = self[name], !text.isEmpty else { return nil }
         guard let count = Int32(text), count >= 0 else {
             throw S3Error(.invalidArgument, "Argument \(name) must be an integer between 0 and \(Int32.max)")
@@ -129,7 +129,7 @@ package struct Address: Sendable {
     }
 
     /// A parameter that is an object name or a prefix of one; empty if absent. Throws KeyTooLongError.
-    func key(_ name: String) throws(S3Error) -> Name {
+    func keyParameter(_ name: String) throws(S3Error) -> Name {
         let key = Name(self[name] ?? "")
         try key.checkKeyLength()
         return key

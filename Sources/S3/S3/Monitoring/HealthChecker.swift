@@ -88,7 +88,7 @@ package final class HealthChecker: Sendable {
     }
 
     package func checkMasterKeys() async throws(S3Error) {
-        set(try await masterKeys.faults(), of: .masterKeys).forEach(report)
+        set(try await masterKeys.findKeyFaults(), of: .masterKeys).forEach(report)
     }
 
     /// Checks the rules of all buckets, or only of those that had invalid rules.

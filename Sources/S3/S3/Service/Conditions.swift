@@ -70,14 +70,14 @@ struct Conditions: Sendable {
     }
 
     /// Whether the object matches the ETag or date in `If-Range`; true without that header.
-    static func isCurrent(_ header: String?, _ entry: ObjectEntry) -> Bool {
+    static func matchesIfRange(_ header: String?, _ entry: ObjectEntry) -> Bool {
         guard let header else { return true }
         if let date = S3Timestamp(header: header) { return date.seconds == Int64(entry.modified / 1000) }
         return header.filter { $0 != "\"" && $0 != " " } == entry.tag.description
     }
 
     /// Throws unless a write may replace `old`.
-    func checkWriting(over old: ObjectEntry?) throws(S3Error) {
+    func requireWriteAllowed(over old: ObjectEntry?) throws(S3Error) {
         if let old { return try check(old) }
         if ifMatch != nil { throw .noSuchKey }
     }

@@ -52,7 +52,7 @@ extension S3Call {
     }
 
     /// Objects have no ACL of their own. An ACL for one is accepted only if the bucket already grants the same access.
-    func check(_ acl: BucketACL?, of key: Name, in bucket: S3Bucket) async throws(S3Error) {
+    func validateObjectACL(_ acl: BucketACL?, of key: Name, in bucket: S3Bucket) async throws(S3Error) {
         guard let acl else { return }
         guard !bucket.settings.publicAccessBlock.blocksPublicACLs else { throw .denied }
         let anybody = Caller(user: acl == .authenticatedRead ? "" : nil)
@@ -69,8 +69,8 @@ extension S3Call {
     }
 
     func setObjectACL(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        let (object, acl) = (try await object(access, in: bucket), try await requestedACL(in: bucket))
-        try await check(acl, of: access.key ?? "", in: bucket)
+        let (object, acl) = (try await readAuthorizedObject(access, in: bucket), try await requestedACL(in: bucket))
+        try await validateObjectACL(acl, of: access.key ?? "", in: bucket)
         guard
             acl != nil
                 || !isAllowed(access.with(.getObject), in: bucket, tags: object.details.tags, by: Caller(user: ""))

@@ -33,13 +33,13 @@ struct Access: Sendable {
 /// Permissions.
 extension S3Call {
     /// The user of a signed request.
-    func user() throws(S3Error) -> Name {
+    func requireUser() throws(S3Error) -> Name {
         guard let user = caller.user else { throw .denied }
         return user
     }
 
     /// Looks up a bucket. The caller needs `access`, and the owner must match the header `ownerField`, if present.
-    func bucket(
+    func lookUpBucket(
         _ name: Name, for access: Access? = nil, ownerField: String = "x-amz-expected-bucket-owner"
     ) async throws(S3Error) -> S3Bucket {
         guard caller.scope?.includes(name) ?? true else { throw .denied }
@@ -79,7 +79,9 @@ extension S3Call {
     }
 
     /// Reads the version that a request names. The permission is checked against the tags that were read with it.
-    func object(_ access: Access, in bucket: S3Bucket, hasContent: Bool = false) async throws(S3Error) -> StoredObject {
+    func readAuthorizedObject(_ access: Access, in bucket: S3Bucket, hasContent: Bool = false) async throws(S3Error)
+        -> StoredObject
+    {
         let key = access.key ?? ""
         let found = try await store.bucketReader.version(access.version, of: key, in: bucket, hasContent: hasContent)
         guard isAllowed(access, in: bucket, tags: found?.details.tags ?? []) else { throw .denied }

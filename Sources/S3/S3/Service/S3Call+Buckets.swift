@@ -4,7 +4,7 @@ import Wire
 /// Requests about buckets.
 extension S3Call {
     func listBuckets() async throws(S3Error) -> S3Response {
-        let user = try user()
+        let user = try requireUser()
         let all = try await store.catalog.buckets(of: user).filter { caller.scope?.includes($0.name) ?? true }
         let (prefix, after) = (address["prefix"] ?? "", Name(address["continuation-token"] ?? ""))
         var wanted = all.filter { $0.name > after && $0.name.utf8.starts(with: prefix.utf8) }
@@ -46,7 +46,7 @@ extension S3Call {
         return found
     }
 
-    func head(_ cached: S3Bucket) async throws(S3Error) -> S3Response {
+    func headBucket(_ cached: S3Bucket) async throws(S3Error) -> S3Response {
         S3Response(
             200, [("x-amz-bucket-region", region(of: try await store.catalog.bucket(cached.name, isFresh: true)))])
     }
@@ -86,21 +86,21 @@ extension S3Call {
                 throw S3Error(.invalidLocationConstraint, "The specified location-constraint is not valid")
             }
         }
-        if let old = try await create(name, location: location, hasLock: lock != nil, documents) {
+        if let old = try await createOrFindBucket(name, location: location, hasLock: lock != nil, documents) {
             // As in us-east-1, creating a bucket again succeeds if that changes nothing.
             guard location.isEmpty, old.record.location.isEmpty, lock == nil || old.record.hasLock,
                 documents.allSatisfy({ old.settings.documents[$0] == $1 })
-            else { throw BucketCatalog.exists(old, for: try user()) }
+            else { throw BucketCatalog.exists(old, for: try requireUser()) }
         }
         return S3Response(200, [("Location", "/\(name)")])
     }
 
     /// Creates a bucket, or returns the caller's bucket of that name. Many clients do this before they upload, so a
     /// restricted key may do it for a bucket that exists.
-    func create(
+    func createOrFindBucket(
         _ name: Name, location: String = "", hasLock: Bool = false, _ documents: BucketDocuments
     ) async throws(S3Error) -> S3Bucket? {
-        let user = try user()
+        let user = try requireUser()
         if let scope = caller.scope {
             guard scope.includes(name), let old = try await store.catalog.findBucket(name), old.record.owner == user
             else {

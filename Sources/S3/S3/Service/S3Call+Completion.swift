@@ -5,7 +5,7 @@ import Wire
 extension S3Call {
     func completeUpload(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let number = try uploadNumber()
-        let completion = try Completion(try await document(), request.fields)
+        let completion = try Completion(try await readXMLDocument(), request.fields)
         do throws(S3Error) { return try await complete(number, completion, key, in: bucket) } catch {
             // An earlier response may have been lost, or the same request may be in flight twice.
             guard !error.isUncertain, let response = try await responseIfCompleted(number, completion, key, in: bucket)
@@ -46,7 +46,7 @@ extension S3Call {
     private func complete(
         _ number: UInt64, _ completion: Completion, _ key: Name, in bucket: S3Bucket
     ) async throws(S3Error) -> S3Response {
-        let upload = try await upload(of: key, in: bucket)
+        let upload = try await readAuthorizedUpload(of: key, in: bucket)
         let hasChecksums =
             !upload.record.checksum.isEmpty || completion.checksum != nil
             || request.fields["x-amz-checksum-algorithm"] != nil
@@ -54,7 +54,7 @@ extension S3Call {
         // Only checksums need the key, but a wrong one is always refused.
         let secret =
             hasChecksums || options.clientKey != nil
-            ? try self.key(of: upload) : nil
+            ? try self.encryptionKey(of: upload) : nil
         var (details, stated) = (upload.record.details, request.fields)
         for field in details.fields where Conditions.headers.contains(field.name) && request.fields[field.name] == nil {
             stated.add(field.name, field.value)
@@ -113,7 +113,7 @@ extension S3Call {
                 xml.add("ETag", "\"\(entry.tag)\"")
                 xml.addChecksum(of: details)
             }
-        ).adding(fields(ofNew: entry, key, details, in: bucket))
+        ).adding(responseFields(ofNew: entry, key, details, in: bucket))
     }
 
     // MARK: Checksums
@@ -150,7 +150,7 @@ extension S3Call {
         }
         // If the upload has no checksum algorithm, the algorithm of its parts' checksums is unknown.
         if ofUpload != nil || completion.checksum != nil, let sum = joined(parts) { return .init(kind.field, sum) }
-        for index in parts.indices where ofUpload == nil || !kind.isValue(parts[index].checksum) {
+        for index in parts.indices where ofUpload == nil || !kind.isWellFormed(parts[index].checksum) {
             parts[index].checksum = try await store.checksum(kind, of: parts[index], secret)
         }
         guard let sum = joined(parts) else { throw kind.mismatch }

@@ -12,12 +12,12 @@ struct CopySource: Sendable {
 /// Server-side copies of objects.
 extension S3Call {
     /// The version that the request copies.
-    func source() async throws(S3Error) -> CopySource {
+    func resolveCopySource() async throws(S3Error) -> CopySource {
         guard let source = options.source else { preconditionFailure("a copy without a source") }
         let (name, access) = (source.bucket, Access(.getObject, source.key, source.version))
         guard body.length ?? 0 == 0 else { throw S3Error(.invalidRequest, "A copy has no body.") }
         return CopySource(
-            bucket: try await bucket(name, ownerField: "x-amz-source-expected-bucket-owner"), access: access)
+            bucket: try await lookUpBucket(name, ownerField: "x-amz-source-expected-bucket-owner"), access: access)
     }
 
     /// Calls `body` with the source object. Retries if the source is replaced while it is read, or if `body` returns
@@ -44,7 +44,7 @@ extension S3Call {
     func copy(to key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let stated = try await makeDraft(of: key, in: bucket)
         let (keepsMetadata, keepsTags) = (options.metadataDirective != .replace, options.tagDirective != .replace)
-        let (kind, source) = (try requestedChecksum(), try await source())
+        let (kind, source) = (try requestedChecksum(), try await resolveCopySource())
         let redirect = stated.details.fields.first { $0.name == "x-amz-website-redirect-location" }
         let changesKey =
             stated.key != nil || options.sourceKey != nil
@@ -75,7 +75,7 @@ extension S3Call {
                 xml.add("ETag", "\"\(entry.tag)\"")
                 xml.addChecksum(of: details)
             }
-        ).adding(fields + self.fields(ofNew: entry, key, details, in: bucket))
+        ).adding(fields + self.responseFields(ofNew: entry, key, details, in: bucket))
     }
 
     func copyTags(
@@ -115,9 +115,9 @@ extension S3Call {
                 try await write(body, as: key, &draft, checksum: kind, in: bucket, replacing: row).entry, draft.details
             )
         }
-        try Conditions(ofChange: request.fields).checkWriting(over: object.entry)
+        try Conditions(ofChange: request.fields).requireWriteAllowed(over: object.entry)
         draft.details.fields += object.details.fields.filter(\.isChecksum)
-        if object.key != nil { try await store.masterKeys.encrypt(&draft, .cluster, keeping: object.key) }
+        if object.key != nil { try await store.masterKeys.assignObjectKey(&draft, .cluster, keeping: object.key) }
         let old = object.entry
         let content = StoredContent(
             size: old.size, location: old.location, inlineData: object.inlineData, digest: old.tag.digest)

@@ -12,9 +12,9 @@ extension S3Call {
 
     /// Builds a new version's metadata from the headers. Throws if the caller lacks a permission for any of it.
     func makeDraft(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> VersionDraft {
-        var draft = VersionDraft(details: try details())
+        var draft = VersionDraft(details: try detailsFromHeaders())
         let access = Access(.putObject, key)
-        try await check(try cannedACL(), of: key, in: bucket)
+        try await validateObjectACL(try cannedACL(), of: key, in: bucket)
         if let tags = options.tags {
             draft.details.tags = tags
             try await authorize(access.with(.putObjectTagging), in: bucket)
@@ -22,14 +22,14 @@ extension S3Call {
         draft.lock = try await requestedLock(access, in: bucket)
         let stated = try Encryption(options, hasKMSKeyID: request.fields[Encryption.header + "-aws-kms-key-id"] != nil)
         if let encryption = stated ?? (bucket.settings.encrypts ? .cluster : nil) {
-            try await store.masterKeys.encrypt(&draft, encryption)
+            try await store.masterKeys.assignObjectKey(&draft, encryption)
         }
         if draft.details.isExtended { try await store.index.require(.objectExtensions) }
         return draft
     }
 
     /// The headers to store for a request. Throws if the headers ask for an unsupported feature.
-    func details() throws(S3Error) -> ObjectDetails {
+    func detailsFromHeaders() throws(S3Error) -> ObjectDetails {
         guard options.storageClass ?? "STANDARD" == "STANDARD" else {
             throw S3Error(.invalidStorageClass, "The storage class you specified is not valid: there is STANDARD")
         }
@@ -52,7 +52,7 @@ extension S3Call {
                 details.fields.append(.init(name, value))
             }
         }
-        for field in details.fields { try Self.check(field) }
+        for field in details.fields { try Self.validateHeaderField(field) }
         guard size <= S3Limits.maxMetadataBytes else {
             throw S3Error(
                 .metadataTooLarge,
@@ -70,7 +70,7 @@ extension S3Call {
             .metadataTooLarge, "The headers to be kept with the object exceed \(S3Limits.maxStoredHeaderBytes) bytes")
     }
 
-    static func check(_ field: ObjectDetails.Field) throws(S3Error) {
+    static func validateHeaderField(_ field: ObjectDetails.Field) throws(S3Error) {
         guard HeaderText.isName(field.name) else {
             throw S3Error(.invalidArgument, "'\(field.name)' cannot be the name of a header: use letters, digits and -")
         }
@@ -96,7 +96,8 @@ extension S3Call {
     }
 
     /// The response headers for a version that was just written.
-    func fields(ofNew entry: ObjectEntry, _ key: Name, _ details: ObjectDetails, in bucket: S3Bucket) -> ResponseFields
+    func responseFields(ofNew entry: ObjectEntry, _ key: Name, _ details: ObjectDetails, in bucket: S3Bucket)
+        -> ResponseFields
     {
         (entry.isNumbered ? Self.versionFields(of: entry, in: bucket) : [])
             + Self.expiryFields(of: key, entry, details, in: bucket)
@@ -104,7 +105,7 @@ extension S3Call {
     }
 
     /// The response headers for a version that is read.
-    func fields(of object: StoredObject, _ access: Access, in bucket: S3Bucket) -> ResponseFields {
+    func responseFields(of object: StoredObject, _ access: Access, in bucket: S3Bucket) -> ResponseFields {
         var fields = storedFields(of: object) + Self.versionFields(of: object.entry, in: bucket)
         fields +=
             Encryption.fields(for: object.details.key, answering: request.fields)

@@ -17,16 +17,16 @@ extension S3Call {
 
     private func listWithMarkers(_ bucket: S3Bucket) async throws(S3Error) -> S3Response {
         var request = try ListRequest(options.listing, address, within: store.memory)
-        let marker = try address.key("marker")
+        let marker = try address.keyParameter("marker")
         request.listing.after = Bytes(marker.text)
         let page = try await store.bucketReader.list(request.listing, in: bucket)
         let owner = try await self.owner(of: bucket)
         return S3Response(
             XMLDocument("ListBucketResult") { [request] xml in
                 request.addParameters(&xml, bucket, isTruncated: page.isTruncated, isVersion1: true)
-                xml.add("Marker", request.text(marker))
+                xml.add("Marker", request.encodedName(marker))
                 if page.isTruncated, !request.listing.delimiter.isEmpty, let last = page.items.last {
-                    xml.add("NextMarker", request.text(last.name))
+                    xml.add("NextMarker", request.encodedName(last.name))
                 }
                 request.addItems(&xml, page, owner)
             })
@@ -34,7 +34,7 @@ extension S3Call {
 
     private func listWithTokens(_ bucket: S3Bucket) async throws(S3Error) -> S3Response {
         var request = try ListRequest(options.listing, address, within: store.memory)
-        let start = address.has("start-after") ? try address.key("start-after") : nil
+        let start = address.has("start-after") ? try address.keyParameter("start-after") : nil
         if let token = address["continuation-token"], !token.isEmpty {
             guard let name = Base64.decode(token), (1...S3Limits.maxKeyBytes).contains(name.count) else {
                 throw S3Error(.invalidArgument, "The continuation token provided is incorrect")
@@ -50,7 +50,7 @@ extension S3Call {
                 request.addParameters(&xml, bucket, isTruncated: page.isTruncated)
                 xml.add("KeyCount", page.items.count)
                 xml.add("ContinuationToken", ifAny: address["continuation-token"])
-                if let start { xml.add("StartAfter", request.text(start)) }
+                if let start { xml.add("StartAfter", request.encodedName(start)) }
                 if page.isTruncated, let last = page.items.last {
                     xml.add("NextContinuationToken", Base64.encode(Bytes(last.name.text)))
                 }
@@ -73,7 +73,7 @@ extension S3Call {
 
     func listVersions(of bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let (request, marker) = (
-            try ListRequest(options.listing, address, within: store.memory), try address.key("key-marker")
+            try ListRequest(options.listing, address, within: store.memory), try address.keyParameter("key-marker")
         )
         for key in [marker, request.listing.prefix] { try key.checkKey() }
         let page = try await store.bucketReader.listVersions(
@@ -82,17 +82,17 @@ extension S3Call {
         return S3Response(
             XMLDocument("ListVersionsResult") { xml in
                 request.addParameters(&xml, bucket, isTruncated: page.next != nil)
-                xml.add("KeyMarker", request.text(marker))
+                xml.add("KeyMarker", request.encodedName(marker))
                 xml.add("VersionIdMarker", address["version-id-marker"] ?? "")
                 if let next = page.next {
                     // The stamp still gives the position when the version has been removed, even a null version.
                     let version: VersionID = bucket.record.versioning == .off ? .null : .numbered(next.stamp)
-                    xml.add("NextKeyMarker", request.text(Name(String(next.name))))
+                    xml.add("NextKeyMarker", request.encodedName(Name(String(next.name))))
                     xml.add("NextVersionIdMarker", version.description)
                 }
                 for version in page.versions {
                     xml.add(version.entry.isMarker ? "DeleteMarker" : "Version") { xml in
-                        request.describe(Name(String(version.name)), version.entry, owner, in: &xml)
+                        request.addObjectElements(Name(String(version.name)), version.entry, owner, in: &xml)
                         xml.add("VersionId", version.entry.version.description)
                         xml.add("IsLatest", version.isLatest)
                     }

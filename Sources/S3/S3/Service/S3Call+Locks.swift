@@ -7,7 +7,7 @@ extension S3Call {
         .invalidRequest,
         "Object lock cannot protect the segments of a large object: upload it whole, or in parts through S3")
 
-    private func requireLock(of bucket: S3Bucket) throws(S3Error) {
+    private func requireObjectLockEnabled(of bucket: S3Bucket) throws(S3Error) {
         guard bucket.record.hasLock else {
             throw S3Error(.invalidRequest, "Bucket is missing Object Lock Configuration")
         }
@@ -18,7 +18,7 @@ extension S3Call {
         let lock = options.lock
         if lock.retention != nil { try await authorize(access.with(.putObjectRetention), in: bucket) }
         if lock.isHeld { try await authorize(access.with(.putObjectLegalHold), in: bucket) }
-        if !lock.isEmpty { try requireLock(of: bucket) }
+        if !lock.isEmpty { try requireObjectLockEnabled(of: bucket) }
         return lock
     }
 
@@ -36,8 +36,8 @@ extension S3Call {
     }
 
     func showRetention(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        try requireLock(of: bucket)
-        guard let retention = try await object(access, in: bucket).entry.lock.retention else {
+        try requireObjectLockEnabled(of: bucket)
+        guard let retention = try await readAuthorizedObject(access, in: bucket).entry.lock.retention else {
             throw S3Error(
                 .noSuchObjectLockConfiguration, "The specified object does not have a ObjectLock configuration")
         }
@@ -51,8 +51,8 @@ extension S3Call {
     func setRetention(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         // A policy may depend on the new retention.
         if bucket.settings.policy == nil || !bucket.record.hasLock { try await authorize(access, in: bucket) }
-        try requireLock(of: bucket)
-        let document = try await document()
+        try requireObjectLockEnabled(of: bucket)
+        let document = try await readXMLDocument()
         try document.expect("Retention", ["Mode", "RetainUntilDate"])
         var access = access
         if !document.children.isEmpty {
@@ -63,28 +63,29 @@ extension S3Call {
             }
             access.newRetention = try Retention(mode, until: date, at: store.clock.now())
         }
-        return S3Response(200, try await lock(access, in: bucket, .retain(access.newRetention)))
+        return S3Response(200, try await changeObjectLock(access, in: bucket, .retain(access.newRetention)))
     }
 
-    func showHold(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        try requireLock(of: bucket)
-        let isHeld = try await object(access, in: bucket).entry.lock.isHeld
+    func showLegalHold(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
+        try requireObjectLockEnabled(of: bucket)
+        let isHeld = try await readAuthorizedObject(access, in: bucket).entry.lock.isHeld
         return S3Response(XMLDocument("LegalHold") { $0.add("Status", isHeld ? "ON" : "OFF") })
     }
 
-    func setHold(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        try requireLock(of: bucket)
-        let document = try await document()
+    func setLegalHold(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
+        try requireObjectLockEnabled(of: bucket)
+        let document = try await readXMLDocument()
         try document.expect("LegalHold", ["Status"])
         guard let status = document.trimmedText("Status"), ["ON", "OFF"].contains(status) else { throw .malformed }
         let access = status == "ON" ? access : access.with(.liftLegalHold)
-        return S3Response(200, try await lock(access, in: bucket, .hold(status == "ON")))
+        return S3Response(200, try await changeObjectLock(access, in: bucket, .hold(status == "ON")))
     }
 
-    private func lock(_ access: Access, in bucket: S3Bucket, _ action: VersionChange.Action) async throws(S3Error)
+    private func changeObjectLock(_ access: Access, in bucket: S3Bucket, _ action: VersionChange.Action)
+        async throws(S3Error)
         -> ResponseFields
     {
-        try await change(access, in: bucket) { object throws(S3Error) in
+        try await changeVersion(access, in: bucket) { object throws(S3Error) in
             guard !object.isManifest || action == .retain(nil) || action == .hold(false) else {
                 throw Self.lockedManifestError
             }
@@ -93,14 +94,14 @@ extension S3Call {
     }
 
     /// Changes a version in place, and returns the header with its ID.
-    func change(
+    func changeVersion(
         _ access: Access, in bucket: S3Bucket, _ action: (StoredObject) throws(S3Error) -> VersionChange.Action?
     ) async throws(S3Error) -> ResponseFields {
         while true {
-            let object = try await object(access, in: bucket)
+            let object = try await readAuthorizedObject(access, in: bucket)
             guard let action = try action(object) else { return Self.versionFields(of: object.entry, in: bucket) }
             let bypasses = bypassesGovernance(access, in: bucket, of: object)
-            if try await store.change(
+            if try await store.changeVersion(
                 object.entry, of: access.key ?? "", in: bucket, action, bypassesGovernance: bypasses)
             {
                 return Self.versionFields(of: object.entry, in: bucket)

@@ -16,7 +16,7 @@ extension S3Call {
     ) async throws(S3Error) -> StoredObject {
         let clientKey = try (isSource ? options.sourceKey : options.clientKey)?.secret.get()
         let object = try store.masterKeys.unlock(
-            try await object(access, in: bucket, hasContent: hasContent), clientKey: clientKey)
+            try await readAuthorizedObject(access, in: bucket, hasContent: hasContent), clientKey: clientKey)
         return isRaw ? object : try await resolveSegments(object, in: bucket, hasContent: hasContent)
     }
 
@@ -26,7 +26,7 @@ extension S3Call {
             throw S3Error(
                 .invalidRequest, "Request specific response headers cannot be used for anonymous GET requests.")
         }
-        return try await download(access, in: bucket) { fields(of: $0, access, in: bucket) }
+        return try await download(access, in: bucket) { responseFields(of: $0, access, in: bucket) }
     }
 
     /// Answers a GET or HEAD. `present` gives the headers, and may change the ETag that conditions test.
@@ -50,7 +50,7 @@ extension S3Call {
             }
             var range: Range<UInt64>?
             // A client that resumes the download of an older version gets the whole object.
-            if Conditions.isCurrent(request.fields["if-range"], entry) {
+            if Conditions.matchesIfRange(request.fields["if-range"], entry) {
                 range = try ByteRange(request.fields["range"]).flatMap { wanted throws(S3Error) in
                     try wanted.range(of: entry.size)
                 }
@@ -116,14 +116,14 @@ extension S3Call {
     // MARK: Writing
 
     func put(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        try checkLength()
+        try requireContentLength()
         var draft = try await makeDraft(of: key, in: bucket)
         let kind = try requestedChecksum() ?? body.declaredKind
         try checkWholeChecksum()
         let (entry, content) = try await write(body, as: key, &draft, checksum: kind, in: bucket)
         var fields = [(name: "ETag", value: "\"\(entry.tag)\"")] + content.checksumFields
         if kind != nil { fields.append(("x-amz-checksum-type", "FULL_OBJECT")) }
-        return S3Response(200, fields + self.fields(ofNew: entry, key, draft.details, in: bucket))
+        return S3Response(200, fields + self.responseFields(ofNew: entry, key, draft.details, in: bucket))
     }
 
     /// Stores content as a new version, if the request's conditions hold, and adds its checksum to `draft`. For a copy
@@ -134,7 +134,7 @@ extension S3Call {
         replacing row: Bytes? = nil
     ) async throws(S3Error) -> (entry: ObjectEntry, content: StoredContent) {
         let conditions = try Conditions(ofChange: request.fields)
-        if let kind { source.compute(kind) }
+        if let kind { source.addChecksumAlgorithm(kind) }
         let reservation = try await store.quotas.reserve(source.length ?? 0, for: .object(key), in: bucket)
         defer { withExtendedLifetime(reservation) {} }
         // Check the conditions first, so that a rejected client need not send the whole body.
@@ -180,7 +180,7 @@ extension S3Call {
     }
 
     /// Rejects a request with neither a length nor a transfer encoding, which has no body.
-    func checkLength() throws(S3Error) {
+    func requireContentLength() throws(S3Error) {
         guard body.length != nil || request.fields["transfer-encoding"] != nil else {
             throw S3Error(.missingContentLength, "You must provide the Content-Length HTTP header.")
         }
@@ -196,7 +196,7 @@ extension S3Call {
         if let old, old.entry.isVisible(at: store.clock.now()) {
             visible = try await resolveSegments(old, in: bucket, hasContent: false).entry
         }
-        try conditions.checkWriting(over: visible)
+        try conditions.requireWriteAllowed(over: visible)
         return .exactly(old?.entry.isMarker == true ? nil : old?.row)
     }
 }

@@ -13,7 +13,7 @@ extension S3Call {
         let reservation = addsMarker ? try await store.quotas.reserveMarker(for: key, in: bucket) : nil
         defer { withExtendedLifetime(reservation) {} }
         if access.version == nil, conditions?.isEmpty ?? true, bucket.settings.policy?.needsObjectTags != true {
-            if addsMarker { return try await store.addMarker(to: key, in: bucket) }
+            if addsMarker { return try await store.addDeleteMarker(to: key, in: bucket) }
             if let failure = try await store.remove([key], in: bucket).first { throw failure.reason }
             return nil
         }
@@ -23,15 +23,17 @@ extension S3Call {
                 try conditions.check(try await resolveSegments(object, in: bucket, hasContent: false).entry)
             }
             if addsMarker {
-                if let marker = try await store.addMarker(to: key, in: bucket, covering: object.entry) { return marker }
+                if let marker = try await store.addDeleteMarker(to: key, in: bucket, covering: object.entry) {
+                    return marker
+                }
                 continue
             }
             let bypasses = bypassesGovernance(access, in: bucket, of: object)
-            if try await store.change(object.entry, of: key, in: bucket, .remove, bypassesGovernance: bypasses) {
+            if try await store.changeVersion(object.entry, of: key, in: bucket, .remove, bypassesGovernance: bypasses) {
                 return object.entry.isMarker ? object.entry : nil
             }
         }
-        return addsMarker && conditions?.isEmpty ?? true ? try await store.addMarker(to: key, in: bucket) : nil
+        return addsMarker && conditions?.isEmpty ?? true ? try await store.addDeleteMarker(to: key, in: bucket) : nil
     }
 
     func delete(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
@@ -61,7 +63,7 @@ extension S3Call {
     }
 
     func deleteObjects(in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        let document = try await document()
+        let document = try await readXMLDocument()
         let elements = document.all("Object")
         try document.expect("Delete", ["Quiet"], repeated: ["Object"])
         let isQuiet = try document.flag("Quiet") ?? false
@@ -111,7 +113,7 @@ extension S3Call {
         }
         return await objects.concurrentResults(width: S3Limits.deletesInFlight) { object throws(S3Error) in
             try object.key.checkKey()
-            var access = Access(.deleteObject, object.key, try RequestOptions.version(object.version))
+            var access = Access(.deleteObject, object.key, try RequestOptions.parseVersionID(object.version))
             access.ifMatch = object.tag
             try await authorize(access, in: bucket)
             return try await remove(access, in: bucket, object.conditions)

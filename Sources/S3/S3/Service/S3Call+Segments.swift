@@ -13,7 +13,7 @@ extension S3Call {
             object.segments = hasContent ? try Segment.parseSegments(in: try await manifest(of: object)) : []
         } else if let prefix = object.details.segmentPrefix {
             object.segments = try await segments(under: prefix, of: owner)
-            object.entry.joined = try object.segments?.joined()
+            object.entry.joined = try object.segments?.combinedSizeAndETag()
         }
         object.entry = object.entry.presented
         // Refuse before the first byte is sent.
@@ -49,10 +49,11 @@ extension S3Call {
         }
     }
 
-    /// Another user may have taken the name of a container that was removed.
+    /// Looks up the bucket of a segment, which must belong to `owner`. The container may have been removed, and another
+    /// user may have taken its name.
     private func segmentBucket(_ name: Name, of owner: Name) async throws(S3Error) -> S3Bucket {
         do throws(S3Error) {
-            let bucket = try await bucket(name)
+            let bucket = try await lookUpBucket(name)
             if bucket.record.owner == owner { return bucket }
         } catch {
             guard error.code == .noSuchBucket else { throw error }
@@ -74,7 +75,7 @@ extension S3Call {
     }
 
     private func open(_ segment: Segment) async throws(S3Error) -> StoredObject {
-        let bucket = try await self.bucket(segment.bucket)
+        let bucket = try await self.lookUpBucket(segment.bucket)
         let found = try await store.bucketReader.object(segment.key, in: bucket)
         guard isAllowed(Access(.getObject, segment.key), in: bucket, tags: found?.details.tags ?? []) else {
             throw .denied

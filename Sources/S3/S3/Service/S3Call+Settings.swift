@@ -31,7 +31,7 @@ extension S3Call {
         }
     }
 
-    /// Terraform waits for this header.
+    /// The extra response headers for a setting. Terraform keeps polling until the lifecycle response has this header.
     private static func fields(of setting: BucketSettings.Setting) -> ResponseFields {
         setting == .lifecycle ? [("x-amz-transition-default-minimum-object-size", "all_storage_classes_128K")] : []
     }
@@ -97,7 +97,7 @@ extension S3Call {
     }
 
     func setVersioning(of bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        let document = try await document()
+        let document = try await readXMLDocument()
         try document.expect("VersioningConfiguration", ["Status", "MfaDelete", "MFADelete"])
         guard document.trimmedText("MfaDelete") ?? document.trimmedText("MFADelete") ?? "Disabled" == "Disabled" else {
             throw .notImplemented("MfaDelete")
@@ -114,7 +114,7 @@ extension S3Call {
     }
 
     /// Responds to a read of an unimplemented setting as if it were not configured.
-    func fixedSetting(_ selector: String) throws(S3Error) -> S3Response {
+    func showUnimplementedSetting(_ selector: String) throws(S3Error) -> S3Response {
         func document(_ name: String, _ body: (inout XMLDocument) -> Void = { _ in }) -> S3Response {
             S3Response(XMLDocument(name, body))
         }

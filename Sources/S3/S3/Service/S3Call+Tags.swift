@@ -4,13 +4,13 @@ import Wire
 /// The tags of objects.
 extension S3Call {
     func showTags(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        let object = try await object(access, in: bucket)
+        let object = try await readAuthorizedObject(access, in: bucket)
         return S3Response(XMLDocument(TagSet.document(of: object.details.tags)))
             .adding(Self.versionFields(of: object.entry, in: bucket))
     }
 
     func setTags(_ access: Access, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        let tags = try TagSet.parseTags(in: try await document(), atMost: TagSet.maxPerObject)
+        let tags = try TagSet.parseTags(in: try await readXMLDocument(), atMost: TagSet.maxPerObject)
         if !tags.isEmpty { try await store.index.require(.objectExtensions) }
         return S3Response(200, try await replaceTags(tags, access, in: bucket))
     }
@@ -20,7 +20,7 @@ extension S3Call {
     {
         var access = access
         access.newTags = tags
-        return try await change(access, in: bucket) { object in
+        return try await changeVersion(access, in: bucket) { object in
             var details = object.details
             details.tags = tags
             return details.encoded == object.details.encoded ? nil : .describe(details.encoded)

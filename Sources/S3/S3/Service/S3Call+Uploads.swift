@@ -63,7 +63,7 @@ extension S3Call {
     }
 
     /// The upload that the request names, if the caller may add to it.
-    func upload(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> OpenUpload {
+    func readAuthorizedUpload(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> OpenUpload {
         var access = Access(.putObject, key)
         let upload: OpenUpload
         do throws(S3Error) {
@@ -81,7 +81,7 @@ extension S3Call {
     }
 
     /// The key that encrypts an upload's parts.
-    func key(of upload: OpenUpload) throws(S3Error) -> ObjectKey? {
+    func encryptionKey(of upload: OpenUpload) throws(S3Error) -> ObjectKey? {
         try store.masterKeys.unwrap(upload.record.details.key, clientKey: try options.clientKey?.secret.get())
     }
 
@@ -95,8 +95,8 @@ extension S3Call {
     }
 
     func putPart(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        let (number, upload) = (try partNumber(), try await upload(of: key, in: bucket))
-        try checkLength()
+        let (number, upload) = (try partNumber(), try await readAuthorizedUpload(of: key, in: bucket))
+        try requireContentLength()
         let content = try await storePart(body, as: number, of: upload, in: bucket)
         return S3Response(200, [("ETag", "\"\(EntityTag(content.digest))\"")] + content.checksumFields)
             .adding(Encryption.fields(for: upload.record.details.key, answering: request.fields))
@@ -104,8 +104,9 @@ extension S3Call {
 
     /// Stores a range of another object as a part.
     func copyPart(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        let (number, upload) = (try partNumber(), try await upload(of: key, in: bucket))
-        let (content, fields) = try await withSource(try await source()) { object throws(S3Error) -> StoredContent? in
+        let (number, upload) = (try partNumber(), try await readAuthorizedUpload(of: key, in: bucket))
+        let (content, fields) = try await withSource(try await resolveCopySource()) {
+            object throws(S3Error) -> StoredContent? in
             let range = try rangeToCopy(of: object.entry.size)
             let source = RequestBody(copying: try await self.content(of: object, range), length: UInt64(range.count))
             return try await storePart(source, as: number, of: upload, in: bucket)
@@ -124,10 +125,10 @@ extension S3Call {
         _ source: RequestBody, as number: UInt16, of upload: OpenUpload, in bucket: S3Bucket
     ) async throws(S3Error) -> StoredContent {
         let kind = ChecksumKind(rawValue: upload.record.checksum) ?? source.declaredKind
-        if let kind { source.compute(kind) }
+        if let kind { source.addChecksumAlgorithm(kind) }
         let reservation = try await store.quotas.reserve(source.length ?? 0, for: .part(number, of: upload), in: bucket)
         defer { withExtendedLifetime(reservation) {} }
-        let target = ContentTarget(partOf: upload.number, in: bucket, try key(of: upload))
+        let target = ContentTarget(partOf: upload.number, in: bucket, try encryptionKey(of: upload))
         let content = try await store.store(source, to: target, within: reservation)
         let checksum = kind.flatMap { content.checksums[$0] } ?? ""
         let part = PartRecord(
@@ -167,13 +168,13 @@ extension S3Call {
 
     func listParts(of key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         let upload = try await store.uploadStore.upload(try uploadNumber(), of: key, in: bucket.record.id)
-        let marker = try address.count("part-number-marker") ?? 0
-        let limit = min(try address.count("max-parts") ?? .max, S3Limits.maxKeysPerRequest)
+        let marker = try address.numericParameter("part-number-marker") ?? 0
+        let limit = min(try address.numericParameter("max-parts") ?? .max, S3Limits.maxKeysPerRequest)
         let rest = try await store.uploadStore.parts(of: upload.number).filter { $0.number > marker }
         let parts = rest.prefix(limit)
         // Without the client's key, the checksums stay hidden.
         let (secret, isHidden) = (
-            try? self.key(of: upload), upload.record.details.key.map { $0.masterKey == nil } ?? false
+            try? self.encryptionKey(of: upload), upload.record.details.key.map { $0.masterKey == nil } ?? false
         )
         let owner = try await self.owner(of: bucket)
         return S3Response(
@@ -205,23 +206,25 @@ extension S3Call {
 
     func listUploads(of bucket: S3Bucket) async throws(S3Error) -> S3Response {
         var request = try ListRequest(options.listing, address, within: store.memory)
-        let (keyMarker, uploadMarker) = (try address.key("key-marker"), address["upload-id-marker"] ?? "")
+        let (keyMarker, uploadMarker) = (try address.keyParameter("key-marker"), address["upload-id-marker"] ?? "")
         request.listing.after = Bytes(keyMarker.text)
         let page = try await store.bucketReader.uploads(
             of: bucket, request.listing, afterUpload: UInt64(uploadMarker, radix: 16))
         let owner = try await self.owner(of: bucket)
         return S3Response(
             XMLDocument("ListMultipartUploadsResult") { [request] xml in
-                func text(_ name: Bytes) -> String { request.text(Name(String(name))) }
+                func text(_ name: Bytes) -> String { request.encodedName(Name(String(name))) }
                 xml.add("Bucket", bucket.name.text)
-                xml.add("KeyMarker", request.text(keyMarker))
+                xml.add("KeyMarker", request.encodedName(keyMarker))
                 xml.add("UploadIdMarker", uploadMarker)
                 if page.isTruncated, let last = page.items.last {
                     xml.add("NextKeyMarker", text(last.name))
                     xml.add("NextUploadIdMarker", last.upload.map { Self.text($0.number) } ?? "")
                 }
-                xml.add("Prefix", request.text(request.listing.prefix))
-                if !request.listing.delimiter.isEmpty { xml.add("Delimiter", request.text(request.listing.delimiter)) }
+                xml.add("Prefix", request.encodedName(request.listing.prefix))
+                if !request.listing.delimiter.isEmpty {
+                    xml.add("Delimiter", request.encodedName(request.listing.delimiter))
+                }
                 xml.add("MaxUploads", request.limit)
                 if request.isEncoded { xml.add("EncodingType", "url") }
                 xml.add("IsTruncated", page.isTruncated)

@@ -16,10 +16,10 @@ struct S3Call: Sendable {
         switch operation.kind {
         case .listBuckets: return try await listBuckets()
         case .createBucket: return try await createBucket(name)
-        case .deleteObjects: return try await deleteObjects(in: try await bucket(name))
+        case .deleteObjects: return try await deleteObjects(in: try await lookUpBucket(name))
         case .onBucket(let operation, let action):
             let listing = action.isListing ? options.listing : nil
-            return try await handle(operation, in: try await bucket(name, for: Access(action, listing: listing)))
+            return try await handle(operation, in: try await lookUpBucket(name, for: Access(action, listing: listing)))
         case .onObject(let operation, let action):
             let access = Access(action, resource.key ?? "", options.version)
             // rclone checks whether the key's prefix, without its slash, is an object. It needs 404 here, not 403.
@@ -30,15 +30,15 @@ struct S3Call: Sendable {
             }
             // These operations are authorized later, once their document or upload has been read.
             if [.putTags, .putRetention, .putPart, .copyPart, .completeUpload].contains(operation) {
-                return try await handle(operation, access, in: try await bucket(name))
+                return try await handle(operation, access, in: try await lookUpBucket(name))
             }
-            return try await handle(operation, access, in: try await bucket(name, for: access))
+            return try await handle(operation, access, in: try await lookUpBucket(name, for: access))
         }
     }
 
     private func handle(_ operation: S3Operation.OnBucket, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
         switch operation {
-        case .head: return try await head(bucket)
+        case .head: return try await headBucket(bucket)
         case .delete:
             try await store.remove(bucket)
             return S3Response(204)
@@ -56,7 +56,7 @@ struct S3Call: Sendable {
         case .deleteSetting(let setting):
             try await store.catalog.configure(bucket) { $1[setting] = nil }
             return S3Response(204)
-        case .getFixed(let selector): return try fixedSetting(selector)
+        case .getFixed(let selector): return try showUnimplementedSetting(selector)
         case .deleteFixed: return S3Response(204)
         }
     }
@@ -72,7 +72,7 @@ struct S3Call: Sendable {
         case .delete: return try await delete(access, in: bucket)
         case .getAttributes: return try await showAttributes(access, in: bucket)
         case .getACL:
-            _ = try await object(access, in: bucket)
+            _ = try await readAuthorizedObject(access, in: bucket)
             return try await showACL(of: bucket)
         case .putACL: return try await setObjectACL(access, in: bucket)
         case .getTags: return try await showTags(access, in: bucket)
@@ -80,8 +80,8 @@ struct S3Call: Sendable {
         case .deleteTags: return S3Response(204, try await replaceTags([], access, in: bucket))
         case .getRetention: return try await showRetention(access, in: bucket)
         case .putRetention: return try await setRetention(access, in: bucket)
-        case .getHold: return try await showHold(access, in: bucket)
-        case .putHold: return try await setHold(access, in: bucket)
+        case .getHold: return try await showLegalHold(access, in: bucket)
+        case .putHold: return try await setLegalHold(access, in: bucket)
         case .beginUpload: return try await beginUpload(key, in: bucket)
         case .putPart: return try await putPart(key, in: bucket)
         case .copyPart: return try await copyPart(key, in: bucket)
@@ -93,7 +93,7 @@ struct S3Call: Sendable {
 
     static let noSuchVersion = S3Error(.noSuchVersion, "The specified version does not exist.")
 
-    func document() async throws(S3Error) -> XMLElement {
+    func readXMLDocument() async throws(S3Error) -> XMLElement {
         try XMLElement(strictDocument: try await body.document(within: store.memory))
     }
 }

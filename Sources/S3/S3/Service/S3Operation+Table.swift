@@ -56,14 +56,16 @@ extension S3Operation {
         S3Operation("GetBucketLocation", .onBucket(.getLocation, .getBucketLocation), "GET", "location"),
         S3Operation(
             "GetBucketPolicyStatus", .onBucket(.getPolicyStatus, .getBucketPolicyStatus), "GET", "policyStatus"),
-        fixed("Accelerate", "accelerate", .getAccelerateConfiguration), fixed("Logging", "logging", .getBucketLogging),
-        fixed("Notification", "notification", .getBucketNotification), fixed("Website", "website", .getBucketWebsite),
-        fixed("Replication", "replication", .getReplicationConfiguration),
-        fixed("RequestPayment", "requestPayment", .getBucketRequestPayment),
+        fixedSettingOperation("Accelerate", "accelerate", .getAccelerateConfiguration),
+        fixedSettingOperation("Logging", "logging", .getBucketLogging),
+        fixedSettingOperation("Notification", "notification", .getBucketNotification),
+        fixedSettingOperation("Website", "website", .getBucketWebsite),
+        fixedSettingOperation("Replication", "replication", .getReplicationConfiguration),
+        fixedSettingOperation("RequestPayment", "requestPayment", .getBucketRequestPayment),
         S3Operation("DeleteBucketWebsite", .onBucket(.deleteFixed, .deleteBucketWebsite), "DELETE", "website"),
     ]
 
-    private static func fixed(_ name: String, _ selector: String, _ action: S3Action) -> S3Operation {
+    private static func fixedSettingOperation(_ name: String, _ selector: String, _ action: S3Action) -> S3Operation {
         S3Operation("GetBucket" + name, .onBucket(.getFixed(selector), action), "GET", selector)
     }
 
@@ -121,18 +123,18 @@ extension S3Operation {
     ]
 
     private static let versionOperations: [S3Operation] = [
-        onVersion("GetObjectAcl", .getACL, .getObjectAcl, "GET", "acl"),
-        onVersion("PutObjectAcl", .putACL, .putObjectAcl, "PUT", "acl", headers: body + ["x-amz-acl"]),
-        onVersion("GetObjectTagging", .getTags, .getObjectTagging, "GET", "tagging"),
-        onVersion("PutObjectTagging", .putTags, .putObjectTagging, "PUT", "tagging", headers: body),
-        onVersion("DeleteObjectTagging", .deleteTags, .deleteObjectTagging, "DELETE", "tagging"),
-        onVersion("GetObjectRetention", .getRetention, .getObjectRetention, "GET", "retention"),
-        onVersion("PutObjectRetention", .putRetention, .putObjectRetention, "PUT", "retention", headers: body),
-        onVersion("GetObjectLegalHold", .getHold, .getObjectLegalHold, "GET", "legal-hold"),
-        onVersion("PutObjectLegalHold", .putHold, .putObjectLegalHold, "PUT", "legal-hold", headers: body),
+        versionOperation("GetObjectAcl", .getACL, .getObjectAcl, "GET", "acl"),
+        versionOperation("PutObjectAcl", .putACL, .putObjectAcl, "PUT", "acl", headers: body + ["x-amz-acl"]),
+        versionOperation("GetObjectTagging", .getTags, .getObjectTagging, "GET", "tagging"),
+        versionOperation("PutObjectTagging", .putTags, .putObjectTagging, "PUT", "tagging", headers: body),
+        versionOperation("DeleteObjectTagging", .deleteTags, .deleteObjectTagging, "DELETE", "tagging"),
+        versionOperation("GetObjectRetention", .getRetention, .getObjectRetention, "GET", "retention"),
+        versionOperation("PutObjectRetention", .putRetention, .putObjectRetention, "PUT", "retention", headers: body),
+        versionOperation("GetObjectLegalHold", .getHold, .getObjectLegalHold, "GET", "legal-hold"),
+        versionOperation("PutObjectLegalHold", .putHold, .putObjectLegalHold, "PUT", "legal-hold", headers: body),
     ]
 
-    private static func onVersion(
+    private static func versionOperation(
         _ name: String, _ operation: OnObject, _ action: S3Action, _ method: String, _ selector: String,
         headers: [String] = []
     ) -> S3Operation {

@@ -114,7 +114,7 @@ final class S3Operation: Sendable {
         let candidates = selected.isEmpty ? rows.filter { $0.selector == nil } : selected
         let isCopy = request.fields[Self.copySource] != nil
         guard let row = candidates.first(where: { $0.isCopy == isCopy }) ?? candidates.first else {
-            if let parameter = address.query.first(where: { !Self.isCommon($0.name) }) {
+            if let parameter = address.query.first(where: { !Self.isCommonParameter($0.name) }) {
                 throw .notImplemented("\(request.method) with ?\(parameter.name)")
             }
             throw S3Error(.methodNotAllowed, "The specified method is not allowed against this resource.")
@@ -132,13 +132,15 @@ final class S3Operation: Sendable {
     }
 
     /// S3 ignores parameters that begin with `x-`. Those with `x-amz-` are checked as headers.
-    private static func isCommon(_ parameter: String) -> Bool {
+    private static func isCommonParameter(_ parameter: String) -> Bool {
         parameter.hasPrefix("x-") || parameter.hasPrefix("X-") || signatureParameters.contains(parameter)
             || Address.isHeader(parameter)
     }
 
     private static func accepts(_ parameter: String, _ value: String, in row: S3Operation) -> Bool {
-        if parameter == row.selector || row.parameters.contains(parameter) || isCommon(parameter) { return true }
+        if parameter == row.selector || row.parameters.contains(parameter) || isCommonParameter(parameter) {
+            return true
+        }
         guard row.isRead, !selectors.contains(parameter) else { return false }
         // S3 selects operations by parameters without a value. Links may carry unknown parameters, for example to
         // bypass caches.

@@ -13,7 +13,7 @@ extension S3Service {
         "The request signature we calculated does not match the signature you provided. Check your key and signing method."
     )
 
-    func key(_ accessKey: String) async throws(S3Error) -> KeyRecord {
+    func requireKeyRecord(_ accessKey: String) async throws(S3Error) -> KeyRecord {
         guard let key = try await store.userDirectory.key(accessKey) else {
             throw S3Error(.invalidAccessKeyID, "The AWS Access Key Id you provided does not exist in our records.")
         }
@@ -30,15 +30,15 @@ extension S3Service {
                 return (try await anonymousCaller(), nil)
             }
             try old.checkTime(request, store.clock.now())
-            let key = try await key(old.accessKey)
+            let key = try await requireKeyRecord(old.accessKey)
             guard old.isValid(for: request, address, secret: key.secret, bucketOfHost: bucketOfHost) else {
                 throw Self.wrongSignature
             }
             return (Caller(key), nil)
         }
         try signature.checkTime(store.clock.now())
-        try signature.checkHeaders(request.fields)
-        let key = try await key(signature.accessKey)
+        try signature.requireSignedHeaders(request.fields)
+        let key = try await requireKeyRecord(signature.accessKey)
         let signer = SignatureV4(secret: key.secret, date: signature.date, scope: signature.scope)
         var contents = request.fields.values("x-amz-content-sha256").prefix(1)
         // Some SDKs include the declared payload hash in a presigned URL's signature, and others do not.

@@ -52,14 +52,14 @@ extension S3Service {
             let stated = fields["x-amz-signature"],
             fields["x-amz-algorithm"] == SignatureV4.algorithm
         {
-            let (accessKey, scope) = try RequestSignature.split(credential, .invalidArgument)
-            (text, key) = (policy, try await self.key(accessKey))
+            let (accessKey, scope) = try RequestSignature.parseCredential(credential, .invalidArgument)
+            (text, key) = (policy, try await self.requireKeyRecord(accessKey))
             let signer = SignatureV4(secret: key.secret, date: "", scope: scope)
             guard signer.signature(ofPolicy: policy).isSameSecret(as: stated) else { throw Self.wrongSignature }
         } else if let policy = fields["policy"], let accessKey = fields["awsaccesskeyid"],
             let stated = fields["signature"]
         {
-            (text, key) = (policy, try await self.key(accessKey))
+            (text, key) = (policy, try await self.requireKeyRecord(accessKey))
             let expected = Base64.encode(Digest.hmac(Bytes(policy), key: Bytes(key.secret), .sha1))
             guard expected.isSameSecret(as: stated) else { throw Self.wrongSignature }
         } else {

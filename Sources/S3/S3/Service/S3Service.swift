@@ -83,7 +83,7 @@ public final class S3Service: Sendable {
         if bucketOfHost == nil, !request.isSigned(address) {
             if Self.isHealthCheck(request, address) {
                 record.operation = "HealthCheck"
-                return try await health(request, address)
+                return try await handleHealthCheck(request, address)
             }
             if let path = SwiftPath(request) {
                 return try await handle(swift: request, address, path, body, &record)
@@ -92,7 +92,7 @@ public final class S3Service: Sendable {
         let resource = Resource(path: address.path, bucketOfHost: bucketOfHost)
         record.bucket = resource.bucket
         try resource.key?.checkKey()
-        if request.method == "OPTIONS" { return try await preflight(request, &record) }
+        if request.method == "OPTIONS" { return try await handlePreflight(request, &record) }
         if request.method == "POST", resource.key == nil, let bucket = resource.bucket, !address.has("delete"),
             request.fields["content-type"]?.lowercased().hasPrefix("multipart/form-data") == true
         {
@@ -138,7 +138,7 @@ public final class S3Service: Sendable {
     }
 
     /// Answers a browser that asks whether it may send a request. It has no credentials yet.
-    func preflight(_ request: S3Request, _ record: inout RequestRecord) async throws(S3Error) -> S3Response {
+    func handlePreflight(_ request: S3Request, _ record: inout RequestRecord) async throws(S3Error) -> S3Response {
         record.operation = "Preflight"
         guard request.fields["origin"] != nil, request.fields["access-control-request-method"] != nil else {
             throw S3Error(.badRequest, "OPTIONS needs the headers Origin and Access-Control-Request-Method")
@@ -158,7 +158,7 @@ public final class S3Service: Sendable {
 
     }
 
-    private func health(_ request: S3Request, _ address: Address) async throws(S3Error) -> S3Response {
+    private func handleHealthCheck(_ request: S3Request, _ address: Address) async throws(S3Error) -> S3Response {
         guard await store.health.isReachable() else {
             throw S3Error(.serviceUnavailable, "The cluster does not answer.")
         }

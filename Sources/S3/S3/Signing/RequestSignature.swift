@@ -46,7 +46,7 @@ struct RequestSignature: Sendable {
         else {
             throw S3Error(.accessDenied, "AWS authentication requires a valid Date or x-amz-date header")
         }
-        (accessKey, scope) = try Self.split(credential, .authorizationHeaderMalformed)
+        (accessKey, scope) = try Self.parseCredential(credential, .authorizationHeaderMalformed)
         (self.names, self.signature, self.date) = (names.split(separator: ";").map(String.init), signature, date)
     }
 
@@ -65,13 +65,13 @@ struct RequestSignature: Sendable {
                 .accessDenied,
                 "X-Amz-Expires must be between 1 and \(S3Limits.presignedLifetime) seconds")
         }
-        (accessKey, scope) = try Self.split(credential, .authorizationQueryParametersError)
+        (accessKey, scope) = try Self.parseCredential(credential, .authorizationQueryParametersError)
         (self.names, self.signature, self.date) = (names.split(separator: ";").map(String.init), signature, date)
         self.lifetime = life
     }
 
     /// The access key and the scope. Any region is accepted: it is signed, but has no meaning here.
-    static func split(_ credential: String, _ code: S3Error.Code) throws(S3Error) -> (String, String) {
+    static func parseCredential(_ credential: String, _ code: S3Error.Code) throws(S3Error) -> (String, String) {
         let parts = credential.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count >= 5, parts[parts.count - 2] == "s3", parts[parts.count - 1] == "aws4_request" else {
             throw S3Error(code, "The Credential is malformed; expecting \"<KEY>/YYYYMMDD/REGION/s3/aws4_request\"")
@@ -98,7 +98,7 @@ struct RequestSignature: Sendable {
 
     /// Throws if a header that affects the request is unsigned. A third party could have added it to make a presigned
     /// URL do something else.
-    func checkHeaders(_ fields: HeaderFields) throws(S3Error) {
+    func requireSignedHeaders(_ fields: HeaderFields) throws(S3Error) {
         guard names.contains("host") else {
             throw S3Error(.accessDenied, "There were headers present in the request which were not signed: host")
         }

@@ -26,7 +26,7 @@ struct ContentIDBlocks {
     }
 
     /// Returns the start of the next block, which the caller must reserve on disk.
-    mutating func reserve() -> UInt64 {
+    mutating func takeNextBlockStart() -> UInt64 {
         defer { nextStart += Self.size }
         return nextStart
     }
@@ -35,7 +35,7 @@ struct ContentIDBlocks {
     mutating func addReservedBlock(_ start: UInt64) { blocks.append(Block(start: start, next: start)) }
 
     /// Records that content is indexed or removed. Returns the start of its block if the block can be released.
-    mutating func settle(_ number: UInt64) -> UInt64? {
+    mutating func markIndexedOrRemoved(_ number: UInt64) -> UInt64? {
         guard let index = blocks.firstIndex(where: { $0.open.contains(number) }) else { return nil }
         blocks[index].open.remove(number)
         guard blocks[index].open.isEmpty, blocks[index].next == blocks[index].start + Self.size else { return nil }

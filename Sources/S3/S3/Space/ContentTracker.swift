@@ -56,7 +56,7 @@ package final class ContentTracker: Sendable {
                 return BodyID(instance: instance, number: number, pool: pool)
             }
             try await idReservationsInFlight.run(instance) { [self] () async throws(S3Error) in
-                let start = idBlocks.withLock { $0.reserve() }
+                let start = idBlocks.withLock { $0.takeNextBlockStart() }
                 _ = try await index.perform(
                     [.create(exclusive: false), .setOmap(entries: [KeyValue(InstanceRecord.key(start), .empty)])],
                     on: InstanceRecord.object(instance), "reserving content IDs")
@@ -68,7 +68,7 @@ package final class ContentTracker: Sendable {
     /// Records that content is now indexed or removed.
     func settle(_ location: ContentLocation) {
         guard case .body(let body, _) = location, body.instance == instance,
-            let start = idBlocks.withLock({ $0.settle(body.number) })
+            let start = idBlocks.withLock({ $0.markIndexedOrRemoved(body.number) })
         else { return }
         collector.run { [self] in
             _ = try? await index.perform(
@@ -102,7 +102,7 @@ package final class ContentTracker: Sendable {
         collector.run { [self] in
             do throws(S3Error) {
                 guard !error.isUncertain else { throw error }
-                try await recover(body)
+                try await removeOrphanedContent(body)
                 settle(location)
             } catch {
                 uncertainContent.withLock { $0[location] = clock.uptime() }
@@ -118,7 +118,7 @@ package final class ContentTracker: Sendable {
             else {
                 continue
             }
-            do throws(S3Error) { try await recover(body) } catch { continue }
+            do throws(S3Error) { try await removeOrphanedContent(body) } catch { continue }
             uncertainContent.withLock { $0[location] = nil }
             settle(location)
         }
@@ -127,7 +127,7 @@ package final class ContentTracker: Sendable {
     /// Cleans up after crashed gateways. Returns the first error.
     func recoverDeadInstances() async throws(S3Error) -> S3Error? {
         var failure: S3Error?
-        for object in try await index.objects(InstanceRecord.prefix) {
+        for object in try await index.listObjects(InstanceRecord.prefix) {
             guard let other = InstanceRecord.instance(object), other != instance else { continue }
             let steps: [ObjectOperation] = [.listWatchers, .stat]
             guard let outputs = try await index.perform(steps, on: object, unless: [Errno.noEntry], "sweeping") else {
@@ -163,13 +163,15 @@ package final class ContentTracker: Sendable {
         for row in try await index.rows(of: object, prefix: InstanceRecord.rows, what) {
             let start = try decode("sweeping") { () throws(WireError) in try InstanceRecord.start(in: row.key) }
             for number in start..<start + ContentIDBlocks.size {
-                for pool in [nil] + pools { try await recover(BodyID(instance: other, number: number, pool: pool)) }
+                for pool in [nil] + pools {
+                    try await removeOrphanedContent(BodyID(instance: other, number: number, pool: pool))
+                }
             }
         }
         _ = try await index.perform([.remove], on: object, unless: [Errno.noEntry], "sweeping")
     }
 
-    private func recover(_ body: BodyID) async throws(S3Error) {
+    private func removeOrphanedContent(_ body: BodyID) async throws(S3Error) {
         let output: Bytes
         let step = ObjectOperation.getAttribute(name: ContentOwner.attribute)
         do throws(RADOSError) { output = try await contentPools.perform([step], onPiece: 0, of: body)[0] } catch {
@@ -220,7 +222,7 @@ package final class ContentTracker: Sendable {
             var next: IndexShardID? = .first
             while let shardID = next {
                 if try await isGarbage(of: shardID.object(of: name)) { return true }
-                next = try await resharder.state(of: shardID, in: bucket)?.range.next
+                next = try await resharder.readState(of: shardID, in: bucket)?.range.next
             }
             return false
         case .part(let upload):

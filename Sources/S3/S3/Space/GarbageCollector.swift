@@ -17,8 +17,8 @@ package final class GarbageCollector: Sendable {
         var jobs = 0
         var idle: [CheckedContinuation<Void, Never>] = []
 
-        /// Takes the callers waiting in `finish`, if the collector is idle.
-        mutating func takeIdle() -> [CheckedContinuation<Void, Never>] {
+        /// If the collector is idle, removes and returns the callers that wait for that.
+        mutating func takeWaitersIfIdle() -> [CheckedContinuation<Void, Never>] {
             guard busy.isEmpty, jobs == 0 else { return [] }
             defer { idle = [] }
             return idle
@@ -65,14 +65,14 @@ package final class GarbageCollector: Sendable {
             await job()
             let idle = state.withLock { state in
                 state.jobs -= 1
-                return state.takeIdle()
+                return state.takeWaitersIfIdle()
             }
             for waiting in idle { waiting.resume() }
         }
     }
 
     private func drain(on shard: ShardAddress) async {
-        while let garbage = next(of: shard) {
+        while let garbage = takeQueuedGarbage(of: shard) {
             do throws(S3Error) { try await remove(garbage, of: shard) } catch {
                 report("garbage of \(shard.shardObject) stays until the next sweep: \(error)")
             }
@@ -80,14 +80,14 @@ package final class GarbageCollector: Sendable {
     }
 
     /// The queued garbage of a shard. If there is none, marks the shard as idle and returns nil.
-    private func next(of shard: ShardAddress) -> [Garbage]? {
+    private func takeQueuedGarbage(of shard: ShardAddress) -> [Garbage]? {
         let (garbage, idle) = state.withLock { state -> ([Garbage]?, [CheckedContinuation<Void, Never>]) in
             if let garbage = state.waiting.removeValue(forKey: shard) {
                 state.count -= garbage.count
                 return (garbage, [])
             }
             state.busy.remove(shard)
-            return (nil, state.takeIdle())
+            return (nil, state.takeWaitersIfIdle())
         }
         for waiting in idle { waiting.resume() }
         return garbage
@@ -174,7 +174,7 @@ package final class GarbageCollector: Sendable {
                 return false
             }
             let (bucket, garbage, next) = try decode(what) { () throws(WireError) in
-                let page = try Omap.page(outputs[1])
+                let page = try Omap.decodePage(outputs[1])
                 let all = try page.rows.map { row throws(WireError) in try Garbage(row) }
                 let due = all.filter { $0.due < end }
                 let next = page.hasMore && due.count == all.count ? page.rows.last?.key : nil

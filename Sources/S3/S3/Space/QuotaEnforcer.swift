@@ -74,7 +74,7 @@ final class QuotaEnforcer: Sendable {
         self.reclaimer = reclaimer
     }
 
-    /// Throws QuotaExceeded if the bucket's owner may not store `bytes` more.
+    /// Reserves quota for `bytes`. Throws QuotaExceeded if that would exceed the quota of the bucket's owner.
     func reserve(_ bytes: UInt64, for addition: Addition, in bucket: S3Bucket) async throws(S3Error) -> Reservation {
         let reservation = Reservation(
             addition, in: bucket, try await userDirectory.user(bucket.record.owner)?.quota, of: self)

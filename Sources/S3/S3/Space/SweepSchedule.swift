@@ -33,7 +33,7 @@ final class SweepSchedule: Sendable {
     func record(_ usage: [BucketUsage]) { lastSweep.withLock { $0.usage = usage } }
 
     /// Returns true if a sweep is due and this gateway must run it. `period` is in milliseconds.
-    func claim(every period: UInt64) async throws(S3Error) -> Bool {
+    func claimSweepIfDue(every period: UInt64) async throws(S3Error) -> Bool {
         let what = "sweeping"
         let output = try await index.perform(
             [.getAttribute(name: Self.startTimeAttribute)], on: Self.sweepObject,

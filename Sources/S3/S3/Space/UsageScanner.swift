@@ -66,7 +66,7 @@ package struct UsageScanner: Sendable {
     /// The totals of a bucket's shards. This is quicker than `usage`.
     func totals(of bucket: S3Bucket) async throws(S3Error) -> IndexShardUsage {
         var (totals, next) = (IndexShardUsage(), IndexShardID?.some(.first))
-        while let shardID = next, let (range, sums) = try await resharder.state(of: shardID, in: bucket) {
+        while let shardID = next, let (range, sums) = try await resharder.readState(of: shardID, in: bucket) {
             totals.add(sums)
             next = range.next
         }
@@ -76,7 +76,7 @@ package struct UsageScanner: Sendable {
     func usage(of bucket: S3Bucket) async throws(S3Error) -> BucketUsage {
         var (usage, uploads) = (BucketUsage(bucket: bucket.name), Set<UInt64>())
         var next = IndexShardID?.some(.first)
-        while let shardID = next, let (range, sums) = try await resharder.state(of: shardID, in: bucket),
+        while let shardID = next, let (range, sums) = try await resharder.readState(of: shardID, in: bucket),
             range.bucket == bucket.record.id
         {
             let shard = ShardAddress(shardObject: shardID.object(of: bucket.name), bucket: range.bucket)

@@ -39,7 +39,7 @@ package final class BucketCatalog: Sendable {
         ]
         guard let output = try await index.perform(steps, on: object, unless: [Errno.noEntry], what) else { return nil }
         let (record, page) = try decode(what) { () throws(WireError) in
-            (try BucketRecord(decoding: output[0]), try Omap.page(output[1]))
+            (try BucketRecord(decoding: output[0]), try Omap.decodePage(output[1]))
         }
         var rows = page.rows
         if page.hasMore, let last = rows.last {
@@ -54,10 +54,10 @@ package final class BucketCatalog: Sendable {
 
     /// The buckets of all users.
     func bucketNames() async throws(S3Error) -> [Name] {
-        try await index.objects("bucket.").compactMap { Name($0.description).dropping("bucket.") }
+        try await index.listObjects("bucket.").compactMap { Name($0.description).dropping("bucket.") }
     }
 
-    private static func row(_ bucket: Name) -> Bytes { Bytes("b" + bucket.text) }
+    private static func ownerListKey(_ bucket: Name) -> Bytes { Bytes("b" + bucket.text) }
 
     /// Creates a bucket. Throws BucketAlreadyOwnedByYou or BucketAlreadyExists.
     ///
@@ -82,7 +82,7 @@ package final class BucketCatalog: Sendable {
         }
         let unsettled = OwnedBucket(created: created, isSettled: false).encoded
         _ = try await index.perform(
-            [.assertExists, .setOmap(entries: [KeyValue(Self.row(name), unsettled)])], on: user, what)
+            [.assertExists, .setOmap(entries: [KeyValue(Self.ownerListKey(name), unsettled)])], on: user, what)
         var generator = SystemRandomNumberGenerator()
         var record = BucketRecord(id: UniqueID(using: &generator), owner: owner, created: created, location: location)
         (record.hasLock, record.versioning, record.changes) = (hasLock, hasLock ? .enabled : .off, isConfigured ? 1 : 0)
@@ -95,14 +95,16 @@ package final class BucketCatalog: Sendable {
             guard let other = try await findBucket(name) else {
                 throw S3Error(.conditionalRequestConflict, "The bucket is being removed: try again")
             }
-            if other.record.owner != owner { await forgetBucket(name, of: owner, markedAs: unsettled) }
+            if other.record.owner != owner { await removeFromOwnerList(name, of: owner, markedAs: unsettled) }
             throw Self.exists(other, for: owner)
         }
-        if isConfigured { try await announce(name) } else { invalidate(name) }
+        if isConfigured { try await invalidateOnAllGateways(name) } else { invalidate(name) }
         // The bucket may be removed already. Then its entry in the user's omap has changed, or is gone.
         let settling: [ObjectOperation] = [
-            .assertExists, .compareOmap(key: Self.row(name), expected: unsettled),
-            .setOmap(entries: [KeyValue(Self.row(name), OwnedBucket(created: created, isSettled: true).encoded)]),
+            .assertExists, .compareOmap(key: Self.ownerListKey(name), expected: unsettled),
+            .setOmap(entries: [
+                KeyValue(Self.ownerListKey(name), OwnedBucket(created: created, isSettled: true).encoded)
+            ]),
         ]
         _ = try await index.perform(settling, on: user, unless: [Errno.canceled], what)
     }
@@ -117,9 +119,10 @@ package final class BucketCatalog: Sendable {
 
     /// Removes a bucket from a user's list, unless it was created again since it was marked as unsettled. On failure
     /// the omap entry stays unsettled, so listings check the bucket itself.
-    private func forgetBucket(_ name: Name, of user: Name, markedAs unsettled: Bytes) async {
+    private func removeFromOwnerList(_ name: Name, of user: Name, markedAs unsettled: Bytes) async {
         let steps: [ObjectOperation] = [
-            .assertExists, .compareOmap(key: Self.row(name), expected: unsettled), .removeOmap(keys: [Self.row(name)]),
+            .assertExists, .compareOmap(key: Self.ownerListKey(name), expected: unsettled),
+            .removeOmap(keys: [Self.ownerListKey(name)]),
         ]
         _ = try? await index.perform(
             steps, on: UserRecord.object(user), unless: [Errno.noEntry, Errno.canceled], "listing buckets of \(user)")
@@ -144,15 +147,15 @@ package final class BucketCatalog: Sendable {
     func beginRemoval(of bucket: S3Bucket) async throws(S3Error) {
         let unsettled = OwnedBucket(created: bucket.record.created, isSettled: false).encoded
         _ = try await index.perform(
-            [.tryWhenFull, .assertExists, .setOmap(entries: [KeyValue(Self.row(bucket.name), unsettled)])],
+            [.tryWhenFull, .assertExists, .setOmap(entries: [KeyValue(Self.ownerListKey(bucket.name), unsettled)])],
             on: UserRecord.object(bucket.record.owner), unless: [Errno.noEntry], "removing bucket \(bucket.name)")
     }
 
     /// Takes a removed bucket off its owner's list, and notifies the other gateways.
     func finishRemoval(of bucket: S3Bucket) async throws(S3Error) {
         let unsettled = OwnedBucket(created: bucket.record.created, isSettled: false).encoded
-        await forgetBucket(bucket.name, of: bucket.record.owner, markedAs: unsettled)
-        if bucket.isConfigured { try await announce(bucket.name) }
+        await removeFromOwnerList(bucket.name, of: bucket.record.owner, markedAs: unsettled)
+        if bucket.isConfigured { try await invalidateOnAllGateways(bucket.name) }
     }
 
     /// Drops a removed bucket from the cache.
@@ -166,7 +169,7 @@ package final class BucketCatalog: Sendable {
     /// Drops a bucket from the cache. Nil drops all buckets.
     package func invalidate(_ bucket: Name?) { buckets.invalidate(bucket) }
 
-    private func announce(_ bucket: Name) async throws(S3Error) {
+    private func invalidateOnAllGateways(_ bucket: Name) async throws(S3Error) {
         invalidate(bucket)
         do throws(RADOSError) { try await services.announce(bucket) } catch {
             throw S3Error(error, "telling the other gateways about bucket \(bucket)")
@@ -207,7 +210,7 @@ package final class BucketCatalog: Sendable {
             let changes = Self.steps(from: old.settings.documents, to: documents)
             guard record != old.record || !changes.isEmpty else {
                 // An earlier attempt may have ended before its announcement.
-                if old.isConfigured { try await announce(bucket.name) }
+                if old.isConfigured { try await invalidateOnAllGateways(bucket.name) }
                 return
             }
             try check(old.settings, try BucketSettings(documents, of: bucket.name))
@@ -222,7 +225,7 @@ package final class BucketCatalog: Sendable {
             if try await index.perform(steps + changes, on: object, unless: errnos, "changing bucket \(bucket.name)")
                 != nil
             {
-                return try await announce(bucket.name)
+                return try await invalidateOnAllGateways(bucket.name)
             }
         }
     }

@@ -34,7 +34,7 @@ final class GatewayClock: Sendable {
     }
 
     /// A new version stamp above `other`. Stamps increase, so the OSD accepts all versions in a batch in their order.
-    func stamp(above other: UInt64) -> UInt64 {
+    func nextVersionStamp(above other: UInt64) -> UInt64 {
         let random = UInt64.random(in: 1..<1 << (VersionID.randomBits - 1))
         let time = now().milliseconds << VersionID.randomBits
         return lastStamp.withLock { last in

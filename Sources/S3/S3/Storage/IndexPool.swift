@@ -18,7 +18,7 @@ package struct IndexPool: Sendable {
     }
 
     /// The names of the objects in the index pool with this prefix.
-    func objects(_ prefix: String) async throws(S3Error) -> [ObjectName] {
+    func listObjects(_ prefix: String) async throws(S3Error) -> [ObjectName] {
         var (names, next): ([ObjectName], ListingPosition?) = ([], ListingPosition(0))
         while let position = next {
             do throws(RADOSError) {
@@ -47,7 +47,7 @@ package struct IndexPool: Sendable {
         guard let output = try await perform([.getOmap(keys: [key])], on: object, unless: [Errno.noEntry], what) else {
             return nil
         }
-        return try decode(what) { () throws(WireError) in try Omap.rows(in: output[0]).first?.value }
+        return try decode(what) { () throws(WireError) in try Omap.decodeRows(in: output[0]).first?.value }
     }
 
     /// All omap entries of an object whose keys begin with `prefix`; empty if the object does not exist.
@@ -58,7 +58,7 @@ package struct IndexPool: Sendable {
         while true {
             let step = ObjectOperation.listOmap(after: after, prefix: prefix, limit: UInt32(S3Limits.maxKeysPerRequest))
             guard let output = try await perform([step], on: object, unless: [Errno.noEntry], what) else { return rows }
-            let page = try decode(what) { () throws(WireError) in try Omap.page(output[0]) }
+            let page = try decode(what) { () throws(WireError) in try Omap.decodePage(output[0]) }
             rows += page.rows
             guard page.hasMore, let last = page.rows.last else { return rows }
             after = last.key

@@ -5,7 +5,7 @@ import Wire
 /// Decodes the outputs of omap reads, and computes the bounds of key ranges.
 enum Omap {
     /// Decodes a page of omap entries, and whether there are more.
-    static func page(_ output: Bytes) throws(WireError) -> (rows: [KeyValue], hasMore: Bool) {
+    static func decodePage(_ output: Bytes) throws(WireError) -> (rows: [KeyValue], hasMore: Bool) {
         var reader = ByteReader(output)
         let rows = try reader.readArray(atMost: Int(OperationLimits.listing)) { r throws(WireError) in
             try KeyValue(from: &r)
@@ -14,7 +14,7 @@ enum Omap {
     }
 
     /// Decodes the output of `getOmap`.
-    static func rows(in output: Bytes) throws(WireError) -> [KeyValue] {
+    static func decodeRows(in output: Bytes) throws(WireError) -> [KeyValue] {
         var reader = ByteReader(output)
         return try reader.readArray(atMost: Int(OperationLimits.listing)) { r throws(WireError) in
             try KeyValue(from: &r)

@@ -41,7 +41,7 @@ package struct S3Registry: Sendable {
         try await rows(.getOmap(keys: [key.bytes])).first?.value
     }
 
-    /// The check values by the numbers of their keys.
+    /// The check value of each master key, by key number.
     package func masterKeys() async throws(S3Error) -> [UInt32: Bytes] {
         var values: [UInt32: Bytes] = [:]
         let step = ObjectOperation.listOmap(
@@ -71,7 +71,7 @@ package struct S3Registry: Sendable {
 
     private func rows(_ step: ObjectOperation) async throws(S3Error) -> [KeyValue] {
         guard let output = try await perform([step], unless: Errno.noEntry) else { return [] }
-        do { return try Omap.rows(in: output[0]) } catch { throw S3Error(error, "reading the registry") }
+        do { return try Omap.decodeRows(in: output[0]) } catch { throw S3Error(error, "reading the registry") }
     }
 
     private func perform(_ steps: [ObjectOperation], unless errno: Int32) async throws(S3Error) -> [Bytes]? {

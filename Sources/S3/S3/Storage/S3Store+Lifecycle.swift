@@ -95,9 +95,9 @@ extension S3Store {
             // Versioning may have been enabled since the pass began.
             let bucket = try await catalog.lookUpAgain(bucket)
             if expiration.rank == .newest, bucket.record.versioning != .off {
-                _ = try await addMarker(to: key, in: bucket, covering: entry)
+                _ = try await addDeleteMarker(to: key, in: bucket, covering: entry)
             } else if entry.lock.allowsRemoval(with: LockAuthority(time: time)) {
-                _ = try await change(entry, of: key, in: bucket, .remove, rank: expiration.rank)
+                _ = try await changeVersion(entry, of: key, in: bucket, .remove, rank: expiration.rank)
             }
         }
         for case .failure(let error) in results where error.refusal == nil { throw error }

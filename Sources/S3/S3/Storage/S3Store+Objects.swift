@@ -32,7 +32,7 @@ extension S3Store {
         var concealed = draft.details
         if let key = draft.key { concealed.mapChecksum(key.conceal) }
         let details = concealed.encoded
-        let added = try await add(entry, as: key, in: bucket, expecting: expected) {
+        let added = try await addVersion(entry, as: key, in: bucket, expecting: expected) {
             .put(name: name, entry: $0, details: details, content: inline, upload: upload)
         }
         if isNew, added != nil { contentTracker.settle(content.location) }
@@ -40,13 +40,13 @@ extension S3Store {
     }
 
     /// Hides an object behind a delete marker. Returns nil unless `covered` is still its current version.
-    func addMarker(
+    func addDeleteMarker(
         to key: Name, in bucket: S3Bucket, covering covered: ObjectEntry? = nil
     ) async throws(S3Error) -> ObjectEntry? {
         let name = Bytes(key.text)
         var marker = ObjectEntry(markerAt: clock.now().milliseconds)
         marker.isNumbered = bucket.record.versioning == .enabled
-        return try await add(marker, as: key, in: bucket, expecting: .any) { marker in
+        return try await addVersion(marker, as: key, in: bucket, expecting: .any) { marker in
             guard let covered else {
                 return .put(name: name, entry: marker, details: .empty, content: .empty, upload: nil)
             }
@@ -57,13 +57,13 @@ extension S3Store {
 
     /// Applies a change that adds `entry`. A numbered version gets a higher stamp than all other versions of the
     /// object.
-    private func add(
+    private func addVersion(
         _ entry: ObjectEntry, as key: Name, in bucket: S3Bucket, expecting expected: ExpectedEntry,
         _ change: (ObjectEntry) -> IndexShardChange
     ) async throws(S3Error) -> ObjectEntry? {
         var (entry, newest, attempts) = (entry, UInt64(0), 0)
         while true {
-            if entry.isNumbered { entry.ownStamp = clock.stamp(above: newest) }
+            if entry.isNumbered { entry.ownStamp = clock.nextVersionStamp(above: newest) }
             do throws(S3Error) {
                 return try await bucketIndex.apply(
                     [change(entry)], at: Bytes(key.text), of: bucket, expecting: expected)
@@ -79,7 +79,7 @@ extension S3Store {
     }
 
     /// Changes a version. Returns false if its index entry no longer equals `entry`.
-    func change(
+    func changeVersion(
         _ entry: ObjectEntry, of key: Name, in bucket: S3Bucket, _ action: VersionChange.Action,
         rank: VersionChange.Rank = .any, bypassesGovernance: Bool = false
     ) async throws(S3Error) -> Bool {
@@ -99,7 +99,7 @@ extension S3Store {
     /// reasons.
     func remove(_ keys: [Name], in bucket: S3Bucket) async throws(S3Error) -> [(key: Name, reason: S3Error)] {
         var failed: [(key: Name, reason: S3Error)] = []
-        for group in bucketIndex.groups(of: keys, in: bucket) {
+        for group in bucketIndex.groupsByShard(of: keys, in: bucket) {
             let changes = group.map { IndexShardChange.remove(name: Bytes($0.text)) }
             do throws(S3Error) {
                 try await bucketIndex.apply(changes, at: Bytes(group[0].text), of: bucket)

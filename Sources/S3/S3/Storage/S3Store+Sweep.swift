@@ -26,7 +26,7 @@ extension S3Store {
     /// Sweeps unless some gateway started a sweep recently. Returns the error, if any.
     private func sweepIfDue(every period: UInt64) async -> S3Error? {
         do throws(S3Error) {
-            if try await sweepSchedule.claim(every: period) { try await sweep(isForced: false) }
+            if try await sweepSchedule.claimSweepIfDue(every: period) { try await sweep(isForced: false) }
             return nil
         } catch {
             return error
@@ -52,7 +52,7 @@ extension S3Store {
         // Removals by lifecycle rules have queued their content.
         if isForced { await collector.finish() }
         for prefix in ["bucket.", "leaf."] {
-            for shardID in try await index.objects(prefix) {
+            for shardID in try await index.listObjects(prefix) {
                 // An error in one shard must not stop the sweep of the others.
                 do throws(S3Error) { try await sweep(shardID, isAll: isAll) } catch {
                     failure = failure ?? error
@@ -67,11 +67,11 @@ extension S3Store {
     private func sweep(_ shardID: ObjectName, isAll: Bool) async throws(S3Error) {
         let isShard = try await collector.collectGarbage(
             of: shardID, dueBefore: isAll ? .max : clock.now().milliseconds)
-        if !isShard { try await removeStray(shardID) }
+        if !isShard { try await removeAbandonedShard(shardID) }
     }
 
     /// Removes the object of a shard that never started serving, once no gateway can still be filling it.
-    private func removeStray(_ shardID: ObjectName) async throws(S3Error) {
+    private func removeAbandonedShard(_ shardID: ObjectName) async throws(S3Error) {
         guard let output = try await index.perform([.stat], on: shardID, unless: [Errno.noEntry], "sweeping") else {
             return
         }

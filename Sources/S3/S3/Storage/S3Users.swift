@@ -42,7 +42,9 @@ public struct S3Users: Sendable {
         RADOSError(errno: Errno.noEntry, "S3 user '\(user)' does not exist: `nacre s3 user ls` shows those that do")
     }
 
-    private func read<Value>(_ user: Name, _ body: () throws(WireError) -> Value) throws(RADOSError) -> Value {
+    private func withDecodingErrors<Value>(_ user: Name, _ body: () throws(WireError) -> Value) throws(RADOSError)
+        -> Value
+    {
         do { return try body() } catch {
             throw RADOSError(errno: Errno.inputOutput, "S3 user '\(user)' cannot be read: \(error)")
         }
@@ -152,7 +154,7 @@ public struct S3Users: Sendable {
     }
 
     /// The current record, and its encoding.
-    private func record(of user: Name) async throws(RADOSError) -> (record: UserRecord, bytes: Bytes) {
+    private func readRecord(of user: Name) async throws(RADOSError) -> (record: UserRecord, bytes: Bytes) {
         try Self.check(user)
         let outputs: [Bytes]
         do throws(RADOSError) {
@@ -161,17 +163,19 @@ public struct S3Users: Sendable {
         } catch {
             throw error.isAnswer && error.errno == Errno.noEntry ? Self.missing(user) : error
         }
-        return (try read(user) { () throws(WireError) in try UserRecord(decoding: outputs[0]) }, outputs[0])
+        return (
+            try withDecodingErrors(user) { () throws(WireError) in try UserRecord(decoding: outputs[0]) }, outputs[0]
+        )
     }
 
     /// A user with its keys, buckets and quota. Throws ENOENT.
     public func user(_ name: Name) async throws(RADOSError) -> User {
-        let record = try await record(of: name).record
+        let record = try await readRecord(of: name).record
         var user = User(name: name, displayName: record.displayName, keys: [])
         for access in record.keys {
             let step = ObjectOperation.getOmap(keys: [Bytes(access)])
             let output = try await perform([step], on: KeyRecord.object(access), name)
-            let key = try read(name) { () throws(WireError) in
+            let key = try withDecodingErrors(name) { () throws(WireError) in
                 var reader = ByteReader(output[0])
                 return try reader.readArray(atMost: 1) { r throws(WireError) in
                     try KeyRecord(decoding: try KeyValue(from: &r).value)
@@ -192,7 +196,7 @@ public struct S3Users: Sendable {
         while true {
             let step = ObjectOperation.listOmap(after: after, prefix: Bytes("b"), limit: 1000)
             let output = try await perform([step], on: UserRecord.object(user), user)
-            let page = try read(user) { () throws(WireError) in try Omap.page(output[0]) }
+            let page = try withDecodingErrors(user) { () throws(WireError) in try Omap.decodePage(output[0]) }
             names += page.rows.map { Name(String($0.key[1..<$0.key.count])) }
             guard page.hasMore, let last = page.rows.last else { return names }
             after = last.key
@@ -215,34 +219,34 @@ public struct S3Users: Sendable {
     public func addKey(_ key: User.Key, to user: Name) async throws(RADOSError) {
         try Self.check(key)
         if let scope = key.scope { try await check(scope) }
-        guard try await record(of: user).record.keys.count < UserRecord.keyLimit else {
+        guard try await readRecord(of: user).record.keys.count < UserRecord.keyLimit else {
             throw RADOSError(
                 errno: Errno.noSpace, "S3 user '\(user)' has \(UserRecord.keyLimit) keys: remove one first")
         }
         try await add(key, to: user)
-        try await change(user) { $0.keys.append(key.access) }
+        try await updateRecord(user) { $0.keys.append(key.access) }
     }
 
     /// Removes one of a user's keys. Gateways accept it for a few more seconds.
     public func removeKey(_ accessKey: String, from user: Name) async throws(RADOSError) {
-        guard try await record(of: user).record.keys.contains(accessKey) else {
+        guard try await readRecord(of: user).record.keys.contains(accessKey) else {
             throw RADOSError(errno: Errno.noEntry, "S3 user '\(user)' has no access key '\(accessKey)'")
         }
         try await removeKey(accessKey, of: user)
-        try await change(user) { $0.keys.removeAll { $0 == accessKey } }
+        try await updateRecord(user) { $0.keys.removeAll { $0 == accessKey } }
     }
 
     /// Limits what a user may store. Nil leaves a limit as it is, and 0 removes it.
     public func limit(_ user: Name, objects: UInt64?, bytes: UInt64?) async throws(RADOSError) {
-        try await change(user) { record in
+        try await updateRecord(user) { record in
             if let objects { record.quota.objects = objects == 0 ? nil : objects }
             if let bytes { record.quota.bytes = bytes == 0 ? nil : bytes }
         }
     }
 
-    private func change(_ user: Name, _ change: (inout UserRecord) -> Void) async throws(RADOSError) {
+    private func updateRecord(_ user: Name, _ change: (inout UserRecord) -> Void) async throws(RADOSError) {
         while true {
-            var (record, bytes) = try await record(of: user)
+            var (record, bytes) = try await readRecord(of: user)
             change(&record)
             do throws(RADOSError) {
                 _ = try await perform(
@@ -261,7 +265,7 @@ public struct S3Users: Sendable {
 
     /// Removes a user and its keys. The user must have no buckets.
     public func remove(_ user: Name) async throws(RADOSError) {
-        let record = try await record(of: user).record
+        let record = try await readRecord(of: user).record
         let left = try await buckets(of: user)
         if let first = left.first {
             throw RADOSError(

@@ -24,15 +24,15 @@ extension S3Service {
             throw S3Error(.invalidURI, "The container has no name")
         }
         try resource.key?.checkKey()
-        if request.method == "OPTIONS" { return try await preflight(request, &record) }
+        if request.method == "OPTIONS" { return try await handlePreflight(request, &record) }
         guard let verb = SwiftCall.verbs[request.method] else { throw SwiftCall.wrongMethod }
         record.operation =
             "Swift" + verb + (resource.key != nil ? "Object" : resource.bucket != nil ? "Container" : "Account")
         let caller: Caller
         if address.has("temp_url_sig") {
-            caller = try await TemporaryURL(request, address, account, resource).caller(in: store)
+            caller = try await TemporaryURL(request, address, account, resource).authenticate(in: store)
         } else if let token = request.fields["x-auth-token"] ?? request.fields["x-storage-token"] {
-            caller = try await self.caller(token)
+            caller = try await self.authenticateToken(token)
         } else {
             caller = try await anonymousCaller()
         }
@@ -44,22 +44,23 @@ extension S3Service {
 
     /// A token holds the access key and an expiry time, signed with the secret key. Every gateway can verify it, and
     /// removing the key revokes it.
-    private static func token(_ accessKey: String, _ secret: String, until: Int64) -> String {
+    private static func makeToken(_ accessKey: String, _ secret: String, until: Int64) -> String {
         let text = "AUTH_tk\(Bytes(accessKey).hexadecimal)_\(until)"
         return text + "_" + Digest.hmac(Bytes(text), key: Bytes("swift token " + secret)).hexadecimal
     }
 
-    private func caller(_ token: String) async throws(S3Error) -> Caller {
+    private func authenticateToken(_ token: String) async throws(S3Error) -> Caller {
         let tokens = Name(token).dropping("AUTH_tk")?.text.split(separator: "_") ?? []
         guard tokens.count == 3, let accessKey = Bytes(hexadecimal: tokens[0]).map({ String($0) }),
             let until = Int64(tokens[1]),
             isCurrent(tokenUntil: until), let key = try await store.userDirectory.key(accessKey),
-            Self.token(accessKey, key.secret, until: until).isSameSecret(as: token)
+            Self.makeToken(accessKey, key.secret, until: until).isSameSecret(as: token)
         else { throw Self.unauthorized }
         return Caller(key)
     }
 
-    /// A token that lasts too long comes from a gateway whose clock was ahead.
+    /// True if the token has not expired. An expiry too far in the future is rejected too: it comes from a gateway
+    /// whose clock was ahead.
     private func isCurrent(tokenUntil until: Int64) -> Bool {
         let now = store.clock.now().seconds
         return until > now && until <= now + SwiftLimits.tokenSeconds + Int64(S3Limits.clockTolerance / 1000)
@@ -81,7 +82,8 @@ extension S3Service {
                 continue
             }
             record.user = user
-            let token = Self.token(accessKey, key.secret, until: store.clock.now().seconds + SwiftLimits.tokenSeconds)
+            let token = Self.makeToken(
+                accessKey, key.secret, until: store.clock.now().seconds + SwiftLimits.tokenSeconds)
             let url = "\(record.origin.scheme)://\(request.fields["host"] ?? "")" + SwiftPath.url(of: user)
             return S3Response(
                 200,

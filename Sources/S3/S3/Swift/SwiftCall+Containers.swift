@@ -18,7 +18,7 @@ extension SwiftCall {
             ("X-Account-Container-Count", "\(containers.count)"),
             ("X-Account-Object-Count", "\(containers.reduce(0) { $0 + $1.sums.objects })"),
             ("X-Account-Bytes-Used", "\(containers.reduce(0) { $0 + $1.sums.bytes })"),
-            Self.timestamp(try await store.userDirectory.user(account)?.created ?? 0),
+            Self.timestampHeader(try await store.userDirectory.user(account)?.created ?? 0),
         ]
         let metadata = SwiftMetadata(try await store.userDirectory.metadata(of: account)).headers(withSecrets: isOwner)
         guard request.method == "GET" else { return S3Response(text: "", status: 204).adding(fields + metadata) }
@@ -33,7 +33,7 @@ extension SwiftCall {
             let members: [(name: String, value: JSONValue)] = [
                 ("count", JSONValue(sums.objects)), ("storage_policy", .text(SwiftLimits.policy)),
                 ("bytes", JSONValue(sums.bytes)),
-                ("last_modified", .text(Self.date(bucket.record.created))),
+                ("last_modified", .text(Self.formatListingDate(bucket.record.created))),
             ]
             items.append(common.map { .directory(Name(String($0))) } ?? .named(bucket.name, members))
         }
@@ -74,12 +74,12 @@ extension SwiftCall {
         let parameters = try SwiftListing(request, query)
         let isHead = request.method == "HEAD"
         let access = isHead ? Access(.headBucket) : Access(.listBucket, listing: parameters.options)
-        let bucket = try await call.bucket(name, for: access)
+        let bucket = try await call.lookUpBucket(name, for: access)
         if isHead { _ = try await store.catalog.bucket(name, isFresh: true) }
         let sums = try await visibleTotals(of: bucket)
         var fields: ResponseFields = [
             ("X-Container-Object-Count", "\(sums.objects)"), ("X-Container-Bytes-Used", "\(sums.bytes)"),
-            ("X-Storage-Policy", SwiftLimits.policy), Self.timestamp(bucket.record.created),
+            ("X-Storage-Policy", SwiftLimits.policy), Self.timestampHeader(bucket.record.created),
             ("Last-Modified", S3Timestamp(milliseconds: bucket.record.created).header),
         ]
         fields += SwiftMetadata(bucket.settings.documents[.metadata]).headers(withSecrets: isOwner)
@@ -109,7 +109,8 @@ extension SwiftCall {
             for item in wanted {
                 switch item {
                 case .prefix(let name): if !parameters.hidesDirectories { items.append(.directory(name)) }
-                case .object(let name, let entry): items.append(.named(name, Self.members(of: entry, details[name])))
+                case .object(let name, let entry):
+                    items.append(.named(name, Self.listingFields(of: entry, details[name])))
                 }
             }
             guard page.isTruncated, wanted.count == page.items.count, let last = wanted.last else { break }
@@ -118,12 +119,12 @@ extension SwiftCall {
         return items
     }
 
-    static func members(of stored: ObjectEntry, _ details: ObjectDetails?) -> [(name: String, value: JSONValue)] {
+    static func listingFields(of stored: ObjectEntry, _ details: ObjectDetails?) -> [(name: String, value: JSONValue)] {
         let entry = stored.presented
         let members: [(name: String, value: JSONValue)] = [
             ("hash", .text(entry.tag.digest.hexadecimal)), ("bytes", JSONValue(entry.size)),
             ("content_type", .text(details?.fields.first { $0.name == "content-type" }?.value ?? defaultType)),
-            ("last_modified", .text(date(entry.modified))),
+            ("last_modified", .text(formatListingDate(entry.modified))),
         ]
         return members + (entry.tag.parts > 0 ? [("slo_etag", .text("\"\(entry.tag.digest.hexadecimal)\""))] : [])
     }
@@ -159,12 +160,12 @@ extension SwiftCall {
         }
         var documents: BucketDocuments = [:]
         try requestedEdit()?(&documents)
-        guard let old = try await call.create(name, documents) else { return S3Response(201) }
-        try await change(old)
+        guard let old = try await call.createOrFindBucket(name, documents) else { return S3Response(201) }
+        try await updateContainer(old)
         return S3Response(202)
     }
 
-    func change(_ bucket: S3Bucket) async throws(S3Error) {
+    func updateContainer(_ bucket: S3Bucket) async throws(S3Error) {
         guard let edit = try requestedEdit() else { return }
         // Metadata can hold a key for temporary URLs, so changing it needs the permission to set ACLs.
         guard isOwner, call.isAllowed(Access(.putBucketAcl), in: bucket) else { throw .denied }

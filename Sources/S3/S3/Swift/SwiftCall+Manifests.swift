@@ -15,13 +15,14 @@ extension SwiftCall {
         let resource = Resource(path: "/" + (PercentCoding.decode(prefix) ?? ""), bucketOfHost: nil)
         // A policy may treat each object differently.
         guard call.caller.user == account else { throw .denied }
-        let segments = try await call.bucket(
+        let segments = try await call.lookUpBucket(
             resource.bucket ?? "", for: Access(listing: resource.key ?? ""))
         try await call.authorize(Access(.getObject, resource.key ?? ""), in: segments)
     }
 
     /// Checks the client's manifest against its segments, and returns the manifest to store.
-    func manifest(for draft: inout VersionDraft, of key: Name, in bucket: S3Bucket) async throws(S3Error) -> RequestBody
+    func validatedManifest(for draft: inout VersionDraft, of key: Name, in bucket: S3Bucket) async throws(S3Error)
+        -> RequestBody
     {
         try await authorizeManifest(in: bucket, listing: nil)
         guard case .list(let list)? = JSONValue(parsing: try await call.body.document(within: store.memory)),
@@ -34,7 +35,7 @@ extension SwiftCall {
             throw S3Error(.entityTooLarge, "A manifest has at most \(S3Limits.maxSegments) segments")
         }
         var (segments, described) = ([Segment](), [JSONValue]())
-        for result in await list.concurrentResults(width: S3Limits.removalsInFlight, check) {
+        for result in await list.concurrentResults(width: S3Limits.removalsInFlight, validateSegment) {
             let (segment, value) = try result.get()
             guard segment.bucket != bucket.name || segment.key != key else {
                 throw S3Error(.invalidArgument, "A manifest cannot list itself")
@@ -42,7 +43,7 @@ extension SwiftCall {
             segments.append(segment)
             described.append(value)
         }
-        draft.joined = try segments.joined()
+        draft.joined = try segments.combinedSizeAndETag()
         if let tag = request.fields["etag"], !tag.isEmpty, Self.digest(in: tag) != draft.joined?.tag.digest {
             throw S3Error(.badDigest, "The ETag is not the MD5 of the segments' ETags")
         }
@@ -54,7 +55,7 @@ extension SwiftCall {
         return RequestBody(copying: SingleContent(stored), length: UInt64(stored.count))
     }
 
-    @Sendable private func check(_ stated: JSONValue) async throws(S3Error) -> (Segment, JSONValue) {
+    @Sendable private func validateSegment(_ stated: JSONValue) async throws(S3Error) -> (Segment, JSONValue) {
         let path = stated["path"]?.scalar ?? ""
         func invalid(_ reason: String) -> S3Error { S3Error(.invalidArgument, "The segment '\(path)' \(reason)") }
         let resource = Resource(named: path)
@@ -67,7 +68,8 @@ extension SwiftCall {
         try key.checkKey()
         let object: StoredObject
         do throws(S3Error) {
-            object = try await call.object(Access(.getObject, key), in: try await call.bucket(container))
+            object = try await call.readAuthorizedObject(
+                Access(.getObject, key), in: try await call.lookUpBucket(container))
         } catch {
             throw error.status == 404 ? invalid("does not exist") : error
         }
@@ -81,7 +83,7 @@ extension SwiftCall {
         if let tag = members["etag"]?.scalar, !tag.isEmpty, Self.digest(in: tag) != segment.digest {
             throw invalid("has another ETag")
         }
-        var stored = Dictionary(Self.members(of: object.entry, object.details)) { $1 }
+        var stored = Dictionary(Self.listingFields(of: object.entry, object.details)) { $1 }
         (stored["name"], stored["slo_etag"]) = (.text(segment.path), nil)
         if object.entry.joined != nil { stored["sub_slo"] = .flag(true) }
         return (segment, .object(stored))
@@ -108,7 +110,7 @@ extension SwiftCall {
 
     /// Removes the segments first, so that a failure leaves the manifest that names them.
     func deleteWithSegments(_ key: Name, in container: Name) async throws(S3Error) -> S3Response {
-        _ = try await call.bucket(container, for: Access(.deleteObject, key))
+        _ = try await call.lookUpBucket(container, for: Access(.deleteObject, key))
         var levels = [[Resource(container, key)]]
         var (manifests, seen) = (levels[0], Set(levels[0]))
         while !manifests.isEmpty {
@@ -132,7 +134,7 @@ extension SwiftCall {
 
     private func entries(ofManifest resource: Resource, mustExist: Bool) async throws(S3Error) -> [JSONValue] {
         do throws(S3Error) {
-            let bucket = try await call.bucket(resource.bucket ?? "")
+            let bucket = try await call.lookUpBucket(resource.bucket ?? "")
             let object = try await call.open(
                 Access(.getObject, resource.key), in: bucket, hasContent: true, isRaw: true)
             guard !mustExist || object.entry.joined != nil || object.entry.tag.parts > 0 else {

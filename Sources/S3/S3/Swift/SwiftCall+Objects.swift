@@ -32,7 +32,7 @@ extension SwiftCall {
         let digest = entry.tag.digest.hexadecimal
         var fields: ResponseFields = [
             ("Etag", entry.tag.parts > 0 ? "\"\(digest)\"" : digest), ("Accept-Ranges", "bytes"),
-            Self.timestamp(entry.modified),
+            Self.timestampHeader(entry.modified),
             ("Last-Modified", S3Timestamp(milliseconds: entry.modified).header),
         ]
         for field in details.fields where field.name != "content-disposition" {
@@ -54,7 +54,7 @@ extension SwiftCall {
         return fields
     }
 
-    /// A temporary URL downloads a file, under a name that its query may give.
+    /// The Content-Disposition header for a download through a temporary URL. The URL's query can set the file name.
     private func disposition(of key: Name, _ details: ObjectDetails) -> ResponseFields {
         var value = details.fields.first { $0.name == "content-disposition" }?.value
         if query.has("temp_url_sig"), value == nil || query.has("filename") || query.has("inline") {
@@ -97,14 +97,14 @@ extension SwiftCall {
     }
 
     func put(_ key: Name, in bucket: S3Bucket) async throws(S3Error) -> S3Response {
-        try call.checkLength()
+        try call.requireContentLength()
         var draft = try await makeDraft(of: key, in: bucket)
         let ending = key.text.split(atByte: ".").dropFirst().last?.lowercased() ?? ""
         if call.request.fields["content-type"] == nil, let type = Self.types[ending] {
             draft.details.fields.append(.init("content-type", type))
         }
         var body = call.body
-        if query["multipart-manifest"] == "put" { body = try await manifest(for: &draft, of: key, in: bucket) }
+        if query["multipart-manifest"] == "put" { body = try await validatedManifest(for: &draft, of: key, in: bucket) }
         return Self.createdResponse(try await call.write(body, as: key, &draft, in: bucket).entry)
     }
 
@@ -118,9 +118,9 @@ extension SwiftCall {
     {
         guard call.body.length ?? 0 == 0 else { throw S3Error(.invalidRequest, "A copy has no body.") }
         guard request.fields["range"] == nil else { throw .notImplemented("A copy of a range") }
-        let bucket = try await call.bucket(to.bucket, for: Access(.putObject, to.key))
+        let bucket = try await call.lookUpBucket(to.bucket, for: Access(.putObject, to.key))
         let source = CopySource(
-            bucket: try await call.bucket(from.bucket), access: Access(.getObject, from.key),
+            bucket: try await call.lookUpBucket(from.bucket), access: Access(.getObject, from.key),
             isRaw: query["multipart-manifest"] == "get")
         let (stated, isFresh) = (
             try await makeDraft(of: to.key, in: bucket), SwiftListing.isTrue(request.fields["x-fresh-metadata"])
@@ -141,7 +141,7 @@ extension SwiftCall {
             }
             try await call.copyTags(of: object, source, to: &draft, to.key, in: bucket)
             // A client of Swift cannot ask for encryption.
-            if object.key != nil, draft.key == nil { try await store.masterKeys.encrypt(&draft, .cluster) }
+            if object.key != nil, draft.key == nil { try await store.masterKeys.assignObjectKey(&draft, .cluster) }
             if from == to { draft.expires = stated.expires ?? object.entry.expires }
             return try await call.copy(object, source, to: to.key, draft, in: bucket)?.entry
         }
@@ -162,7 +162,7 @@ extension SwiftCall {
             // Keep the segment prefix: without it, a metadata update would empty a dynamic large object.
             if request.fields["x-object-manifest"] == nil { draft.details.segmentPrefix = object.details.segmentPrefix }
             if object.isManifest, bucket.record.hasLock { throw S3Call.lockedManifestError }
-            if object.key != nil, draft.key == nil { try await store.masterKeys.encrypt(&draft, .cluster) }
+            if object.key != nil, draft.key == nil { try await store.masterKeys.assignObjectKey(&draft, .cluster) }
             return try await call.copy(object, source, to: key, draft, in: bucket)
         }
         return S3Response(202)

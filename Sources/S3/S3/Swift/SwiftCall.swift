@@ -60,7 +60,7 @@ struct SwiftCall: Sendable {
         var options = try RequestOptions(translated.fields, from: origin, at: store.clock.now())
         if let container = resource.bucket, let key = resource.key {
             if request.method == "COPY" { options.source = .init(bucket: container, key: key) }
-            if request.method == "PUT" { options.source = try request.fields["x-copy-from"].map(Self.object) }
+            if request.method == "PUT" { options.source = try request.fields["x-copy-from"].map(Self.parseObjectPath) }
         }
         (self.request, self.query, self.account) = (request, query, account)
         call = S3Call(
@@ -91,7 +91,7 @@ struct SwiftCall: Sendable {
             case "GET", "HEAD": return try await showContainer(container)
             case "PUT": return try await createContainer(container)
             case "POST":
-                try await change(try await call.bucket(container, for: Access(.headBucket)))
+                try await updateContainer(try await call.lookUpBucket(container, for: Access(.headBucket)))
                 return S3Response(204)
             case "DELETE": try await remove(resource)
             default: throw Self.wrongMethod
@@ -100,17 +100,18 @@ struct SwiftCall: Sendable {
         }
         switch request.method {
         case "GET", "HEAD":
-            return try await get(key, in: try await call.bucket(container, for: Access(.getObject, key)))
+            return try await get(key, in: try await call.lookUpBucket(container, for: Access(.getObject, key)))
         case "PUT":
             if let source = call.options.source {
                 return try await copy(source, to: .init(bucket: container, key: key))
             }
-            return try await put(key, in: try await call.bucket(container, for: Access(.putObject, key)))
+            return try await put(key, in: try await call.lookUpBucket(container, for: Access(.putObject, key)))
         case "COPY":
             return try await copy(
-                .init(bucket: container, key: key), to: try Self.object(request.fields["destination"] ?? ""))
+                .init(bucket: container, key: key), to: try Self.parseObjectPath(request.fields["destination"] ?? ""))
         case "POST":
-            return try await replaceMetadata(key, in: try await call.bucket(container, for: Access(.putObject, key)))
+            return try await replaceMetadata(
+                key, in: try await call.lookUpBucket(container, for: Access(.putObject, key)))
         default:
             if query["multipart-manifest"] == "delete" { return try await deleteWithSegments(key, in: container) }
             try await remove(resource)
@@ -119,7 +120,7 @@ struct SwiftCall: Sendable {
     }
 
     /// Parses `CONTAINER/OBJECT` from a header.
-    private static func object(_ header: String) throws(S3Error) -> RequestOptions.Object {
+    private static func parseObjectPath(_ header: String) throws(S3Error) -> RequestOptions.Object {
         let resource = Resource(named: PercentCoding.decode(header) ?? "")
         guard let container = resource.bucket, let key = resource.key else {
             throw S3Error(.preconditionFailed, "A copy needs its other object as CONTAINER/OBJECT")
@@ -131,21 +132,22 @@ struct SwiftCall: Sendable {
     /// Removes an object or a container. Unlike in S3, a missing object is an error.
     func remove(_ resource: Resource) async throws(S3Error) {
         guard let key = resource.key else {
-            return try await store.remove(try await call.bucket(resource.bucket ?? "", for: Access(.deleteBucket)))
+            return try await store.remove(
+                try await call.lookUpBucket(resource.bucket ?? "", for: Access(.deleteBucket)))
         }
         try key.checkKey()
         let access = Access(.deleteObject, key)
-        let bucket = try await call.bucket(resource.bucket ?? "", for: access)
-        _ = try await call.object(access, in: bucket)
+        let bucket = try await call.lookUpBucket(resource.bucket ?? "", for: access)
+        _ = try await call.readAuthorizedObject(access, in: bucket)
         _ = try await call.remove(access, in: bucket, try RemovalConditions(call.request.fields))
     }
 
-    static func timestamp(_ milliseconds: UInt64) -> (name: String, value: String) {
+    static func timestampHeader(_ milliseconds: UInt64) -> (name: String, value: String) {
         ("X-Timestamp", "\(milliseconds / 1000)." + String(100_000 + milliseconds % 1000 * 100).dropFirst())
     }
 
     /// A time in listings.
-    static func date(_ milliseconds: UInt64) -> String {
+    static func formatListingDate(_ milliseconds: UInt64) -> String {
         S3Timestamp(milliseconds: milliseconds).text.dropLast() + "000"
     }
 }

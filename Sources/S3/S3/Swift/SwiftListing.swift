@@ -27,17 +27,19 @@ struct SwiftListing {
     let hidesDirectories: Bool
 
     init(_ request: S3Request, _ query: Address) throws(S3Error) {
-        requestedLimit = try query.count("limit")
+        requestedLimit = try query.numericParameter("limit")
         limit = requestedLimit ?? SwiftLimits.namesPerRequest
         guard limit <= SwiftLimits.namesPerRequest else {
             throw S3Error(.preconditionFailed, "Maximum limit is \(SwiftLimits.namesPerRequest)")
         }
         guard !Self.isTrue(query["reverse"]) else { throw .notImplemented("?reverse") }
-        (format, end, hidesDirectories) = (Format(request, query), try query.key("end_marker"), query.has("path"))
-        (listing.prefix, listing.delimiter) = (try query.key("prefix"), try query.key("delimiter"))
-        listing.after = Bytes(try query.key("marker").text)
+        (format, end, hidesDirectories) = (
+            Format(request, query), try query.keyParameter("end_marker"), query.has("path")
+        )
+        (listing.prefix, listing.delimiter) = (try query.keyParameter("prefix"), try query.keyParameter("delimiter"))
+        listing.after = Bytes(try query.keyParameter("marker").text)
         guard hidesDirectories else { return }
-        let path = try query.key("path").text
+        let path = try query.keyParameter("path").text
         (listing.prefix, listing.delimiter) = (Name(path.isEmpty || path.hasSuffix("/") ? path : path + "/"), "/")
         listing.after = max(listing.after, Bytes(listing.prefix.text))
     }

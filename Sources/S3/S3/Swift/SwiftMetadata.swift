@@ -39,7 +39,7 @@ struct SwiftMetadata {
             guard field.value.isEmpty || !unsupported.contains(where: name.text.hasPrefix) else {
                 throw .notImplemented(header)
             }
-            try S3Call.check(field)
+            try S3Call.validateHeaderField(field)
             changes.append(field)
         }
         return changes

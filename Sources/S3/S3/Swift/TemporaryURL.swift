@@ -47,7 +47,7 @@ struct TemporaryURL {
 
     /// Verifies the URL, and returns the account's user with only the rights that the method needs. A container's key
     /// is valid for that container only.
-    func caller(in store: S3Store) async throws(S3Error) -> Caller {
+    func authenticate(in store: S3Store) async throws(S3Error) -> Caller {
         guard expires >= store.clock.now().seconds, account.utf8.count <= S3FormatLimits.text else {
             throw Self.invalid
         }

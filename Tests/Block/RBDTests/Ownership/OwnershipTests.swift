@@ -15,8 +15,8 @@ import RBD
     @Test func onlyFirstWriteStartsTakeover() {
         var rule = Ownership(ownEntry)
         #expect(!rule.mayChange && rule.headerWasRead(1, other) == nil)
-        #expect(rule.changeWanted() == .waits(begins: true))
-        #expect(rule.changeWanted() == .waits(begins: false))
+        #expect(rule.requestChange() == .waits(begins: true))
+        #expect(rule.requestChange() == .waits(begins: false))
         rule.takeoverSucceeded(nextRead: 4)
         // This header read started before the header named us.
         #expect(rule.headerWasRead(3, other) == nil && !rule.mayChange)
@@ -26,34 +26,34 @@ import RBD
 
     @Test func displacedOwnerCannotWrite() {
         var rule = Ownership(ownEntry)
-        _ = rule.changeWanted()
+        _ = rule.requestChange()
         rule.takeoverSucceeded(nextRead: 1)
         _ = rule.headerWasRead(1, ownEntry)
         #expect(rule.headerWasRead(2, other) == .lost(to: other))
-        #expect(!rule.isOnlyWriter && rule.changeWanted() == .fails)
+        #expect(!rule.isOnlyWriter && rule.requestChange() == .fails)
         // This holds even after the other owner has left, because our clients' caches are stale.
-        #expect(rule.headerWasRead(3, nil) == nil && rule.changeWanted() == .fails)
+        #expect(rule.headerWasRead(3, nil) == nil && rule.requestChange() == .fails)
     }
 
     /// Another client takes the image before our first write.
     @Test func ownerDisplacedBeforeFirstWriteCannotWrite() {
         var rule = Ownership(ownEntry)
-        _ = rule.changeWanted()
+        _ = rule.requestChange()
         rule.takeoverSucceeded(nextRead: 1)
-        #expect(rule.headerWasRead(1, other) == .lost(to: other) && rule.changeWanted() == .fails)
+        #expect(rule.headerWasRead(1, other) == .lost(to: other) && rule.requestChange() == .fails)
     }
 
     @Test func rejectedClientRetriesWhenOwnerChanges() {
         var rule = Ownership(ownEntry)
-        _ = rule.changeWanted()
+        _ = rule.requestChange()
         rule.takeoverFailed(other)
-        #expect(rule.headerWasRead(1, other) == nil && rule.changeWanted() == .fails)
-        #expect(rule.headerWasRead(2, nil) == nil && rule.changeWanted() == .waits(begins: true))
+        #expect(rule.headerWasRead(1, other) == nil && rule.requestChange() == .fails)
+        #expect(rule.headerWasRead(2, nil) == nil && rule.requestChange() == .waits(begins: true))
     }
 
     @Test func sharedImageHasNoExclusiveWriter() {
         var rule = Ownership(.shared)
-        _ = rule.changeWanted()
+        _ = rule.requestChange()
         rule.takeoverSucceeded(nextRead: 1)
         #expect(rule.headerWasRead(1, .shared) == .isOwn && rule.mayChange && !rule.isOnlyWriter)
         #expect(rule.headerWasRead(2, other) == .lost(to: other))

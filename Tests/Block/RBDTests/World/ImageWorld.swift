@@ -154,7 +154,7 @@ final class ImageWorld: @unchecked Sendable {
     /// Counts parent blocks that a writer copies up after another writer has already done so.
     private func recordCopyUps(_ steps: [ObjectOperation], on id: ObjectID, by instance: UInt64) {
         for case .call(let call) in steps where call.method == "take" {
-            guard let taken = try? BlockOwnership.decodeTake(by: call.input) else { continue }
+            guard let taken = try? BlockOwnership.decodeTakeInput(by: call.input) else { continue }
             let stored = objects.objects[id]?.attributes[OwnBlocks.attribute]
             let own = stored.flatMap { try? OwnBlocks(attribute: $0) } ?? OwnBlocks.none
             let brought = taken.fillings.map { $0.offset..<$0.offset + UInt64($0.data.count) }

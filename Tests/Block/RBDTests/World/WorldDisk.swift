@@ -232,7 +232,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
     func listObjects(_ listing: UInt64) {
         world.time.begin { [self] in
             let numbers = try? await host.images(as: cookie).objectsToDiscard(of: info)
-            if let numbers, !host.isDead { image.objectsListed(numbers, by: listing) }
+            if let numbers, !host.isDead { image.handleObjectListing(numbers, by: listing) }
         }
     }
 

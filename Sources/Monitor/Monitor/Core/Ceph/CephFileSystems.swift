@@ -19,7 +19,7 @@ struct CephFileSystems {
 
     /// The messages that update a client's map. The client has at least version `known`, which is nil if the client has
     /// no map.
-    func messages(of name: String, after known: UInt64?) -> [CephMessage] {
+    func updateMessages(of name: String, after known: UInt64?) -> [CephMessage] {
         switch name {
         case "fsmap": [CephMetadataMap.emptyFSMapMessage(epoch: epoch.rawValue)]
         case "fsmap.user": [CephMetadataMap.list(all.map { ($0.id, $0.name) }, epoch: epoch.rawValue)]

@@ -33,7 +33,7 @@ package struct CephPeers {
 
         /// The request ID under which the leader caches the reply. It is unique, but stays the same if the client
         /// resends the request on another connection.
-        func number(_ tid: UInt64) -> UInt64 {
+        func requestID(_ tid: UInt64) -> UInt64 {
             let (sort, count): (UInt64, UInt64) =
                 switch self {
                 case .command(_, _, let isReported): (isReported ? 7 : 1, tid)
@@ -175,7 +175,7 @@ package struct CephPeers {
             // libcephfs subscribes from version 0 even when it comes from another monitor.
             let hasNone = subscription.start <= 1 && clients[session]?.client.isNew == true
             let known = hasNone ? nil : max(subscription.start, 1) - 1
-            return fileSystems(for: session).messages(of: name, after: known).map { .send($0, session) }
+            return fileSystems(for: session).updateMessages(of: name, after: known).map { .send($0, session) }
         }
     }
 
@@ -258,7 +258,7 @@ package struct CephPeers {
         case .changePool(let change): return try changePool(change, tid, session)
         case .command(let text, let input, let isReported):
             if CephCommand.words(of: text) == "get_command_descriptions" {
-                let reply = Self.respond(text, isReported, 0, "", CephSignature.descriptions, tid)
+                let reply = Self.makeCommandReply(text, isReported, 0, "", CephSignature.descriptions, tid)
                 return [.send(reply, session)]
             }
             let daemon = isReported ? "mon.\(identity.name)" : nil
@@ -292,7 +292,9 @@ package struct CephPeers {
         do throws(CephCommandError) {
             if let daemon { command = try CephCommand(text, to: daemon) } else { command = try CephCommand(text) }
         } catch {
-            return [.send(Self.respond(text, isReported, Errno.invalid, error.description, .empty, tid), session)]
+            return [
+                .send(Self.makeCommandReply(text, isReported, Errno.invalid, error.description, .empty, tid), session)
+            ]
         }
         let query = RequestKind.command(text, command, isReported: isReported)
         return try forward(query, tid, session, command.words, command.arguments, input: input)
@@ -336,7 +338,7 @@ package struct CephPeers {
         guard let client = clients[session], client.pendingRequests.count < Self.requestLimit else {
             throw WireError("more than \(Self.requestLimit) commands at a time")
         }
-        let number = query.number(tid)
+        let number = query.requestID(tid)
         let request = CommandRequest(number: number, words: words, arguments: arguments, input: input)
         clients[session]?.pendingRequests[number] = PendingRequest(kind: query, tid: tid, request: request)
         return [.forward(request, session)]
@@ -344,7 +346,7 @@ package struct CephPeers {
 
     // MARK: Replies
 
-    private static func respond(
+    private static func makeCommandReply(
         _ text: String, _ isReported: Bool, _ errno: Int32, _ message: String, _ output: Bytes, _ tid: UInt64
     ) -> CephMessage {
         guard !isReported else { return CephManager.answer(errno, message, output: output, tid: tid) }
@@ -361,20 +363,20 @@ package struct CephPeers {
         switch asked.kind {
         case .command(let text, let command, let isReported):
             let (message, output) = command.answer(to: reply)
-            response = Self.respond(text, isReported, reply.errno, message, output, tid)
+            response = Self.makeCommandReply(text, isReported, reply.errno, message, output, tid)
         case .version(let handle):
             response = CephMonitorReply.version(UInt64(try reply.epoch.rawValue), handle: handle, tid: tid)
         case .space(let pool):
             // The reply has no error field. Ceph does not reply to a client without permission either.
             guard reply.errno == 0 else { return [] }
-            response = try SpaceReport(json: reply.output).message(for: pool, of: map.cluster, tid: tid)
+            response = try SpaceReport(json: reply.output).statfsReply(for: pool, of: map.cluster, tid: tid)
         case .ping:
             let health = reply.errno == 0 ? JSONText(json: String(reply.output)) : nil
             response = CephMonitorReply.ping(Bytes((["name": identity.name, "health": health] as JSONFields).json))
         case .poolStatistics(let names):
             guard reply.errno == 0 else { return [] }
             let pools = try SpaceReport(json: reply.output).pools.filter { names.contains($0.name) }
-            response = CephPoolStatistics.message(pools.map { $0.forCeph(map) }, of: map.cluster, tid: tid)
+            response = CephPoolStatistics.message(pools.map { $0.cephStatistics(map) }, of: map.cluster, tid: tid)
         case .pool:
             let snap = UInt64(String(reply.output)).map { SnapID($0) }
             guard reply.errno == 0, !leads, mayRead(session) else {
@@ -396,7 +398,7 @@ extension CommandReply {
 
 extension SpaceReport {
     /// The statfs reply: for a pool, its stored and available bytes; otherwise the space of all disks.
-    fileprivate func message(for id: PoolID?, of cluster: UniqueID, tid: UInt64) -> CephMessage {
+    fileprivate func statfsReply(for id: PoolID?, of cluster: UniqueID, tid: UInt64) -> CephMessage {
         if let pool = pools.first(where: { $0.id == id?.rawValue }) {
             let (used, free) = (pool.stats.stored >> 10, pool.stats.maxAvail >> 10)
             return CephMonitorReply.space(
@@ -409,7 +411,7 @@ extension SpaceReport {
 }
 
 extension SpaceReport.Pool {
-    fileprivate func forCeph(_ map: OSDMap) -> CephPoolStatistics {
+    fileprivate func cephStatistics(_ map: OSDMap) -> CephPoolStatistics {
         let copies = UInt64(map.pools[PoolID(id)]?.size ?? 0)
         return CephPoolStatistics(
             name, stored: stats.stored, used: stats.bytesUsed, objects: stats.objects, copies: stats.objects * copies,

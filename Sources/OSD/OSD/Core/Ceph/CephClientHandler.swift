@@ -9,7 +9,7 @@ package protocol CephConnections: AnyObject {
     func send(_ message: CephMessage, to session: SessionID)
     /// Closes a connection. No more events arrive for it.
     func close(_ session: SessionID)
-    /// Starts a lookup. Its result is passed to `CephClientHandler.lookedUp`, after this call has returned.
+    /// Starts a lookup. Its result is passed to `CephClientHandler.handleLookupResult`, after this call has returned.
     func lookUp(_ lookup: CephLookup, _ ticket: CephRequests.Ticket)
     /// Writes a line to the log.
     func report(_ line: String)
@@ -41,7 +41,7 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
                     connections.send(answer, to: session)
                 }
             } catch {
-                end(session, because: "invalid reply: \(error)")
+                disconnectClient(session, because: "invalid reply: \(error)")
             }
             if case .misdirected = reply.outcome { sendMap(session) }
         case .watchEvent(let event):
@@ -73,17 +73,17 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
     /// To be called several times a second.
     package func tick() {
         requests.limitWaitingRequests()
-        continueWaiting(of: nil)
+        resumeReadyRequests(of: nil)
         let (now, epoch) = (core.nowMicroseconds, core.epoch)
         for session in requests.overdue(now: now, epoch: epoch, since: { core.interval(ofLed: $0) }) {
-            end(session, because: "it has not sent a request again")
+            disconnectClient(session, because: "it has not sent a request again")
         }
     }
 
     // MARK: Requests that wait
 
     /// Resumes the requests that are ready, for one session or for all.
-    private func continueWaiting(of session: SessionID?) {
+    private func resumeReadyRequests(of session: SessionID?) {
         let due = requests.takeDue(of: session, now: core.nowMicroseconds, epoch: core.epoch) { [core] pg in
             core.hosted[pg]?.hasSpace ?? true
         }
@@ -95,7 +95,9 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
                 connections.lookUp(lookup, ticket)
             }
         }
-        for session in due.resends { end(session, because: "there is space now for writes that it must send again") }
+        for session in due.resends {
+            disconnectClient(session, because: "there is space now for writes that it must send again")
+        }
     }
 
     /// The errno with which a lookup is refused, if any. The OSD looks up with its own key, so the client's rights are
@@ -120,7 +122,7 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
         if let refusal { connections.send(refusal, to: ticket.session) }
         // If the cluster does not answer, retry at the next tick.
         if case .retry = result { return }
-        continueWaiting(of: ticket.session)
+        resumeReadyRequests(of: ticket.session)
     }
 
     /// See `CephRequests.imageUse`.
@@ -153,9 +155,9 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
             switch outcome {
             case .perform(let operation): core.received(.operation(operation), from: session)
             case .answer(let answer): connections.send(answer, to: session)
-            case .postponed: if request.mayNeedLookup { continueWaiting(of: session) }
+            case .postponed: if request.mayNeedLookup { resumeReadyRequests(of: session) }
             }
-        } catch { end(session, because: "\(error)") }
+        } catch { disconnectClient(session, because: "\(error)") }
     }
 
     /// Handles a client's disconnect.
@@ -165,7 +167,7 @@ package final class CephClientHandler<Environment: OSDEnvironment> {
     }
 
     /// Closes a session and notifies the core.
-    private func end(_ session: SessionID, because reason: String) {
+    private func disconnectClient(_ session: SessionID, because reason: String) {
         connections.report("ended the connection of a Ceph client: \(reason)")
         connections.close(session)
         closed(session)

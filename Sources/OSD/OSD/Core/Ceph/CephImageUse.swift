@@ -96,7 +96,9 @@ struct CephImageUse {
     }
 
     /// All images in use, including unfinished requests with their duration so far.
-    mutating func uses(_ waiting: [(data: CephDataRequest, client: UInt64, time: UInt64)], now: UInt64) -> [ImageUse] {
+    mutating func collectImageUse(_ waiting: [(data: CephDataRequest, client: UInt64, time: UInt64)], now: UInt64)
+        -> [ImageUse]
+    {
         var slow: [Key: [SlowRequest]] = [:]
         for (data, client, time) in waiting where time * 1000 >= FormatLimits.slowPendingNanoseconds {
             var request = data.request

@@ -36,7 +36,7 @@ struct CephObjectListing {
     var object: ObjectID { ObjectID(pool: pg.pool, hash: pg.seed, name: ObjectName("group")) }
 
     /// The reply to the client: the result (1 at the end of a PG) and the names.
-    func answer(_ output: Bytes) throws(WireError) -> (result: Int32, output: Bytes) {
+    func makeReply(_ output: Bytes) throws(WireError) -> (result: Int32, output: Bytes) {
         guard let listing = try ObjectListing(decoding: output, of: pg.seed, in: pg.pool, from: position) else {
             // The pool's `pg_num` has changed. The client will learn that from a newer map.
             return (0, CephListing(next: CephCursor(position, in: pg.pool), names: []).encoded)

@@ -30,25 +30,25 @@ struct CephOutput {
     let isOptional: Bool
 
     /// The result of the operation and its output, from the outputs of all steps up to its last.
-    func outcome(_ outputs: [Bytes], by names: CephNames) throws(WireError) -> (result: Int32, output: Bytes) {
-        let (errno, output) = lastStep(outputs)
+    func outcome(_ outputs: [Bytes], by names: CephClientIDs) throws(WireError) -> (result: Int32, output: Bytes) {
+        let (errno, output) = lastStepOutcome(outputs)
         return errno == 0 ? (success, try translateNotifyReply(output, by: names)) : (-errno, .empty)
     }
 
     /// Only the result code, for a write whose client does not want outputs.
     func result(_ outputs: [Bytes]) -> Int32 {
-        let errno = lastStep(outputs).errno
+        let errno = lastStepOutcome(outputs).errno
         return errno == 0 ? success : -errno
     }
 
     private var success: Int32 { if case .holds = format { 1 } else { 0 } }
 
-    private func lastStep(_ outputs: [Bytes]) -> (errno: Int32, output: Bytes) {
+    private func lastStepOutcome(_ outputs: [Bytes]) -> (errno: Int32, output: Bytes) {
         guard let last = steps.last, last < outputs.count else { return (0, .empty) }
         return isOptional ? RequestDialect.outcome(of: outputs[last]) : (0, outputs[last])
     }
 
-    private func translateNotifyReply(_ output: Bytes, by names: CephNames) throws(WireError) -> Bytes {
+    private func translateNotifyReply(_ output: Bytes, by names: CephClientIDs) throws(WireError) -> Bytes {
         if case .noExtents = format { return SparseData(extents: [], data: .empty).encoded }
         // The outputs of a resent write are no longer available.
         guard !output.isEmpty else { return .empty }
@@ -85,7 +85,7 @@ struct CephOutput {
         }
     }
 
-    private static func encode(_ watchers: [Watcher], _ names: CephNames) -> Bytes {
+    private static func encode(_ watchers: [Watcher], _ names: CephClientIDs) -> Bytes {
         .encoding { w in
             w.versioned(1) { w in
                 w.writeArray(watchers) { w, watcher in
@@ -132,7 +132,7 @@ struct CephOutput {
 
 /// Identifies watchers as Ceph clients do: by their global IDs. Native clients have no global ID, and are shown by
 /// their instance IDs.
-struct CephNames {
+struct CephClientIDs {
     /// The global IDs of connected clients, by instance.
     fileprivate(set) var numbers: [UInt64: UInt64] = [:]
 
@@ -144,10 +144,10 @@ struct CephNames {
     func isKnown(_ run: UInt64) -> Bool { numbers[run] != nil }
 
     /// The ID that Ceph clients see for an instance.
-    func number(of run: UInt64) -> UInt64 { numbers[run] ?? run }
+    func globalID(of run: UInt64) -> UInt64 { numbers[run] ?? run }
 
-    /// The instance's original cookie for the stored `cookie`.
-    func cookie(_ cookie: UInt64, of run: UInt64) -> UInt64 {
+    /// The instance's original cookie for the stored `originalCookie`.
+    func originalCookie(_ cookie: UInt64, of run: UInt64) -> UInt64 {
         numbers[run] == nil ? cookie : CephCookie.convert(cookie, of: run)
     }
 

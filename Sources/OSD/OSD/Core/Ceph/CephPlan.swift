@@ -93,7 +93,7 @@ struct CephPlan {
         let format: CephOutput.Format
         do throws(WireError) { format = try addSteps(code, operation, before: next) } catch {
             steps.removeLast(steps.count - first)
-            format = fail(Errno.invalid, operation)
+            format = addFailingStep(Errno.invalid, operation)
         }
         let isOptional = operation.flags & CephOperation.mayFail != 0 && steps.count > first && !code.isStandalone
         outputs.append(CephOutput(steps: first..<steps.count, format: format, isOptional: isOptional))
@@ -106,7 +106,7 @@ struct CephPlan {
         return format
     }
 
-    private mutating func fail(_ errno: Int32, _ operation: CephOperation) -> CephOutput.Format {
+    private mutating func addFailingStep(_ errno: Int32, _ operation: CephOperation) -> CephOutput.Format {
         addLastStep(CephSteps.fail(errno, changes: operation.changes))
     }
 
@@ -120,7 +120,7 @@ struct CephPlan {
             if isImageData { steps.append(CephSteps.assertWhole) }
             return addLastStep(.listSnaps, .snaps)
         case .listWatchers: return addLastStep(.listWatchers, .watchers)
-        case .assertVersion: return addLastStep(CephSteps.assertCounter(operation.values.1))
+        case .assertVersion: return addLastStep(CephSteps.assertVersionCounter(operation.values.1))
         case .compareExtent:
             try StorageLimits.check(offset: operation.offset, length: UInt64(operation.input.count))
             return addLastStep(.compareExtent(offset: operation.offset, data: operation.input))
@@ -168,7 +168,7 @@ struct CephPlan {
     ) throws(WireError) -> CephOutput.Format {
         let (offset, length, data) = (operation.offset, code == .truncate ? 0 : operation.length, operation.input)
         guard (try? StorageLimits.check(offset: offset, length: length)) != nil else {
-            return fail(Errno.tooLarge, operation)
+            return addFailingStep(Errno.tooLarge, operation)
         }
         switch code {
         case .truncate: return addLastStep(.truncate(size: offset))
@@ -182,7 +182,7 @@ struct CephPlan {
         case .writeSame: return addLastStep(.writeSame(offset: offset, length: length, data: data))
         default:
             steps.append(.zero(offset: offset, length: length))
-            return addLastStep(CephSteps.cutTail(offset..<offset + length))
+            return addLastStep(CephSteps.truncateIfTail(offset..<offset + length))
         }
     }
 
@@ -194,10 +194,10 @@ struct CephPlan {
             steps += [.writeFull(data: copy.data), CephSteps.clearAttributes, .clearOmap]
             steps += copy.attributes.map { .setAttribute(name: $0.name, value: $0.value) }
             return copy.omap.isEmpty ? .none : addLastStep(.setOmap(entries: copy.omap))
-        case .failed(let errno)?: return fail(errno, operation)
+        case .failed(let errno)?: return addFailingStep(errno, operation)
         default:
             source = try operation.source
-            return fail(Errno.inputOutput, operation)
+            return addFailingStep(Errno.inputOutput, operation)
         }
     }
 
@@ -213,7 +213,9 @@ struct CephPlan {
         guard let text = raw.withUnsafeBytes({ String(validating: $0.bindMemory(to: UInt8.self), as: UTF8.self) })
         else { throw WireError("the name of an attribute is not UTF-8") }
         let name = Name(text)
-        guard name.utf8.count <= StorageLimits.attributeName else { return fail(Errno.nameTooLong, operation) }
+        guard name.utf8.count <= StorageLimits.attributeName else {
+            return addFailingStep(Errno.nameTooLong, operation)
+        }
         switch code {
         case .getAttribute: return addLastStep(.getAttribute(name: name), .unchanged)
         case .setAttribute: return addLastStep(.setAttribute(name: name, value: value))
@@ -245,7 +247,7 @@ struct CephPlan {
                 ? reader.readBytes(atMost: StorageLimits.omapKey) : .empty
             let list = ObjectOperation.listOmap(after: after, prefix: prefix, limit: limit)
             return addLastStep(list, code == .getOmapKeys ? .omapKeys : .unchanged)
-        case .getOmapValuesByKeys: return addLastStep(.getOmap(keys: try Self.keys(&reader)), .unchanged)
+        case .getOmapValuesByKeys: return addLastStep(.getOmap(keys: try Self.readOmapKeys(&reader)), .unchanged)
         case .compareOmap: return addLastStep(CephSteps.compareOmap(operation.input))
         case .setOmapValues:
             let entries = try reader.readArray(atMost: CephLimits.maxListEntries) { r throws(WireError) in
@@ -258,7 +260,7 @@ struct CephPlan {
             return addLastStep(.clearOmap)
         case .removeOmapKeys:
             steps.append(.assertExists)
-            return addLastStep(.removeOmap(keys: try Self.keys(&reader)))
+            return addLastStep(.removeOmap(keys: try Self.readOmapKeys(&reader)))
         case .removeOmapRange:
             let from = try reader.readBytes(atMost: StorageLimits.omapKey)
             steps.append(.assertExists)
@@ -269,7 +271,7 @@ struct CephPlan {
         }
     }
 
-    private static func keys(_ reader: inout ByteReader) throws(WireError) -> [Bytes] {
+    private static func readOmapKeys(_ reader: inout ByteReader) throws(WireError) -> [Bytes] {
         try reader.readArray(atMost: CephLimits.maxListEntries) { r throws(WireError) in
             try r.readBytes(atMost: StorageLimits.omapKey)
         }
@@ -318,7 +320,7 @@ struct CephPlan {
             throw WireError("a call with \(input.count) bytes")
         }
         guard let call = CephClasses.call(className, method, input, osdClasses: classes) else {
-            return fail(Errno.notSupported, operation)
+            return addFailingStep(Errno.notSupported, operation)
         }
         return addLastStep(call, .unchanged)
     }

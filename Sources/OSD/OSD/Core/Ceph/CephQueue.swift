@@ -23,7 +23,7 @@ struct CephQueue {
 
     struct Pending {
         /// The fields that the reply echoes, from the newest attempt.
-        let echo: CephObjectReply.Echo
+        let echo: CephObjectReply.EchoedFields
         var translation: CephTranslation
         /// The original request, kept while it needs a lookup.
         var original: CephObjectRequest?
@@ -36,7 +36,7 @@ struct CephQueue {
         fileprivate let isOrdered: Bool
 
         init(_ asked: CephObjectRequest, _ translation: CephTranslation, since: UInt64) {
-            (echo, self.translation, self.since) = (CephObjectReply.Echo(asked), translation, since)
+            (echo, self.translation, self.since) = (CephObjectReply.EchoedFields(asked), translation, since)
             original = translation.lookup == nil ? nil : asked
             data = CephDataRequest(asked, translation.request.steps)
             isOrdered =
@@ -49,7 +49,7 @@ struct CephQueue {
     }
 
     /// Which later requests for the same object a request blocks.
-    private enum Hold: Comparable { case none, ordered, all }
+    private enum BlockingScope: Comparable { case none, ordered, all }
 
     /// The work that can proceed now.
     struct ReadyWork {
@@ -76,7 +76,7 @@ struct CephQueue {
     /// The bytes charged for each waiting request, in addition to its data.
     private static let overhead = 1024
 
-    private static func hold(of state: State) -> Hold {
+    private static func blockingScope(of state: State) -> BlockingScope {
         switch state {
         case .submitted, .dropped: .none
         case .awaitsSpace, .evicted: .ordered
@@ -88,11 +88,11 @@ struct CephQueue {
 
     /// Adds a request, or a new attempt of it. True if it is to be submitted now.
     mutating func add(_ new: Pending, now: UInt64) -> Bool {
-        var (new, hold) = (new, Hold.none)
+        var (new, hold) = (new, BlockingScope.none)
         let (number, object) = (new.request.id.number, new.request.object)
         if mayHaveWaiting {
             for (other, earlier) in pending where other < number && earlier.request.object == object {
-                hold = max(hold, Self.hold(of: earlier.state))
+                hold = max(hold, Self.blockingScope(of: earlier.state))
             }
         }
         if hold == .ordered, new.queuesBehindSpaceWait {
@@ -116,7 +116,7 @@ struct CephQueue {
     }
 
     /// Handles the result of a lookup. If `translation` is nil, the lookup is retried.
-    mutating func lookedUp(_ number: UInt64, _ translation: CephTranslation?) {
+    mutating func handleLookupResult(_ number: UInt64, _ translation: CephTranslation?) {
         pending[number]?.state = .postponed
         guard let translation else { return }
         pending[number]?.translation = translation
@@ -126,7 +126,7 @@ struct CephQueue {
     // MARK: Time
 
     /// The waiting requests that can proceed, in order. A lookup needs the map under which its request was sent.
-    mutating func takeDue(now: UInt64, epoch: Epoch, hasSpace: (PGID) -> Bool) -> ReadyWork {
+    mutating func takeReadyWork(now: UInt64, epoch: Epoch, hasSpace: (PGID) -> Bool) -> ReadyWork {
         var due = ReadyWork()
         guard mayHaveWaiting else { return due }
         // A later write that is already submitted must return before earlier ones are resubmitted.
@@ -136,8 +136,10 @@ struct CephQueue {
             guard entry.state == .submitted, entry.isOrdered else { continue }
             lastSubmitted[entry.request.object] = max(number, lastSubmitted[entry.request.object] ?? 0)
         }
-        var holds: [ObjectID: Hold] = [:]
-        for (number, entry) in pending.filter({ Self.hold(of: $0.value.state) != .none }).sorted(by: { $0.key < $1.key }
+        var holds: [ObjectID: BlockingScope] = [:]
+        for (number, entry) in pending.filter({ Self.blockingScope(of: $0.value.state) != .none }).sorted(by: {
+            $0.key < $1.key
+        }
         ) {
             let (object, hold) = (entry.request.object, holds[entry.request.object] ?? .none)
             var state = entry.state
@@ -165,9 +167,9 @@ struct CephQueue {
                 }
             }
             pending[number]?.state = state
-            holds[object] = max(holds[object] ?? .none, Self.hold(of: state))
+            holds[object] = max(holds[object] ?? .none, Self.blockingScope(of: state))
         }
-        mayHaveWaiting = pending.contains { Self.hold(of: $0.value.state) != .none }
+        mayHaveWaiting = pending.contains { Self.blockingScope(of: $0.value.state) != .none }
         return due
     }
 
@@ -175,7 +177,7 @@ struct CephQueue {
     var waitingBytes: Int {
         guard mayHaveWaiting else { return 0 }
         return pending.values.reduce(0) { sum, entry in
-            Self.hold(of: entry.state) == .ordered ? sum + entry.request.carried + Self.overhead : sum
+            Self.blockingScope(of: entry.state) == .ordered ? sum + entry.request.carried + Self.overhead : sum
         }
     }
 
@@ -195,7 +197,7 @@ struct CephQueue {
     /// True if the client has failed to resend a request in time. Requests that now belong to another OSD are resent
     /// there. For a PG whose primary is this OSD, `since` returns the first epoch of the current interval, in which the
     /// PG dropped its requests.
-    mutating func isOverdue(now: UInt64, epoch: Epoch, since: (PGID) -> Epoch?) -> Bool {
+    mutating func isResendOverdue(now: UInt64, epoch: Epoch, since: (PGID) -> Epoch?) -> Bool {
         var isOverdue = false
         // A request that waits for its epoch's map has not reached its PG yet.
         for (number, entry) in pending where entry.request.epoch <= epoch {

@@ -52,7 +52,7 @@ package struct CephRequests {
     }
 
     private var clients: [SessionID: Client] = [:]
-    private var names = CephNames()
+    private var names = CephClientIDs()
     private var images = CephImageUse()
 
     /// The low bits of a request number hold the counter. The bits above identify the client.
@@ -109,21 +109,22 @@ package struct CephRequests {
         do throws(CephPlan.Refusal) {
             translation = try CephTranslation(request, id: id, found: nil, classes: classes, allows: allows)
         } catch {
-            return .answer(Self.answer(to: request, error, epoch: epoch))
+            return .answer(Self.refusalReply(to: request, error, epoch: epoch))
         }
         let since = clients[session]?.queue.pending[id.number]?.since ?? now
         let isDue = clients[session]?.queue.add(CephQueue.Pending(request, translation, since: since), now: now)
         return isDue == true ? .perform(translation.request) : .postponed
     }
 
-    private static func answer(to request: CephObjectRequest, _ refusal: CephPlan.Refusal, epoch: Epoch) -> CephMessage
+    private static func refusalReply(to request: CephObjectRequest, _ refusal: CephPlan.Refusal, epoch: Epoch)
+        -> CephMessage
     {
-        var answer = CephObjectReply(to: CephObjectReply.Echo(request), result: -refusal.errno, epoch: epoch)
+        var answer = CephObjectReply(to: CephObjectReply.EchoedFields(request), result: -refusal.errno, epoch: epoch)
         answer.results = Array(repeating: 0, count: refusal.operation ?? 0) + [answer.result]
         return answer.message
     }
 
-    /// Handles the result of a lookup. Returns the reply if the request is refused now; otherwise see `takeDue`.
+    /// Handles the result of a lookup. Returns the reply if the request is refused now; otherwise see `takeReadyWork`.
     package mutating func lookedUp(
         _ ticket: Ticket, _ result: CephLookup.Result, epoch: Epoch, allows: (OperationRequest) -> Bool
     ) -> CephMessage? {
@@ -136,11 +137,11 @@ package struct CephRequests {
                     try CephTranslation(
                         original, id: pending.request.id, found: result, classes: classes, allows: allows)
                 }
-            clients[ticket.session]?.queue.lookedUp(ticket.number, translation)
+            clients[ticket.session]?.queue.handleLookupResult(ticket.number, translation)
             return nil
         } catch {
             clients[ticket.session]?.queue.remove(ticket.number)
-            return Self.answer(to: original, error, epoch: epoch)
+            return Self.refusalReply(to: original, error, epoch: epoch)
         }
     }
 
@@ -156,10 +157,10 @@ package struct CephRequests {
             clients[session]?.queue.remove(reply.number)
             // The client then asks the primary.
             return [CephObjectReply(to: pending.echo, result: -Errno.tryAgain, epoch: epoch).message]
-        case .misdirected: return tryAgain(reply, on: session, .dropped(at: now))
+        case .misdirected: return holdForRetry(reply, on: session, .dropped(at: now))
         // On this error a client would resend under a new number, and a write might be applied twice.
-        case .done(Errno.tryAgain): return tryAgain(reply, on: session, .postponed)
-        case .done(Errno.awaitsSpace): return tryAgain(reply, on: session, .awaitsSpace(since: now))
+        case .done(Errno.tryAgain): return holdForRetry(reply, on: session, .postponed)
+        case .done(Errno.awaitsSpace): return holdForRetry(reply, on: session, .awaitsSpace(since: now))
         case .done(let code): errno = code
         }
         // A clone of a clone does not learn that its parent was flattened. Where the parent had no data, it keeps
@@ -176,11 +177,11 @@ package struct CephRequests {
         {
             return try completeNotify(&answer, cookie, payload, reply.number, NotifyResult(decoding: output))
         }
-        try pending.translation.complete(&answer, from: reply, errno: errno, by: names)
+        try pending.translation.fillResults(&answer, from: reply, errno: errno, by: names)
         return [answer.message]
     }
 
-    private mutating func tryAgain(
+    private mutating func holdForRetry(
         _ reply: OperationReply, on session: SessionID, _ state: CephQueue.State
     ) -> [CephMessage] {
         clients[session]?.queue.set(state, of: reply.number)
@@ -207,8 +208,8 @@ package struct CephRequests {
         let answers = Bytes.encoding { w in
             w.writeArray(result.answers.indices) { w, index in
                 let answer = result.answers[index]
-                w.writeU64(names.number(of: answer.client))
-                w.writeU64(names.cookie(answer.cookie, of: answer.client))
+                w.writeU64(names.globalID(of: answer.client))
+                w.writeU64(names.originalCookie(answer.cookie, of: answer.client))
                 let speaks = !isForOwner || index == speaker && !isSilent
                 w.writeBytes(names.isKnown(answer.client) ? answer.payload : speaks ? spoken : .empty)
             }
@@ -232,7 +233,7 @@ package struct CephRequests {
         case .notification(let number, let notifier, let payload):
             return CephWatchEvent(
                 .notification, cookie: cookie, number: number, payload: ImageNotices.translatedForCeph(payload),
-                notifier: names.number(of: notifier)
+                notifier: names.globalID(of: notifier)
             ).message
         case .disconnected(let errno):
             return CephWatchEvent(.disconnected, cookie: cookie, result: -errno).message
@@ -248,7 +249,7 @@ package struct CephRequests {
                 pending.data.map { (data: $0, client: client.instance, time: now - pending.since) }
             }
         }
-        return ImageUseReport(images.uses(waiting, now: now), by: osd, at: now).encoded
+        return ImageUseReport(images.collectImageUse(waiting, now: now), by: osd, at: now).encoded
     }
 
     // MARK: Time
@@ -259,7 +260,7 @@ package struct CephRequests {
     ) -> ReadyWork {
         var all = ReadyWork()
         for session in only.map({ [$0] }) ?? clients.keys.sorted() {
-            guard let due = clients[session]?.queue.takeDue(now: now, epoch: epoch, hasSpace: hasSpace) else {
+            guard let due = clients[session]?.queue.takeReadyWork(now: now, epoch: epoch, hasSpace: hasSpace) else {
                 continue
             }
             if due.needsResend { all.resends.append(session) }
@@ -280,13 +281,15 @@ package struct CephRequests {
     }
 
     /// The sessions whose clients have failed to resend a request. After reconnecting, they resend everything. See
-    /// `CephQueue.isOverdue`.
+    /// `CephQueue.isResendOverdue`.
     package mutating func overdue(now: UInt64, epoch: Epoch, since: (PGID) -> Epoch?) -> [SessionID] {
-        clients.keys.sorted().filter { clients[$0]?.queue.isOverdue(now: now, epoch: epoch, since: since) == true }
+        clients.keys.sorted().filter {
+            clients[$0]?.queue.isResendOverdue(now: now, epoch: epoch, since: since) == true
+        }
     }
 }
 
-extension CephObjectReply.Echo {
+extension CephObjectReply.EchoedFields {
     /// True for a read that its client has sent to any member of the PG.
     fileprivate var isReplicaRead: Bool {
         !flags.contains(.write) && !flags.isDisjoint(with: [.balancesReads, .localizesReads])

@@ -46,8 +46,8 @@ struct CephTranslation {
             throw CephPlan.Refusal(errno: isLong ? Errno.nameTooLong : Errno.invalid)
         }
         request = OperationRequest(id: id, epoch: asked.epoch, group: asked.group, object: object, steps: plan.steps)
-        let guards = Self.guards(for: asked, plan, isWrite: request.isWrite)
-        let outputs = guards.isEmpty ? plan.outputs : plan.outputs.map { $0.moved(by: guards.count) }
+        let guards = Self.guardSteps(for: asked, plan, isWrite: request.isWrite)
+        let outputs = guards.isEmpty ? plan.outputs : plan.outputs.map { $0.shiftingSteps(by: guards.count) }
         format = .outputs(outputs)
         if !guards.isEmpty { request.steps.insert(contentsOf: guards, at: 0) }
         try addFinalSteps(for: asked, plan, allows: allows)
@@ -56,7 +56,7 @@ struct CephTranslation {
         dialect.waitsForSpace = asked.flags.isDisjoint(with: [.triesWhenFull, .forcesWhenFull])
         dialect.followsWrites = asked.flags.contains(.isOrdered)
         // Commands use a header's modification time as the image's last use, so a client's clock must not set it.
-        if asked.modified != 0, !ImageRequests.isHeader(asked.name) { dialect.modified = asked.modified }
+        if asked.modified != 0, !ImageRequests.isHeaderObject(asked.name) { dialect.modified = asked.modified }
         request.dialect = dialect
         switch found {
         case nil: lookup = Self.lookup(for: plan, on: locator, request.context)
@@ -68,7 +68,7 @@ struct CephTranslation {
     }
 
     /// The guard steps that run before the steps of the request's operations.
-    private static func guards(for asked: CephObjectRequest, _ plan: CephPlan, isWrite: Bool) -> [ObjectOperation] {
+    private static func guardSteps(for asked: CephObjectRequest, _ plan: CephPlan, isWrite: Bool) -> [ObjectOperation] {
         guard isWrite else {
             // A read of a missing object fails with ENOENT, even if its operations have FAILOK or would return another
             // error.
@@ -76,7 +76,7 @@ struct CephTranslation {
             return hasVersion || plan.outputs.contains(where: \.isOptional) ? [.assertExists] : []
         }
         return asked.flags.contains(.ordersSnapshots) && !asked.isStandalone
-            ? [CephSteps.assertNewest(asked.sequence)] : []
+            ? [CephSteps.assertNoNewerSnapSequence(asked.sequence)] : []
     }
 
     private mutating func addFinalSteps(
@@ -120,7 +120,7 @@ struct CephTranslation {
                 pool: clone.pool, namespace: Bytes(clone.namespace.text), name: Bytes(clone.id))
             return .detach(child, from: locator, at: clone.snap)
         }
-        if ImageRequests.isHeader(locator.name), plan.steps == [.remove] { return .removal(locator) }
+        if ImageRequests.isHeaderObject(locator.name), plan.steps == [.remove] { return .removal(locator) }
         guard ImageRequests.isData(locator.name) else { return nil }
         if case .rollback(let snap)? = plan.steps.first { return .rollback(locator, to: snap) }
         if plan.steps.contains(.listSnaps) { return .versions(locator) }
@@ -134,13 +134,13 @@ struct CephTranslation {
 
     /// Fills in the results of the operations and their outputs. For a request that has failed, these are the results
     /// up to the operation that failed.
-    func complete(
-        _ answer: inout CephObjectReply, from reply: OperationReply, errno: Int32, by names: CephNames
+    func fillResults(
+        _ answer: inout CephObjectReply, from reply: OperationReply, errno: Int32, by names: CephClientIDs
     ) throws(WireError) {
         switch format {
         case .listing(let listing):
             guard errno == 0 else { return }
-            let (result, output) = try listing.answer(reply.outputs.first ?? .empty)
+            let (result, output) = try listing.makeReply(reply.outputs.first ?? .empty)
             (answer.result, answer.outputs) = (result, [output])
         case .outputs(let outputs):
             let failed = errno == 0 ? nil : failedOperation(of: outputs, reply, errno: errno)
@@ -177,7 +177,7 @@ struct CephTranslation {
 }
 
 extension CephOutput {
-    fileprivate func moved(by count: Int) -> CephOutput {
+    fileprivate func shiftingSteps(by count: Int) -> CephOutput {
         CephOutput(steps: steps.lowerBound + count..<steps.upperBound + count, format: format, isOptional: isOptional)
     }
 }

@@ -72,7 +72,7 @@ final class FoldScheduler<Host: PGHost> {
 
     func tick() {
         guard pg.phase == .active, parts.client.hasEnoughShardHolders else { return }
-        for head in folds.overflowing.sorted() { fold(head, on: .overflow) }
+        for head in folds.overflowing.sorted() { startFoldIfWorthwhile(head, on: .overflow) }
         foldIdleObjects()
     }
 
@@ -81,7 +81,7 @@ final class FoldScheduler<Host: PGHost> {
         // Avoid folds while a shard holder is down, because it would have to rebuild each new base later.
         guard !pg.shardHolders.contains(.none) || isSpaceShort else { return }
         let due = folds.dueCandidates(now: host.nowMilliseconds, host.tuning.erasure, isSpaceShort: isSpaceShort)
-        for (version, trigger) in due.prefix(Int(PGLimits.scan)) { fold(version, on: trigger) }
+        for (version, trigger) in due.prefix(Int(PGLimits.scan)) { startFoldIfWorthwhile(version, on: trigger) }
     }
 
     /// Called when the object is unlocked. Commits its fold if the new base is stored, or starts a fold if the overlay
@@ -90,7 +90,7 @@ final class FoldScheduler<Host: PGHost> {
         if folds[head] != nil {
             commitFold(of: head)
         } else if folds.overflowing.contains(head) {
-            fold(head, on: .overflow)
+            startFoldIfWorthwhile(head, on: .overflow)
         }
     }
 
@@ -98,11 +98,15 @@ final class FoldScheduler<Host: PGHost> {
 
     /// Begins a fold if that is possible and worthwhile. A fold with a completion ignores the OSD's limit on concurrent
     /// folds. The completion gets true if something was folded.
-    func fold(_ version: ObjectID, on trigger: EncodingPolicy.Trigger, then completion: ((Bool) -> Void)? = nil) {
+    func startFoldIfWorthwhile(
+        _ version: ObjectID, on trigger: EncodingPolicy.Trigger, then completion: ((Bool) -> Void)? = nil
+    ) {
         let head = version.head
         guard folds[head] == nil else {
             if let completion {
-                folds.onEnd(of: head) { [unowned self] _ in fold(version, on: trigger, then: completion) }
+                folds.addCompletion(of: head) { [unowned self] _ in
+                    startFoldIfWorthwhile(version, on: trigger, then: completion)
+                }
             }
             return
         }
@@ -111,22 +115,24 @@ final class FoldScheduler<Host: PGHost> {
         else {
             return completion?(false) ?? ()
         }
-        let resume = PendingRead.Purpose.resume { [unowned self] in fold(version, on: trigger, then: completion) }
+        let resume = PendingRead.Purpose.resume { [unowned self] in
+            startFoldIfWorthwhile(version, on: trigger, then: completion)
+        }
         guard pg.load(.record(version), for: resume) else { return }
-        let overlay = (store.summary(of: version)?.overlayBlocks ?? 0) * ObjectLayout.blockSize
+        let overlay = (store.layoutSummary(of: version)?.overlayBlocks ?? 0) * ObjectLayout.blockSize
         let limit = host.tuning.erasure.overlaySize
         guard host.beginFold(isUrgent: completion != nil || overlay >= 2 * limit) else { return }
         guard trigger != .overflow || overlay >= limit, let (plan, layout) = foldPlan(for: version, on: trigger)
         else {
             host.endFold()
-            folds.dismiss(version, on: trigger)
+            folds.dismissCandidate(version, on: trigger)
             return completion?(false) ?? ()
         }
         folds.setOverflowing(false, version)
         let encoded = plan.ranges.flatMap { layout.extents(in: $0, dataShards: plan.dataShards) }.flatMap(
             ObjectLayout.blocks)
         folds.begin(Folds.Fold(of: version, plan, encoded: encoded))
-        if let completion { folds.onEnd(of: head, completion) }
+        if let completion { folds.addCompletion(of: head, completion) }
         pg.hold(head)
         parts.reader.read(plan.ranges, of: version, layout, overlayRead: { [unowned self] in pg.unhold(head) }) {
             [unowned self] result in
@@ -179,7 +185,7 @@ final class FoldScheduler<Host: PGHost> {
         guard let layout = store.layout(of: version) else { return endFold(of: head) }
         var edit = LayoutEdit(layout, of: version, isStored: true)
         edit.adopt(base, fold.plan, encoded: fold.encoded, rewritten: fold.rewritten)
-        edit.hideFold(pg.nextVersion(), behind: store.clientVersion(of: version))
+        edit.recordFoldVersion(pg.nextVersion(), behind: store.clientVersion(of: version))
         var changes = VersionChanges(operations: edit.finish())
         let before = store.objectInfo(of: version)
         pg.setInfo(of: version, before.flags, &changes, modified: before.modified)
@@ -187,7 +193,7 @@ final class FoldScheduler<Host: PGHost> {
         host.occurred(fold.rewritten.isEmpty ? .folded : .foldedPastWrite)
         // Reads in progress may use the slots that become free.
         pg.invalidateReads(of: head)
-        pg.submit(changes, .modify, of: version, prior: before.version)
+        pg.submitInternalWrite(changes, .modify, of: version, prior: before.version)
         endFold(of: head, isDone: true)
     }
 
@@ -206,7 +212,7 @@ final class FoldScheduler<Host: PGHost> {
         host.endFold()
         if !isDone {
             host.occurred(.foldCancelled)
-            folds.dismiss(fold.version, on: .idle)
+            folds.dismissCandidate(fold.version, on: .idle)
         }
         if let base = fold.base { parts.bases.releaseIfUnreferenced(base, by: head) }
         pg.wake(head)

@@ -50,7 +50,7 @@ struct Folds {
     mutating func recordStoredBase(_ base: BaseID, for head: ObjectID) { running[head]?.base = base }
     mutating func setLoading(_ isLoading: Bool, for head: ObjectID) { running[head]?.isLoading = isLoading }
     mutating func blockWrites(to head: ObjectID) { running[head]?.blocksWrites = true }
-    mutating func onEnd(of head: ObjectID, _ completion: @escaping (Bool) -> Void) {
+    mutating func addCompletion(of head: ObjectID, _ completion: @escaping (Bool) -> Void) {
         running[head]?.completions.append(completion)
     }
     mutating func end(_ head: ObjectID) -> Fold? { running.removeValue(forKey: head) }
@@ -87,7 +87,7 @@ struct Folds {
     }
 
     /// Records that a fold is not worthwhile, so that this trigger does not fire again.
-    mutating func dismiss(_ version: ObjectID, on trigger: EncodingPolicy.Trigger) {
+    mutating func dismissCandidate(_ version: ObjectID, on trigger: EncodingPolicy.Trigger) {
         switch trigger {
         case .idle: candidates[version]?.considered = trigger
         case .atRest: candidates[version] = nil

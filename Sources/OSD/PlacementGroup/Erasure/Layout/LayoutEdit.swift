@@ -37,7 +37,7 @@ package struct LayoutEdit {
     package mutating func write(_ data: Bytes, at offset: UInt64) throws(MissingBlock) {
         let (start, end) = (Int(offset), Int(offset) + data.count)
         layout.summary.size = max(layout.summary.size, UInt64(end))
-        let (whole, parts) = split(start..<end)
+        let (whole, parts) = splitAtBlockBoundaries(start..<end)
         for part in parts {
             try writePartialBlock(data[part.lowerBound - start..<part.upperBound - start], at: part.lowerBound)
         }
@@ -50,7 +50,7 @@ package struct LayoutEdit {
         guard range.lowerBound < objectEnd else { return }
         // The last block has only zeros after the end of the object.
         let end = range.upperBound >= objectEnd ? (objectEnd + size - 1) / size * size : Int(range.upperBound)
-        let (whole, parts) = split(Int(range.lowerBound)..<end)
+        let (whole, parts) = splitAtBlockBoundaries(Int(range.lowerBound)..<end)
         for part in parts {
             let block = part.lowerBound / size
             guard layout.coded.contains(block) || layout.slots.contains(UInt16(block)) else { continue }
@@ -65,7 +65,7 @@ package struct LayoutEdit {
     }
 
     /// Splits a byte range into whole blocks and the partial blocks at its ends.
-    private func split(_ range: Range<Int>) -> (whole: Range<Int>, parts: [Range<Int>]) {
+    private func splitAtBlockBoundaries(_ range: Range<Int>) -> (whole: Range<Int>, parts: [Range<Int>]) {
         let (first, end) = ((range.lowerBound + size - 1) / size, range.upperBound / size)
         guard first <= end else { return (0..<0, range.isEmpty ? [] : [range]) }
         return (first..<end, [range.lowerBound..<first * size, end * size..<range.upperBound].filter { !$0.isEmpty })
@@ -186,7 +186,7 @@ package struct LayoutEdit {
     }
 
     /// Marks this edit as a fold. Clients keep seeing `clientVersion` instead of the fold's version.
-    mutating func hideFold(_ version: Version, behind clientVersion: Version) {
+    mutating func recordFoldVersion(_ version: Version, behind clientVersion: Version) {
         (layout.summary.foldVersion, layout.summary.clientVersion) = (version, clientVersion)
     }
 

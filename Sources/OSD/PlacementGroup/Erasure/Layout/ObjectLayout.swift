@@ -62,17 +62,17 @@ package struct ObjectLayout: Hashable, Sendable {
         return found
     }
 
-    private static func bytes(of blocks: some Sequence<Int>) -> RangeSet<UInt64> {
+    private static func byteRanges(of blocks: some Sequence<Int>) -> RangeSet<UInt64> {
         RangeSet(blocks.map { UInt64($0 * blockSize)..<UInt64(($0 + 1) * blockSize) })
     }
 
     /// The coded blocks, as ranges of the object.
-    var codedRanges: RangeSet<UInt64> { Self.bytes(of: coded.members) }
+    var codedRanges: RangeSet<UInt64> { Self.byteRanges(of: coded.members) }
 
     /// Converts byte ranges of the overlay to the byte ranges that clients see.
-    func ranges(inSlots stored: RangeSet<UInt64>) -> RangeSet<UInt64> {
+    func clientRanges(inSlots stored: RangeSet<UInt64>) -> RangeSet<UInt64> {
         let used = stored.ranges.flatMap(Self.blocks).filter { $0 < slots.count && slots[$0] != Self.freeSlot }
-        return Self.bytes(of: used.map { Int(slots[$0]) })
+        return Self.byteRanges(of: used.map { Int(slots[$0]) })
     }
 
     // MARK: Reading

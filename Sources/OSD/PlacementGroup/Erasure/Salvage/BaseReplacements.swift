@@ -23,7 +23,8 @@ struct BaseReplacements {
     /// The versions that wait, oldest first; none while one is being replaced.
     var candidates: [ObjectID] { current == nil ? bases.keys.sorted() : [] }
 
-    /// Begins the next step of the present version, or else the first step of `next`. Nil while a step is running.
+    /// Begins the next step for the version in progress. If there is no such version, begins the first step for `next`.
+    /// Returns nil while a step is running.
     mutating func beginStep(orElse next: ObjectID?) -> (version: ObjectID, step: Step)? {
         guard !isStepRunning else { return nil }
         if current == nil, let next, let base = bases[next] { current = (next, .move(from: base)) }

@@ -36,7 +36,9 @@ final class BaseSalvager<Host: PGHost> {
     }
 
     /// True until the first search has found out which blocks of the version's base are readable.
-    func awaitsSearch(_ version: ObjectID) -> Bool { queued.contains(version) && pg.salvager.loss(of: version) == nil }
+    func isAwaitingBlockSearch(_ version: ObjectID) -> Bool {
+        queued.contains(version) && pg.salvager.loss(of: version) == nil
+    }
 
     /// True if the version is queued for a new base, and all its blocks in `base` are readable.
     func isReadable(_ version: ObjectID, in base: BaseID) -> Bool {
@@ -141,7 +143,7 @@ final class BaseSalvager<Host: PGHost> {
                     }
                 }
                 parts.scanner.baseReplaced(of: version)
-                let size = Int(store.summary(of: version)?.size ?? 0)
+                let size = Int(store.layoutSummary(of: version)?.size ?? 0)
                 replacements.endStep(folds: 1 + 2 * size / host.tuning.erasure.foldSize)
             case .fold(let count):
                 if parts.client.hasEnoughShardHolders, !hasBadBase(version),
@@ -194,12 +196,12 @@ final class BaseSalvager<Host: PGHost> {
             let start = Int(run.lowerBound - range.lowerBound)
             edit.writeWholeBlocks(data[start..<start + run.count], in: ObjectLayout.blocks(of: run))
         }
-        edit.hideFold(pg.nextVersion(), behind: store.clientVersion(of: version))
+        edit.recordFoldVersion(pg.nextVersion(), behind: store.clientVersion(of: version))
         return mayMoveBlocks(of: version) && pg.submitSalvage(edit.finish(), of: version)
     }
 
     private func encode(_ version: ObjectID, inFolds count: Int) {
-        parts.folds.fold(version, on: .atRest) { [unowned self] isDone in
+        parts.folds.startFoldIfWorthwhile(version, on: .atRest) { [unowned self] isDone in
             guard isDone else { return replacements.postponeStep() }
             replacements.endStep(folds: count - 1)
             continueBaseReplacements()

@@ -34,7 +34,7 @@ struct ShardRebuild {
         table.origins[stripe] ?? shard.base == source.table.origins[stripe] ?? source.shard.base
     }
 
-    func bytes(of stripes: Range<Int>) -> Range<Int> {
+    func byteRange(of stripes: Range<Int>) -> Range<Int> {
         stripes.lowerBound * table.chunkSize..<stripes.upperBound * table.chunkSize
     }
 }
@@ -81,7 +81,7 @@ final class ShardRebuilder<Host: PGHost> {
         let checks = others.map {
             (pg.shardHolders[shard.position], ShardRequest.check($0, readsData: rebuild.replacesBadShard))
         }
-        parts.client.ask(checks) { [unowned self] replies in
+        parts.client.send(checks) { [unowned self] replies in
             var best: (source: ShardRebuild.Source, similar: Int)?
             for (other, reply) in zip(others, replies) {
                 guard case .checksums(let bytes)? = reply, let table = try? ChunkChecksums(decoding: bytes) else {
@@ -106,14 +106,14 @@ final class ShardRebuilder<Host: PGHost> {
             let own = ShardID(shard.object, shard.base, position: position)
             return (rebuild.locations[position], ShardRequest.compare(own, with: source.shard.base))
         }
-        parts.client.ask(requests) { [unowned self] replies in
+        parts.client.send(requests) { [unowned self] replies in
             var differences: [Int: RangeSet<UInt64>] = [:]
             for case (let position, .differences(let ranges)?) in zip(positions, replies) {
                 differences[position] = RangeSet(ranges)
             }
             func isEqual(_ stripe: Int, at position: Int) -> Bool {
                 let sum = rebuild.table.sum(ofStripe: stripe, at: position),
-                    bytes = rebuild.bytes(of: stripe..<stripe + 1)
+                    bytes = rebuild.byteRange(of: stripe..<stripe + 1)
                 guard sum == source.table.sum(ofStripe: stripe, at: position) else { return false }
                 let chunk = RangeSet(UInt64(bytes.lowerBound)..<UInt64(bytes.upperBound))
                 // Only a chunk of zeros has the sum 0.
@@ -155,7 +155,7 @@ final class ShardRebuilder<Host: PGHost> {
                     ShardPut.Chunk(stripe: $0, data: .empty)
                 }
             }
-            parts.client.ask(pg.shardHolders[shard.position], .put(put)) { [unowned self] reply in
+            parts.client.send(pg.shardHolders[shard.position], .put(put)) { [unowned self] reply in
                 switch reply {
                 case .done?:
                     parts.scanner.pause(after: .recovery, since: start) { [unowned self] in
@@ -179,7 +179,7 @@ final class ShardRebuilder<Host: PGHost> {
             guard let data else { return completion(nil) }
             readSource(in: run, of: rebuild) { [unowned self] existing in
                 let chunks = run.enumerated().compactMap { index, stripe -> ShardPut.Chunk? in
-                    let bytes = rebuild.bytes(of: index..<index + 1)
+                    let bytes = rebuild.byteRange(of: index..<index + 1)
                     return existing?[bytes] == data[bytes] ? nil : ShardPut.Chunk(stripe: stripe, data: data[bytes])
                 }
                 readChunks(in: runs.dropFirst(), of: rebuild, after: found + chunks, then: completion)
@@ -193,8 +193,8 @@ final class ShardRebuilder<Host: PGHost> {
         guard let source = rebuild.source, rebuild.stripes(like: source.table).contains(where: run.contains) else {
             return completion(nil)
         }
-        let bytes = rebuild.bytes(of: run)
-        parts.client.ask(
+        let bytes = rebuild.byteRange(of: run)
+        parts.client.send(
             pg.shardHolders[rebuild.shard.position], .get(source.shard, offset: bytes.lowerBound, length: bytes.count)
         ) {
             reply in
@@ -210,7 +210,7 @@ final class ShardRebuilder<Host: PGHost> {
         then completion: @escaping (Bytes?) -> Void
     ) {
         let (table, wanted) = (rebuild.table, rebuild.shard.position)
-        var read = ShardRead(rebuild.shard, rebuild.bytes(of: stripes), locations: rebuild.locations)
+        var read = ShardRead(rebuild.shard, rebuild.byteRange(of: stripes), locations: rebuild.locations)
         (read.excluded, read.repairsDamage) = (position, false)
         parts.reader.read(read) { [unowned self] result in
             let data = try? result.get()

@@ -91,8 +91,9 @@ struct ShardScan {
 
     mutating func recordOrphans() { hasOrphans = true }
 
-    /// The PG has begun to serve, or all its copies are complete now.
-    mutating func objectsSettled() { hasOrphans ? requestPass() : retrySoon() }
+    /// Requests a pass if there are orphaned shards, and otherwise skips the backoff delay of a scheduled pass. Call
+    /// this when the PG begins to serve, or when all its copies have become complete.
+    mutating func expeditePass() { hasOrphans ? requestPass() : retrySoon() }
 
     private mutating func backOff() { delay = (delay.next, min(2 * delay.next, ShardLimits.longestShardScanDelay)) }
 
@@ -103,7 +104,7 @@ struct ShardScan {
         return left <= 1
     }
 
-    mutating func begin(for scrub: Scrub.Pass?) {
+    mutating func beginPass(for scrub: Scrub.Pass?) {
         (pass, delay.left, hasOrphans) = (Pass(scrub: scrub), nil, false)
     }
 
@@ -166,7 +167,7 @@ struct ShardScan {
     }
 
     /// Queues a repair before the jobs of the pass. If the queue is full, the repair is left to a later pass or scrub.
-    mutating func addUrgent(_ job: Job) {
+    mutating func addUrgentJob(_ job: Job) {
         guard running[job.key] == nil, queue.count < 4 * PGLimits.scan,
             !queue.contains(where: { $0.key == job.key && !$0.isPartOfPass })
         else { return }
@@ -180,9 +181,9 @@ struct ShardScan {
         return running.keys.contains { $0.head == job.head } ? nil : job
     }
 
-    mutating func skipNext() { markIncomplete(queue.removeFirst().backlog) }
+    mutating func skipNextJob() { markIncomplete(queue.removeFirst().backlog) }
 
-    mutating func beginNext() {
+    mutating func beginNextJob() {
         let job = queue.removeFirst()
         running[job.key] = job
     }

@@ -33,7 +33,7 @@ final class ShardScanner<Host: PGHost> {
     func retrySoon() { scan.retrySoon() }
     func recordOrphans() { scan.recordOrphans() }
     func markIncomplete() { scan.markIncomplete() }
-    func objectsSettled() { scan.objectsSettled() }
+    func expeditePass() { scan.expeditePass() }
     func endScrub() { scan.endScrub() }
 
     func cancel() {
@@ -58,8 +58,8 @@ final class ShardScanner<Host: PGHost> {
     }
 
     func beginPass(for scrub: Scrub.Pass? = nil) {
-        scan.begin(for: scrub)
-        listWindow()
+        scan.beginPass(for: scrub)
+        listShardsInNextWindow()
     }
 
     func tick() {
@@ -77,14 +77,14 @@ final class ShardScanner<Host: PGHost> {
         return false
     }
 
-    private func listWindow() {
+    private func listShardsInNextWindow() {
         let (locations, after, limit) = (
             parts.client.possibleHolders, scan.pass?.cursor, min(host.tuning.scan, PGLimits.scan)
         )
         // New bases need no check, because a layout refers to a base only after the shard holders have stored it.
         let isNew = parts.bases.newBaseFilter()
         if parts.bases.hasIncompleteBases { scan.markIncomplete() }
-        parts.client.ask(locations.map { ($0, .list(after: after, limit: Int(limit))) }) { [unowned self] replies in
+        parts.client.send(locations.map { ($0, .list(after: after, limit: Int(limit))) }) { [unowned self] replies in
             var window = Window(after: after)
             var listed: [(osd: OSDID, shard: ShardID)] = []
             for (osd, reply) in zip(locations, replies) {
@@ -117,12 +117,12 @@ final class ShardScanner<Host: PGHost> {
             if layout.summary.overlayBlocks > 0 || !layout.staleChunks.isEmpty { foldable.append(version) }
         }
         scan.forgetUnfound { version, base in window.contains(version) && !named.contains(BaseKey(base, of: version)) }
-        forgetShardDamage { window.contains($0) && store.summary(of: $0)?.base == nil }
+        forgetShardDamage { window.contains($0) && store.layoutSummary(of: $0)?.base == nil }
         parts.bases.dropPartial(listed.filter { scan.running[BaseKey(of: $0.shard)] == nil })
         let whole = listed.filter { !$0.shard.isPartial && !isNew($0.shard.base) }
         let byBase = Dictionary(grouping: whole) { BaseKey(of: $0.shard) }
         var jobs = named.filter { !isNew($0.number) }.sorted().compactMap { base in
-            job(for: base, found: byBase[base] ?? [], responders: window.responders)
+            makeJobIfNeeded(for: base, found: byBase[base] ?? [], responders: window.responders)
         }
         var orphans = Dictionary(grouping: whole.filter { !named.contains(BaseKey(of: $0.shard)) }, by: \.shard.object)
         // Offer an object's outdated shards as rebuild sources for its oldest incomplete base. That base is the most
@@ -137,7 +137,8 @@ final class ShardScanner<Host: PGHost> {
     }
 
     /// The job that checks or rebuilds the base; nil if it needs none.
-    private func job(for base: BaseKey, found: [(osd: OSDID, shard: ShardID)], responders: Set<OSDID>) -> ShardScan.Job?
+    private func makeJobIfNeeded(for base: BaseKey, found: [(osd: OSDID, shard: ShardID)], responders: Set<OSDID>)
+        -> ShardScan.Job?
     {
         var job = ShardScan.Job(head: base.head, base: base.number, isPartOfPass: true, responders: responders)
         let found = found.filter { $0.shard.position < pg.shardHolders.count }
@@ -176,7 +177,7 @@ final class ShardScanner<Host: PGHost> {
     }
 
     private func fold(_ version: ObjectID, times: Int, then completion: @escaping () -> Void) {
-        parts.folds.fold(version, on: .atRest) { [unowned self] isDone in
+        parts.folds.startFoldIfWorthwhile(version, on: .atRest) { [unowned self] isDone in
             isDone && times > 1 ? fold(version, times: times - 1, then: completion) : completion()
         }
     }
@@ -184,7 +185,7 @@ final class ShardScanner<Host: PGHost> {
     private func endWindow(_ window: Window) {
         if let last = window.last {
             scan.advance(to: last)
-            return listWindow()
+            return listShardsInNextWindow()
         }
         scan.endPass()
         host.reportSoon()
@@ -193,7 +194,7 @@ final class ShardScanner<Host: PGHost> {
             if pg.acting != pg.up, !pg.isRecovering { pg.rechooseActingSet() }
         } else if parts.client.isAwaitingSpace(pg.me) {
             // This OSD has no space for its shards. As a replica it can refuse overlays, but as the primary it cannot.
-            pg.handOver()
+            pg.handOverPrimaryRole()
         }
         if pg.isClean { pg.becomeClean() }
         pg.scrubber.shardScanEnded()
@@ -203,10 +204,10 @@ final class ShardScanner<Host: PGHost> {
 
     /// Queues an urgent repair of the base, because one of its shards is missing or unreadable.
     func repairShards(of base: BaseID, _ head: ObjectID, readsData: Bool) {
-        scan.addUrgent(ShardScan.Job(head: head, base: base, readsData: readsData))
+        scan.addUrgentJob(ShardScan.Job(head: head, base: base, readsData: readsData))
         // The OSD may lack the older bases too. Rebuild those first, so that newer shards can share their chunks.
         let older = readsData ? [] : referencedBases(of: head).filter { $0 < base }
-        for base in older.reversed() { scan.addUrgent(ShardScan.Job(head: head, base: base)) }
+        for base in older.reversed() { scan.addUrgentJob(ShardScan.Job(head: head, base: base)) }
         continueShardJobs()
     }
 
@@ -214,7 +215,7 @@ final class ShardScanner<Host: PGHost> {
     /// clones is outdated, so the store is scanned instead.
     func referencedBases(of head: ObjectID) -> [BaseID] {
         let versions = pg.missing[head] == nil ? store.listedVersions(of: head) : host.versions(of: head, in: pg.range)
-        return Set(versions.compactMap { store.summary(of: $0)?.base }).sorted()
+        return Set(versions.compactMap { store.layoutSummary(of: $0)?.base }).sorted()
     }
 
     func continueShardJobs() {
@@ -222,9 +223,9 @@ final class ShardScanner<Host: PGHost> {
         if let scrub = scan.pass?.scrub, !pg.scrubber.mayContinue(scrub) { scan.detachFromScrub() }
         while let job = scan.next {
             if isBlockedByFlags(job) {
-                scan.skipNext()
+                scan.skipNextJob()
             } else if host.beginRecovery(for: pg.slot) {
-                scan.beginNext()
+                scan.beginNextJob()
                 checkShards(job)
             } else {
                 break
@@ -248,7 +249,7 @@ final class ShardScanner<Host: PGHost> {
             (osd: $1, shard: ShardID(job.head, job.base, position: $0))
         }
         let (shards, start) = (own + job.misplaced, host.nowMilliseconds)
-        parts.client.ask(shards.map { ($0.osd, .check($0.shard, readsData: job.readsData)) }) {
+        parts.client.send(shards.map { ($0.osd, .check($0.shard, readsData: job.readsData)) }) {
             [unowned self] replies in
             var job = job
             for (target, reply) in zip(shards, replies) where reply == nil { job.responders.remove(target.osd) }
@@ -337,7 +338,7 @@ final class ShardScanner<Host: PGHost> {
         scan.end(job)
         host.endRecovery()
         parts.bases.dropOrphans(job.outdated) {}
-        let versions = store.listedVersions(of: job.head).filter { store.summary(of: $0)?.base == job.base }
+        let versions = store.listedVersions(of: job.head).filter { store.layoutSummary(of: $0)?.base == job.base }
         // Only a pass knows which shards the former shard holders have.
         if job.isPartOfPass { scan.forgetUnfound(job.key) }
         if versions.isEmpty {
@@ -383,7 +384,8 @@ final class ShardScanner<Host: PGHost> {
     private func recordBadShards(at positions: [Int], of job: ShardScan.Job) {
         guard !positions.isEmpty || !pg.scrubber.damage.objects.isEmpty else { return }
         let versions = store.listedVersions(of: job.head).filter { version in
-            store.summary(of: version)?.base == job.base && pg.scrubber.damage.objects[version]?.isOfShards != false
+            store.layoutSummary(of: version)?.base == job.base
+                && pg.scrubber.damage.objects[version]?.isOfShards != false
         }
         guard !positions.isEmpty else { return forgetShardDamage(where: versions.contains) }
         let shards = positions.map { InconsistentObject.Shard(osd: pg.shardHolders[$0], errors: .badShard, entry: nil) }
@@ -396,19 +398,19 @@ final class ShardScanner<Host: PGHost> {
                     || pg.scrubber.damage.objects.count < ScrubLimits.inconsistent
             },
             forget: [])
-        pg.scrubber.shareDamage()
+        pg.scrubber.sendDamageToMembers()
     }
 
     private func forgetShardDamage(where isResolved: (ObjectID) -> Bool) {
         let gone = pg.scrubber.damage.objects.filter { $0.value.isOfShards && isResolved($0.key) }.keys.sorted()
         guard !gone.isEmpty else { return }
         pg.scrubber.recordDamage([], forget: gone)
-        pg.scrubber.shareDamage()
+        pg.scrubber.sendDamageToMembers()
     }
 
     /// Checks the new base of a version that had bad shards, because it may have inherited the damaged chunks.
     func recheckShards(of version: ObjectID) {
-        guard let base = store.summary(of: version)?.base else { return forgetShardDamage { $0 == version } }
+        guard let base = store.layoutSummary(of: version)?.base else { return forgetShardDamage { $0 == version } }
         repairShards(of: base, version.head, readsData: true)
     }
 
@@ -419,7 +421,7 @@ final class ShardScanner<Host: PGHost> {
 
     /// The unfound versions that still refer to their incomplete base.
     var versionsWithoutBase: [ObjectID] {
-        unfoundBases.filter { store.summary(of: $0.key)?.base == $0.value.base }.keys.sorted()
+        unfoundBases.filter { store.layoutSummary(of: $0.key)?.base == $0.value.base }.keys.sorted()
     }
 
     var hasUnfoundBases: Bool { !scan.unfound.isEmpty }
@@ -428,7 +430,7 @@ final class ShardScanner<Host: PGHost> {
 
     /// The version no longer counts as unfound if it has another base now.
     func baseReplaced(of version: ObjectID) {
-        scan.forgetUnfound { $0 == version && store.summary(of: $0)?.base != $1 }
+        scan.forgetUnfound { $0 == version && store.layoutSummary(of: $0)?.base != $1 }
     }
 
     /// Removes the versions whose bases have too few shards. No older state of them exists, so a revert keeps them.
@@ -443,7 +445,7 @@ final class ShardScanner<Host: PGHost> {
             let isCertain = scan.unfound[version]?.responders.isSuperset(of: parts.client.possibleHolders) == true
             if isCertain, pg.removeUnfound(version) { counts.removed += 1 } else { counts.left += 1 }
         }
-        scan.forgetUnfound { store.summary(of: $0)?.base != $1 }
+        scan.forgetUnfound { store.layoutSummary(of: $0)?.base != $1 }
         scan.retrySoon()
         return counts
     }

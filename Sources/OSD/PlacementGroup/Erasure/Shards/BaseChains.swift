@@ -42,7 +42,7 @@ struct BaseChains {
 
     subscript(head: ObjectID) -> Chain? { chains.isEmpty ? nil : chains[head] }
 
-    mutating func begin(_ head: ObjectID, with base: BaseID?) { chains[head] = Chain(last: base) }
+    mutating func beginChain(_ head: ObjectID, with base: BaseID?) { chains[head] = Chain(last: base) }
 
     mutating func append(_ link: PreparedBase, storing base: BaseID, to head: ObjectID) {
         chains[head]?.links.append(link)
@@ -50,7 +50,7 @@ struct BaseChains {
     }
 
     /// Removes and returns the first prepared base, if it matches this request and plan.
-    mutating func take(for request: RequestID, to head: ObjectID, _ plan: EncodingPlan) -> PreparedBase? {
+    mutating func takePreparedBase(for request: RequestID, to head: ObjectID, _ plan: EncodingPlan) -> PreparedBase? {
         guard let link = self[head]?.links.first, link.request == request, link.plan.source == plan.source,
             link.plan.chunkSize == plan.chunkSize, link.plan.stripes == plan.stripes
         else { return nil }
@@ -58,5 +58,5 @@ struct BaseChains {
     }
 
     /// Removes the object's chain, and returns its unused prepared bases.
-    mutating func end(_ head: ObjectID) -> [PreparedBase] { chains.removeValue(forKey: head)?.links ?? [] }
+    mutating func removeChain(_ head: ObjectID) -> [PreparedBase] { chains.removeValue(forKey: head)?.links ?? [] }
 }

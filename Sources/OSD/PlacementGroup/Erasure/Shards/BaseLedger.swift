@@ -47,12 +47,12 @@ struct BaseLedger {
     mutating func retainForWrite(of head: ObjectID, naming base: BaseID) { directWrites[head] = base }
 
     /// Called when the object is unlocked. Returns the base that was stored for its direct write, if any.
-    mutating func endWrite(of head: ObjectID) -> BaseID? {
+    mutating func takeDirectWriteBase(of head: ObjectID) -> BaseID? {
         directWrites.isEmpty ? nil : directWrites.removeValue(forKey: head)
     }
 
     /// Marks the base as possibly unreferenced. Either a write has replaced it, or it is new and its write has ended.
-    mutating func release(_ base: BaseID, of head: ObjectID, at version: Version) {
+    mutating func markReleased(_ base: BaseID, of head: ObjectID, at version: Version) {
         pending.remove(base)
         incomplete.remove(base)
         let key = BaseKey(base, of: head)
@@ -76,7 +76,7 @@ struct BaseLedger {
     func isInUse(_ base: BaseKey) -> Bool { pending.contains(base.number) || released[base] != nil }
 
     /// Forgets all tracked bases. The next shard scan drops any that are unreferenced.
-    mutating func cancel() { self = BaseLedger(last: last) }
+    mutating func forgetAll() { self = BaseLedger(last: last) }
 }
 
 extension BaseLedger {

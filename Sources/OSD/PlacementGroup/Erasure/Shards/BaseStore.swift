@@ -60,7 +60,7 @@ final class BaseStore<Host: PGHost> {
             recipients.contains($0.0)
         }
         let spared = pg.shardHolders.count { $0 != .none } - puts.count
-        parts.client.ask(puts.map { ($0, .put($1)) }) { [unowned self] replies in
+        parts.client.send(puts.map { ($0, .put($1)) }) { [unowned self] replies in
             var (isStored, leftOut) = (true, 0)
             for ((osd, _), reply) in zip(puts, replies) {
                 if case .done? = reply { continue }
@@ -124,8 +124,8 @@ final class BaseStore<Host: PGHost> {
     func retainForWrite(of head: ObjectID, naming base: BaseID) { bases.retainForWrite(of: head, naming: base) }
 
     /// Releases the base that was stored for a direct write to the object, if any.
-    func endWrite(of head: ObjectID) {
-        if let base = bases.endWrite(of: head) { releaseIfUnreferenced(base, by: head) }
+    func releaseDirectWriteBase(of head: ObjectID) {
+        if let base = bases.takeDirectWriteBase(of: head) { releaseIfUnreferenced(base, by: head) }
     }
 
     /// True if a base that is being stored was not sent to every shard holder.
@@ -141,12 +141,12 @@ final class BaseStore<Host: PGHost> {
     }
 
     /// Forgets all pending and released bases. The next shard scan drops any that are unreferenced.
-    func cancel() { bases.cancel() }
+    func forgetTrackedBases() { bases.forgetAll() }
 
     // MARK: Releases
 
     /// Makes the base a candidate for `dropReleasedBases`, once the writes so far are committed.
-    func markReleased(_ base: BaseID, of head: ObjectID) { bases.release(base, of: head, at: pg.lastUpdate) }
+    func markReleased(_ base: BaseID, of head: ObjectID) { bases.markReleased(base, of: head, at: pg.lastUpdate) }
 
     /// Drops the base after all writes so far are committed, unless a version of the object then refers to it.
     func releaseIfUnreferenced(_ base: BaseID, by head: ObjectID) {
@@ -175,7 +175,7 @@ final class BaseStore<Host: PGHost> {
                 isCurrent ? dropIfUnreferenced(for: base, release, among: rest) : dropReleasedBases()
             }
             guard pg.load(.record(version), for: resume) else { return bases.setLoading(true, for: base) }
-            if store.summary(of: version)?.base == base.number { return bases.forget(base) }
+            if store.layoutSummary(of: version)?.base == base.number { return bases.forget(base) }
             rest = (rest ?? store.listedVersions(of: base.head)[...]).dropFirst()
         }
         bases.forget(base)
@@ -201,7 +201,7 @@ final class BaseStore<Host: PGHost> {
         if isLeftOver { parts.scanner.requestPass() }
         guard !candidates.isEmpty else { return completion() }
         let request = ShardRequest.namedBases(Set(candidates.map(\.shard.object)).sorted())
-        parts.client.ask(pg.members.filter(\.isComplete).map { ($0.osd, request) }) { [unowned self] replies in
+        parts.client.send(pg.members.filter(\.isComplete).map { ($0.osd, request) }) { [unowned self] replies in
             defer { completion() }
             var named: Set<BaseID> = []
             for reply in replies {
@@ -229,7 +229,7 @@ final class BaseStore<Host: PGHost> {
     private func drop(_ shards: [(osd: OSDID, shard: ShardID)]) {
         for (osd, own) in Dictionary(grouping: shards, by: \.osd).sorted(by: { $0.key < $1.key }) {
             for start in stride(from: 0, to: own.count, by: PGLimits.removals) {
-                parts.client.ask(osd, .drop(own[start...].prefix(PGLimits.removals).map(\.shard)))
+                parts.client.send(osd, .drop(own[start...].prefix(PGLimits.removals).map(\.shard)))
             }
         }
     }

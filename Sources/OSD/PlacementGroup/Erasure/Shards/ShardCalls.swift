@@ -23,7 +23,7 @@ struct ShardCalls {
     }
 
     /// Ends a call that went to this OSD.
-    mutating func end(_ number: UInt32, to osd: OSDID) -> Call? {
+    mutating func takeCall(_ number: UInt32, to osd: OSDID) -> Call? {
         calls[number]?.osd == osd ? calls.removeValue(forKey: number) : nil
     }
 
@@ -33,5 +33,5 @@ struct ShardCalls {
     }
 
     /// Forgets all calls. Their numbers are not used again, so late replies are ignored.
-    mutating func cancel() { calls.removeAll() }
+    mutating func removeAll() { calls.removeAll() }
 }

@@ -45,17 +45,17 @@ final class ShardClient<Host: PGHost> {
 
     // MARK: Requests
 
-    func ask(_ osd: OSDID, _ request: ShardRequest, then completion: @escaping (ShardReply?) -> Void = { _ in }) {
+    func send(_ osd: OSDID, _ request: ShardRequest, then completion: @escaping (ShardReply?) -> Void = { _ in }) {
         let call = ShardCalls.Call(osd: osd, request: request, since: host.nowMilliseconds, completion: completion)
         transmit(call, number: shardCalls.add(call))
     }
 
     /// Sends requests, and passes on their replies in the same order.
-    func ask(_ requests: [(OSDID, ShardRequest)], then completion: @escaping ([ShardReply?]) -> Void) {
+    func send(_ requests: [(OSDID, ShardRequest)], then completion: @escaping ([ShardReply?]) -> Void) {
         guard !requests.isEmpty else { return completion([]) }
         var (replies, awaited) = ([ShardReply?](repeating: nil, count: requests.count), requests.count)
         for (index, (osd, request)) in requests.enumerated() {
-            ask(osd, request) { reply in
+            send(osd, request) { reply in
                 (replies[index], awaited) = (reply, awaited - 1)
                 if awaited == 0 { completion(replies) }
             }
@@ -81,11 +81,11 @@ final class ShardClient<Host: PGHost> {
                 && (!host.isUp(call.osd) || now - call.since >= ShardLimits.strayTimeout)
         }
         if !unanswered.isEmpty { parts.baseSalvager.markSearchUncertain() }
-        for (number, call) in unanswered { shardCalls.end(number, to: call.osd)?.completion(nil) }
+        for (number, call) in unanswered { shardCalls.takeCall(number, to: call.osd)?.completion(nil) }
     }
 
     func received(_ reply: ShardReply, number: UInt32, from osd: OSDID) {
-        shardCalls.end(number, to: osd)?.completion(reply)
+        shardCalls.takeCall(number, to: osd)?.completion(reply)
     }
 
     /// Returns false if the stray was already known.
@@ -93,7 +93,7 @@ final class ShardClient<Host: PGHost> {
 
     func cancel() {
         (full, awaitingSpace, strays) = ([], [], [])
-        shardCalls.cancel()
+        shardCalls.removeAll()
     }
 
     // MARK: Space

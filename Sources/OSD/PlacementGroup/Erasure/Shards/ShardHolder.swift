@@ -88,23 +88,23 @@ public final class ShardHolder<Host: ShardHolderHost> {
     // MARK: Changes and listings
 
     private func continueQueue() {
-        while let job = queue.first, perform(job) { queue.removeFirst() }
+        while let job = queue.first, tryPerform(job) { queue.removeFirst() }
     }
 
     /// False if the job waits for a load.
-    private func perform(_ job: Job) -> Bool {
+    private func tryPerform(_ job: Job) -> Bool {
         guard let range = host.range(of: job.pg, in: job.interval) else { return true }
         switch job.request {
         case .put(let put):
             let source = put.source?.object ?? put.shard.object
-            return !range.contains(put.shard.object) || source != put.shard.object || store(put, for: job)
+            return !range.contains(put.shard.object) || source != put.shard.object || tryStoreShard(put, for: job)
         case .drop(let shards):
             let removals = shards.filter { range.contains($0.object) }.map { Transaction.Operation.remove($0.stored) }
             guard loadIfNeeded(.operations(removals)) else { return false }
             if !removals.isEmpty { commit(Transaction(removals)) }
             sendWhenDurable(.done, for: job)
         case .list(let after, let limit):
-            sendWhenDurable(list(range, after: after, limit: limit), for: job)
+            sendWhenDurable(listShards(range, after: after, limit: limit), for: job)
         case .namedBases(let objects):
             send(bases(namedBy: objects.filter(range.contains), in: range), for: job)
         case .compare(let shard, let base):
@@ -120,11 +120,11 @@ public final class ShardHolder<Host: ShardHolderHost> {
         return true
     }
 
-    private func store(_ put: ShardPut, for job: Job) -> Bool {
+    private func tryStoreShard(_ put: ShardPut, for job: Job) -> Bool {
         let target = put.shard.stored
         var operations = Self.operations(for: put)
         // Writing less than an allocation unit may copy the rest of it from the source, so load that too.
-        let inherited = put.source.map { Self.changes(of: put, to: $0.stored) } ?? []
+        let inherited = put.source.map { Self.chunkOperations(of: put, to: $0.stored) } ?? []
         guard loadIfNeeded(.operations(operations + inherited)) else { return false }
         let exists = host.size(of: target) != nil
         // Shards are immutable. If the shard already exists, this request is a duplicate.
@@ -174,10 +174,10 @@ public final class ShardHolder<Host: ShardHolderHost> {
             case put.shard?: [.touch(target)]
             case let source?: [.clone(source.stored, to: target)] + (source.isPartial ? [.remove(source.stored)] : [])
             }
-        return start + changes(of: put, to: target)
+        return start + chunkOperations(of: put, to: target)
     }
 
-    private static func changes(of put: ShardPut, to shard: ObjectID) -> [Transaction.Operation] {
+    private static func chunkOperations(of put: ShardPut, to shard: ObjectID) -> [Transaction.Operation] {
         put.chunks.map { chunk in
             let offset = UInt64(chunk.stripe * put.chunkSize)
             return chunk.data.isEmpty
@@ -186,7 +186,7 @@ public final class ShardHolder<Host: ShardHolderHost> {
         }
     }
 
-    private func list(_ range: ObjectRange, after: ObjectID?, limit: Int) -> ShardReply {
+    private func listShards(_ range: ObjectRange, after: ObjectID?, limit: Int) -> ShardReply {
         var stored = host.objects(in: range.shards, after: after?.inShardPool.last, limit: limit)
         let hasMore = stored.count == limit
         while hasMore, let last = stored.last {
@@ -224,7 +224,7 @@ public final class ShardHolder<Host: ShardHolderHost> {
         host.attribute(ChunkChecksums.attribute, of: shard).flatMap { try? ChunkChecksums(decoding: $0) }
     }
 
-    private func add(_ read: Read) -> UInt32 {
+    private func registerRead(_ read: Read) -> UInt32 {
         repeat { lastRead &+= 1 } while lastRead == Self.queueLoad || reads[lastRead] != nil
         reads[lastRead] = read
         return lastRead
@@ -232,7 +232,7 @@ public final class ShardHolder<Host: ShardHolderHost> {
 
     private func beginRead(_ read: Read) {
         guard host.range(of: read.job.pg, in: read.job.interval)?.contains(read.shard.object) == true else { return }
-        let (stored, number) = (read.shard.stored, add(read))
+        let (stored, number) = (read.shard.stored, registerRead(read))
         // `.record` would also look for a head, which shards do not have.
         guard host.load(.operations([.touch(stored)]), number: number, for: .shardHolder) else { return }
         let exists = host.size(of: stored) != nil
@@ -254,7 +254,7 @@ public final class ShardHolder<Host: ShardHolderHost> {
         // A shorter read would be answered from the cache, and miss a bad sector.
         host.read(
             read.shard.stored, offset: UInt64(stripe * table.chunkSize), length: ScrubLimits.readSize,
-            number: add(Read(job: read.job, shard: read.shard, progress: (table, stripes))), for: .shardHolder)
+            number: registerRead(Read(job: read.job, shard: read.shard, progress: (table, stripes))), for: .shardHolder)
     }
 
     /// Deduplicates a shard's chunks against the object's other bases, nearest first. Checksums select the candidates,

@@ -57,7 +57,7 @@ final class ShardReader<Host: PGHost> {
             switch result {
             case .success(let pieces): pg.readCompleted(number, pieces: pieces)
             // A write to other blocks has replaced the base, which may be dropped already.
-            case .failure where store.summary(of: object)?.base != layout.summary.base: pg.restartRead(number)
+            case .failure where store.layoutSummary(of: object)?.base != layout.summary.base: pg.restartRead(number)
             case .failure(.unavailable):
                 stalledReads.append(number)
                 parts.scanner.requestPassIfIdle()
@@ -88,7 +88,7 @@ final class ShardReader<Host: PGHost> {
         _ ranges: [Range<UInt64>], of object: ObjectID, _ layout: ObjectLayout, overlayRead: (() -> Void)? = nil,
         then completion: @escaping (Result<[Bytes], ShardFailure>) -> Void
     ) {
-        let (transfers, length) = (transfers(for: ranges, layout), ranges.reduce(0) { $0 + $1.count })
+        let (transfers, length) = (planTransfers(for: ranges, layout), ranges.reduce(0) { $0 + $1.count })
         var results = [Bytes](repeating: .empty, count: transfers.count)
         var failure: ShardFailure?
         // Both counters start one higher, so that no completion runs before all reads have been started.
@@ -153,7 +153,7 @@ final class ShardReader<Host: PGHost> {
 
     /// Groups the pieces into reads. A shard read may span small gaps. An overlay read must not, because the slots in a
     /// gap may be written concurrently.
-    private func transfers(for ranges: [Range<UInt64>], _ layout: ObjectLayout) -> [Transfer] {
+    private func planTransfers(for ranges: [Range<UInt64>], _ layout: ObjectLayout) -> [Transfer] {
         var (pieces, start) = ([ObjectLayout.Piece](), 0)
         for range in ranges {
             for var piece in layout.pieces(of: range, dataShards: parts.scheme.dataShards) {
@@ -227,7 +227,7 @@ final class ShardReader<Host: PGHost> {
             let shard = ShardID(read.shard.object, read.shard.base, position: position)
             return (osd, ShardRequest.get(shard, offset: read.range.lowerBound, length: read.range.count))
         }
-        parts.client.ask(requests) { [unowned self] replies in
+        parts.client.send(requests) { [unowned self] replies in
             var read = read
             for (source, reply) in zip(sources, replies) {
                 switch reply {

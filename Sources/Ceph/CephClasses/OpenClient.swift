@@ -4,7 +4,7 @@ import Protocol
 import Wire
 
 /// A client that has opened an image and not closed it, according to the header.
-struct Opening {
+struct OpenClient {
     let cookie: UInt64
     var record: OpenHandleRecord
     /// The client's watch; nil if it has expired.
@@ -17,14 +17,14 @@ struct Opening {
 
 extension ObjectContext {
     /// The clients that have this header's image open.
-    func openings() throws(ClassFailure) -> [Opening] {
+    func readOpenClients() throws(ClassFailure) -> [OpenClient] {
         let watchers = try watchers()
-        var openings: [Opening] = []
-        for entry in try entries(prefix: ImageNaming.openHandlePrefix) {
+        var openings: [OpenClient] = []
+        for entry in try omapEntries(prefix: ImageNaming.openHandlePrefix) {
             guard let cookie = UInt64(String(entry.key), radix: 16) else { continue }
             guard let record = try? OpenHandleRecord(decoding: entry.value) else { throw .errno(Errno.inputOutput) }
             let watcher = watchers.first { $0.client == record.client }
-            openings.append(Opening(cookie: cookie, record: record, watcher: watcher))
+            openings.append(OpenClient(cookie: cookie, record: record, watcher: watcher))
         }
         return openings
     }

@@ -2,7 +2,7 @@ import RBD
 import Synchronization
 
 /// Reports progress only when the percentage has changed, and not for every piece.
-final class PercentSteps: Sendable {
+final class ProgressThrottle: Sendable {
     private let report: Progress
     private let last = Mutex<UInt64?>(nil)
 
