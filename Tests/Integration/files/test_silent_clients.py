@@ -1,6 +1,7 @@
 """Clients that pause while others need their files."""
 
 import os
+import time
 
 import pytest
 from harness.commands import Command
@@ -24,6 +25,32 @@ def test_client_reads_its_own_writes_while_another_does_not_answer(files):
             writer.fsync(file, 1)
         process.resume()
     assert (path / "counter").read_text() == "5"
+
+
+READ = """
+import cephfs, sys
+client = cephfs.LibCephFS(conffile=sys.argv[1])
+client.mount()
+print("has read", client.read(client.open("/file", "r"), 0, 100).decode())
+client.shutdown()
+"""
+
+
+@pytest.mark.only_nacre("it tests Nacre's workaround for a fault of libcephfs")
+def test_revocation_completes_if_the_writer_flushes_while_its_session_has_expired(files):
+    """libcephfs confirms such a revocation only if the server repeats it after the next renewal."""
+    files.shorten_timeout()
+    conf = files.clients.conf
+    conf.write_text(conf.read_text() + "client_oc_max_dirty_age = 3600\n")
+    with files.library() as writer:
+        file = writer.open("/file", "w", 0o644)
+        writer.write(file, b"buffered", 0)
+        # Both pauses wait for timers of the client. Its first renewal must have the short timeout.
+        time.sleep(3)
+        # The session still expires after the short timeout, but the client renews it only after a third of this one.
+        files.fs("set", "files", "session_timeout", 60)
+        time.sleep(files.shortest_timeout + 2)
+        files.python("reader", READ, conf).wait_for_output("has read buffered")
 
 
 def start_reader(files):
