@@ -1,10 +1,10 @@
 """Clients that pause while others need their files."""
 
 import os
+import time
 
 import pytest
 from harness.commands import Command
-from harness.processes import wait_until
 
 pytestmark = pytest.mark.soak("file-clients")
 
@@ -45,15 +45,11 @@ def test_revocation_completes_if_the_writer_flushes_while_its_session_has_expire
     with files.library() as writer:
         file = writer.open("/file", "w", 0o644)
         writer.write(file, b"buffered", 0)
+        # Both pauses wait for timers of the client. Its first renewal must have the short timeout.
+        time.sleep(3)
         # The session still expires after the short timeout, but the client renews it only after a third of this one.
-        files.fs("set", "files", "session_timeout", 90)
-
-        def distrusts_its_cache():
-            writer.fstat(file)
-            return files.servers()[0]["requests"] > requests + 5
-
-        requests = files.servers()[0]["requests"]
-        wait_until("the session has expired", distrusts_its_cache)
+        files.fs("set", "files", "session_timeout", 60)
+        time.sleep(files.shortest_timeout + 2)
         files.python("reader", READ, conf).wait_for_output("has read buffered")
 
 
