@@ -76,5 +76,5 @@ final class SimulatedCephListener: CephConnections {
         }
     }
 
-    func report(_ line: String) { osd.note(line) }
+    func report(_ line: String) { osd.logNotice(line) }
 }

@@ -77,7 +77,7 @@ final class SimulatedMonitor: MonitorProcess, NetworkProcess {
         messenger.kill()
     }
     func logNotice(_ line: String) { cluster.trace("\(identity.entity): \(line)") }
-    func report(_ line: String) { note(line) }
+    func report(_ line: String) { logNotice(line) }
 
     // MARK: NetworkProcess
 

@@ -181,7 +181,7 @@ final class SimulatedOSD: OSDEnvironment, MonitorClientEnvironment, NetworkProce
     }
     func occurred(_ branch: RareBranch) { cluster.branches[branch, default: 0] += 1 }
     func logNotice(_ text: String) { cluster.trace("\(identity.entity): \(text)") }
-    func warn(_ text: String) { note(text) }
+    func warn(_ text: String) { logNotice(text) }
 
     // MARK: NetworkProcess
 
