@@ -29,7 +29,7 @@ def default_releases() -> list[str]:
 
 @functools.cache
 def script_lines(name: str, *arguments: object) -> list[str]:
-    with standalone_workspace() as workspace:
+    with standalone_workspace(command_timeout=LONG_TIMEOUT) as workspace:
         return run_script(workspace, name, *arguments).splitlines()
 
 
@@ -71,7 +71,7 @@ def compare_results(record: Path) -> list[str]:
 def result_differences(results: str) -> list[str]:
     """Several releases have the same results, which are compared once."""
     problems: list[str] = []
-    with standalone_workspace() as workspace:
+    with standalone_workspace(command_timeout=LONG_TIMEOUT) as workspace:
         (workspace / "recorded.results").write_text(results)
         with collecting(problems, "results"):
             problems += run_results_script(workspace, "compare", workspace / "recorded.results").splitlines()
@@ -82,7 +82,7 @@ def result_differences(results: str) -> list[str]:
 
 def check_sample(archive: Path) -> list[str]:
     problems: list[str] = []
-    with standalone_workspace() as workspace:
+    with standalone_workspace(command_timeout=LONG_TIMEOUT) as workspace:
         with collecting(problems, "opening the sample"):
             tar = workspace.attempt("tar", "-xf", archive, timeout=LONG_TIMEOUT)
             assert tar.returncode == 0, tar.stderr

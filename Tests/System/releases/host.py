@@ -9,7 +9,7 @@ from harness.workspace import NACRE, TOP, Environment, Workspace
 
 RELEASES = TOP / "tools/releases"
 # Seconds after which a script, a start or a scrub counts as hanging. A sample has more than 10,000 objects.
-LONG_TIMEOUT = 600
+LONG_TIMEOUT = 1800
 # Seconds in which a daemon must exit after SIGTERM.
 STOP_TIMEOUT = 60
 

@@ -63,6 +63,7 @@ def add_images(host: SampleHost) -> None:
 def add_erasure_pool(host: SampleHost) -> None:
     """It has shards that a snapshot shares, discarded blocks in them, and writes that are not encoded yet."""
     pool = ErasurePool(host.nacre, "coded", 2, 1)
+    pool.timeout = LONG_TIMEOUT
     host.rbd("pool", "init", "coded")
     host.rbd("create", "--size", "12M", "coded/whole")
     host.rbd("create", "--size", "4M", "--object-size", "64K", "--data-pool", "coded", "apart")

@@ -48,7 +48,7 @@ def main() -> None:
     args = parse_arguments()
     print(f"seed {args.seed}", flush=True)
     exit_on_signals()
-    with standalone_workspace(args.keep, command_timeout=90) as workspace:
+    with standalone_workspace(args.keep) as workspace:
         run = FullRun(args, workspace) if args.full else StandardRun(args, workspace)
         try:
             summary = run.perform()

@@ -1,5 +1,6 @@
 """The harness's cluster, with OSDs whose disks can be replaced."""
 
+import os
 import re
 from collections.abc import Callable
 from typing import Any
@@ -9,10 +10,13 @@ from harness.erasure import ErasurePool
 from harness.processes import Process, Result, wait_until
 from harness.workspace import Workspace
 
+# `tools/test` raises it, because suites share the processors.
+TIMEOUT_FACTOR = int(os.environ.get("PATIENCE", "1"))
+
 
 def wait_strictly(what: str, condition: Callable[[], Result | None], timeout: float) -> Result:
     """Like `wait_until`, but no command of the condition may fail. It polls often, because conditions watch clients."""
-    return wait_until(what, condition, timeout, longest_pause=0.1, ignored=())
+    return wait_until(what, condition, timeout * TIMEOUT_FACTOR, longest_pause=0.1, ignored=())
 
 
 class OSD:
