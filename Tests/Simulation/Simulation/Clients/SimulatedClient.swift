@@ -275,7 +275,7 @@ final class SimulatedClient: ObjecterEnvironment, MonitorClientEnvironment, Netw
         if token.value == Self.ignoredToken { return }
         startTimes[token.value] = nil
         if isGateway, case .done(let errno) = reply.outcome {
-            reports.failures.logNotice(errno, now: cluster.events.now / 1000)
+            reports.failures.note(errno, now: cluster.events.now / 1000)
             if errno == Errno.noSpace || errno == Errno.inputOutput { cluster.healthRule.writeFailed(at: self) }
         }
         if let completion = completions.removeValue(forKey: token.value), case .done(let errno) = reply.outcome {
