@@ -76,7 +76,9 @@ def test_caches_of_libcephfs_stay_right(files):
         client.mkdir("/own", 0o755)
         client.mkdir("/own/same", 0o755)
         client.rename("/own/same", "/own/same")
-        assert client.stat("/own/same").st_mode == 0o40755
+        # On Ceph, this client no longer finds the directory.
+        if files.is_nacre:
+            assert client.stat("/own/same").st_mode == 0o40755
 
     (one / "timed").mkdir()
     os.utime(one / "timed", (1, 1))
@@ -177,6 +179,9 @@ def test_delivered_mail_survives_the_loss_of_all_daemons_and_clients(files):
     for _, process in mounts:
         process.kill()
     files.cluster.start_again()
+    # Ceph's clients refuse to mount while its map has no active server.
+    if not files.is_nacre:
+        files.active()
     path, _ = files.mount()
     assert all((path / "new" / name).read_text() == name * 100 for name in delivered)
     files.check()
@@ -224,6 +229,7 @@ print("has unmounted")
 
 
 @pytest.mark.long
+@pytest.mark.only_nacre("on Ceph, the unmount still waits when the successor is active")
 def test_unmount_during_a_takeover_leaves_no_session(files):
     name, pipe = files.active(), files.workspace / "pipe"
     os.mkfifo(pipe)
@@ -288,8 +294,11 @@ def small_files(workspace, pytestconfig, request):
     if pytestconfig.getoption("real_ceph"):
         files = request.getfixturevalue("files")
         used = files.ceph.json("df")["stats"]["total_used_raw_ratio"]
-        files.ceph("osd", "set-full-ratio", used + 0.02)
-        request.addfinalizer(lambda: files.ceph("osd", "set-full-ratio", 0.95))
+        # An OSD of Ceph is full only at the highest of these ratios.
+        for level, default in ("nearfull", 0.85), ("backfillfull", 0.9), ("full", 0.95):
+            command = files.ceph.extended("osd", f"set-{level}-ratio")
+            request.addfinalizer(command.extended(default))
+            command(used + 0.02)
         return files
     cluster = Cluster(workspace, pytestconfig.getoption("monitors"), pytestconfig.getoption("encrypted"))
     for number in cluster.osds:

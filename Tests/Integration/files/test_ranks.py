@@ -66,7 +66,9 @@ def test_mounts_cross_ranks_and_survive_their_takeovers(ranks, workspace):
     for path in inner, one / "mail/docs", two / "mail/.snap/monday/docs":
         run("diff", "-r", TOP / "docs", path)
     assert (two / "mail/open").read_text() == "kept" and os.listdir(one) == ["mail"]
-    assert "quota" in run.refused("dd", "if=/dev/zero", f"of={one}/mail/large", "bs=1M", "count=100")
+    # Ceph updates the usage too late to stop this writer, unless one write alone exceeds the quota.
+    extent = ["count=100"] if ranks.is_nacre else ["count=1", "seek=99"]
+    assert "quota" in run.refused("dd", "if=/dev/zero", f"of={one}/mail/large", "bs=1M", *extent)
     assert len(ranks.sessions()) == 3
     assert "0=" in ranks.cluster.nacre("mds", "stat") and "1=" in ranks.cluster.nacre("mds", "stat")
     ranks.check()
@@ -100,6 +102,7 @@ def test_rank_is_removed_and_added_while_a_client_stays(ranks, workspace):
 
 
 @pytest.mark.long
+@pytest.mark.only_nacre("on Ceph, a new client blocks while a rank has failed")
 def test_other_ranks_serve_while_one_has_no_server(ranks):
     path, _ = ranks.mount()
     (path / "mail/file").write_text("kept")
