@@ -6,7 +6,7 @@ package struct MetadataBeacon: Report, Sendable {
     package static let words = ["mds", "beacon"]
     /// The command with which one rank calls another. The argument `rank` is the target, and `words` is the command to
     /// run there.
-    package static let callArguments = ["mds", "call"]
+    package static let callCommand = ["mds", "call"]
 
     package enum State: String, Codable, Sendable { case standby, replay, reconnect, active, stopping }
 

@@ -168,7 +168,7 @@ extension MetadataShell: ServerEnvironment {
             $1
         }
         call { [cluster] in
-            try await cluster.command(MetadataBeacon.callArguments, arguments: all, timeout: .seconds(55))
+            try await cluster.command(MetadataBeacon.callCommand, arguments: all, timeout: .seconds(55))
         } then: { result in
             switch result {
             case .success(let reply):

@@ -17,7 +17,7 @@ extension MonitorCore {
             reply = recordDaemonReport(request)
         } else if request.words == MetadataBeacon.words {
             return recordBeacon(request, from: session)
-        } else if (FileSystemCommands.preparedArguments + [MetadataBeacon.callArguments]).contains(request.words) {
+        } else if (FileSystemCommands.preparedCommands + [MetadataBeacon.callCommand]).contains(request.words) {
             return relay(request, from: session)
         } else {
             if request.words == Self.gatewayReportCommand { recordGatewayReport(request, from: session) }

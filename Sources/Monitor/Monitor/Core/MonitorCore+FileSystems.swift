@@ -167,7 +167,7 @@ extension MonitorCore {
 
     private func finishCommand(_ result: MetadataBeacon.CommandResult) {
         guard var waiting = metadataRelay.commands.removeValue(forKey: result.id) else { return }
-        guard result.errno == 0, FileSystemCommands.preparedArguments.contains(waiting.request.words) else {
+        guard result.errno == 0, FileSystemCommands.preparedCommands.contains(waiting.request.words) else {
             return respond(waiting, errno: result.errno, result.message, output: result.report?.json() ?? .empty)
         }
         // The server has only looked up the paths and their namespaces.
@@ -185,9 +185,9 @@ extension MonitorCore {
 
 extension CommandRequest {
     fileprivate var fileSystem: Name { Name(arguments["vol_name"] ?? "") }
-    fileprivate var rank: Int? { words == MetadataBeacon.callArguments ? Int(arguments["rank"] ?? "") : 0 }
+    fileprivate var rank: Int? { words == MetadataBeacon.callCommand ? Int(arguments["rank"] ?? "") : 0 }
 
     fileprivate var relayedCommand: String {
-        words == MetadataBeacon.callArguments ? arguments["words"] ?? "" : words.joined(separator: " ")
+        words == MetadataBeacon.callCommand ? arguments["words"] ?? "" : words.joined(separator: " ")
     }
 }

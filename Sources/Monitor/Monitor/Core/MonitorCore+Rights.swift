@@ -29,7 +29,7 @@ extension MonitorCore {
         {
             rights.insert(.execute)
         }
-        if (FileSystemCommands.preparedArguments + [MetadataBeacon.words, MetadataBeacon.callArguments]).contains(
+        if (FileSystemCommands.preparedCommands + [MetadataBeacon.words, MetadataBeacon.callCommand]).contains(
             request.words)
         {
             rights.insert(.execute)

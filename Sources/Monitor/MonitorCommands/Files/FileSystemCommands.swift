@@ -135,7 +135,7 @@ package enum FileSystemCommands {
 
     package static let authorizeCommand = ["fs", "authorize"]
     /// The commands that go to a metadata server first. Its reply becomes their input.
-    package static let preparedArguments = [
+    package static let preparedCommands = [
         authorizeCommand, SubvolumeKeyCommands.authorizeCommand, SubvolumeKeyCommands.listCommand,
     ]
 
