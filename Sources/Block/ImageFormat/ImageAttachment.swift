@@ -10,20 +10,31 @@ public struct ImageAttachment: Hashable, Sendable {
     public let isReadOnly: Bool
     /// True once a removal has begun. The holder must not start new writes, but its earlier writes might still arrive.
     public fileprivate(set) var isBeingRemoved = false
+    /// The snapshot that the holder may read, instead of the image itself.
+    package fileprivate(set) var snapshot: SnapID?
+
+    /// True if the holder is an NVMe host, which presents its name instead of the number.
+    package var isNVMe: Bool { Self.isNVMeHost(holder) }
+
+    package static func isNVMeHost(_ holder: Name) -> Bool { holder.utf8.starts(with: "nqn.".utf8) }
 }
 
 /// The attachments of an image, as its header stores them.
 package struct ImageAttachments: Hashable, Sendable {
     /// True if clients without an attachment may only read. The header then has the bit `ImageFeature.attached`.
     package var areRequired = false
-    /// In the order of their numbers.
+    /// Those of the image itself, in the order of their numbers.
     package private(set) var all: [ImageAttachment] = []
+    /// These do not affect who may write. Each ends with its snapshot, but stays stored until another one is added.
+    package private(set) var ofSnapshots: [ImageAttachment] = []
     /// The highest number that was ever given.
     package private(set) var lastNumber: UInt64 = 0
 
     package init() {}
 
-    package subscript(number: UInt64) -> ImageAttachment? { all.first { $0.number == number } }
+    package subscript(number: UInt64) -> ImageAttachment? {
+        all.first { $0.number == number } ?? ofSnapshots.first { $0.number == number }
+    }
 
     /// Whether a client with this attachment number may write. Nil stands for a client without an attachment.
     package func allowWrites(of number: UInt64?) -> Bool {
@@ -37,21 +48,42 @@ package struct ImageAttachments: Hashable, Sendable {
         return all[all.count - 1]
     }
 
+    package mutating func add(_ holder: Name, to snapshot: SnapID) -> ImageAttachment {
+        lastNumber += 1
+        ofSnapshots.append(ImageAttachment(number: lastNumber, holder: holder, isReadOnly: true, snapshot: snapshot))
+        return ofSnapshots[ofSnapshots.count - 1]
+    }
+
+    /// Gives the snapshots new ids, and drops the attachments of those that get none.
+    package mutating func renumberSnapshots(_ newID: (SnapID) -> SnapID?) {
+        for index in ofSnapshots.indices { ofSnapshots[index].snapshot = ofSnapshots[index].snapshot.flatMap(newID) }
+        ofSnapshots.removeAll { $0.snapshot == nil }
+    }
+
     package mutating func beginRemoval(of number: UInt64) {
         for index in all.indices where all[index].number == number { all[index].isBeingRemoved = true }
     }
 
-    package mutating func remove(_ number: UInt64) { all.removeAll { $0.number == number } }
+    package mutating func remove(_ number: UInt64) {
+        all.removeAll { $0.number == number }
+        ofSnapshots.removeAll { $0.number == number }
+    }
 
     package init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        self = try reader.versioned("attachments of an image", supported: 1) { r, _ throws(WireError) in
+        self = try reader.versioned("attachments of an image", supported: 1) { r, version throws(WireError) in
             var found = ImageAttachments()
             (found.areRequired, found.lastNumber) = (try r.readBool(), try r.readU64())
             found.all = try r.readArray(atMost: OwnershipLimits.maxAttachments) { r throws(WireError) in
                 ImageAttachment(
                     number: try r.readU64(), holder: try r.readName(atMost: OwnershipLimits.maxHolderBytes),
                     isReadOnly: try r.readBool(), isBeingRemoved: try r.readBool())
+            }
+            guard version > 1 else { return found }
+            found.ofSnapshots = try r.readArray(atMost: OwnershipLimits.maxAttachments) { r throws(WireError) in
+                ImageAttachment(
+                    number: try r.readU64(), holder: try r.readName(atMost: OwnershipLimits.maxHolderBytes),
+                    isReadOnly: true, snapshot: SnapID(try r.readU64()))
             }
             return found
         }
@@ -61,7 +93,7 @@ package struct ImageAttachments: Hashable, Sendable {
     package var stored: Bytes? {
         guard self != ImageAttachments() else { return nil }
         return .encoding { writer in
-            writer.versioned(1) { w in
+            writer.versioned(ofSnapshots.isEmpty ? 1 : 2) { w in
                 w.writeBool(areRequired)
                 w.writeU64(lastNumber)
                 w.writeArray(all) { w, attachment in
@@ -69,6 +101,12 @@ package struct ImageAttachments: Hashable, Sendable {
                     w.writeName(attachment.holder)
                     w.writeBool(attachment.isReadOnly)
                     w.writeBool(attachment.isBeingRemoved)
+                }
+                guard !ofSnapshots.isEmpty else { return }
+                w.writeArray(ofSnapshots) { w, attachment in
+                    w.writeU64(attachment.number)
+                    w.writeName(attachment.holder)
+                    w.writeU64(attachment.snapshot?.rawValue ?? 0)
                 }
             }
         }

@@ -387,7 +387,12 @@ public struct ImageMover: Sendable {
             }
         }
         if let owner = old.info.header.owner { entries.append(KeyValue(ImageNaming.owner, owner.encoded)) }
-        entries += old.info.header.attachments.headerEntries(features: new.info.header.features)
+        var attachments = old.info.header.attachments
+        attachments.renumberSnapshots { id in
+            let name = old.info.header.attachableSnapshot(id)?.name
+            return new.info.header.snapshots.first { $0.name == name }?.id
+        }
+        entries += attachments.headerEntries(features: new.info.header.features)
         if let mark = old.info.header.unformatted { entries.append(KeyValue(ImageNaming.unformatted, mark)) }
         if let limit = old.info.header.snapshotLimit {
             entries.append(KeyValue(ImageNaming.snapshotLimit, ImageNaming.number(limit)))

@@ -5,10 +5,10 @@ import Wire
 
 /// Maintains the attachments of images: the list of those who may write. An image that requires attachments refuses the
 /// writes of all other clients. Commands such as `resize` and `rollBack` need none.
-struct AttachmentRegistry: Sendable {
+package struct AttachmentRegistry: Sendable {
     private let images: Images
 
-    init(_ images: Images) { self.images = images }
+    package init(_ images: Images) { self.images = images }
 
     /// The attachments of an image, and whether it requires them.
     func attachments(of name: Name) async throws(RBDError) -> (all: [ImageAttachment], areRequired: Bool) {
@@ -92,12 +92,7 @@ struct AttachmentRegistry: Sendable {
                 try requireReusable(known, isReadOnly: isReadOnly, of: name)
                 return known
             }
-            guard attachments.all.count < OwnershipLimits.maxAttachments else {
-                throw RBDError(
-                    errno: Errno.quota,
-                    "image '\(images.displayName(name))' has \(attachments.all.count) attachments, which is the limit: remove some"
-                )
-            }
+            try requireRoom(beside: attachments.all, of: name)
             let added = attachments.add(holder, isReadOnly: isReadOnly)
             if info.header.hasExclusiveLock { try requireSingleWriter(among: attachments.all, of: name) }
             let stays = [ImageNaming.trashed, ImageNaming.removing].map {
@@ -112,6 +107,38 @@ struct AttachmentRegistry: Sendable {
             }
         }
         throw .contended(images.displayName(name))
+    }
+
+    /// Lets a holder read a snapshot, or returns the attachment that it has. The image's writers are not affected.
+    package func addAttachment(for holder: Name, toSnapshot snapshotName: Name, of name: Name) async throws(RBDError)
+        -> ImageAttachment
+    {
+        if let reason = await images.pool.level.refusal(of: .attachments) {
+            throw RBDError(errno: Errno.notSupported, reason)
+        }
+        for _ in 0..<ImageLimits.attempts {
+            let (active, info) = try await images.leading(to: name)
+            let snapshot = try active.find(snapshotName, info).id
+            guard info.header.attachableSnapshot(snapshot) != nil else {
+                throw .invalid("snapshot '\(ImageSpec.displayName(snapshotName))' is being removed: give another one")
+            }
+            var attachments = info.header.attachments
+            if let known = attachments.ofSnapshots.first(where: { $0.holder == holder && $0.snapshot == snapshot }) {
+                return known
+            }
+            attachments.renumberSnapshots { info.header.attachableSnapshot($0)?.id }
+            try requireRoom(beside: attachments.ofSnapshots, of: name)
+            let added = attachments.add(holder, to: snapshot)
+            if try await AttachmentRegistry(active).replaceAttachments(of: info, by: attachments) { return added }
+        }
+        throw .contended(images.displayName(name))
+    }
+
+    private func requireRoom(beside attachments: [ImageAttachment], of name: Name) throws(RBDError) {
+        guard attachments.count >= OwnershipLimits.maxAttachments else { return }
+        throw RBDError(
+            errno: Errno.quota,
+            "image '\(images.displayName(name))' has \(attachments.count) attachments, which is the limit: remove some")
     }
 
     private func requireReusable(_ known: ImageAttachment, isReadOnly: Bool, of name: Name) throws(RBDError) {
@@ -176,7 +203,7 @@ struct AttachmentRegistry: Sendable {
                     "image '\(images.displayName(name))' has no attachment \(number): see 'rbd attachment ls'")
             }
             guard let attachment = attachments[number] else { return }
-            guard attachment.isBeingRemoved else {
+            guard attachment.isBeingRemoved || attachment.snapshot != nil else {
                 attachments.beginRemoval(of: number)
                 _ = try await AttachmentRegistry(active).replaceAttachments(of: info, by: attachments)
                 continue
@@ -193,6 +220,8 @@ struct AttachmentRegistry: Sendable {
             if try await AttachmentRegistry(active).replaceAttachments(
                 of: info, by: attachments, and: isOwner ? release : [])
             {
+                // An NVMe host also loses the right to read.
+                if attachment.isNVMe, attachment.isReadOnly { _ = try? await active.notifyHeaderChanged(of: info) }
                 return
             }
         }
@@ -225,6 +254,17 @@ struct AttachmentRegistry: Sendable {
 }
 
 extension ImageHeader {
+    /// The attachments of the image and of its existing snapshots, in the order of their numbers.
+    package var listedAttachments: [ImageAttachment] {
+        (attachments.all + attachments.ofSnapshots.filter { attachableSnapshot($0.snapshot) != nil })
+            .sorted { $0.number < $1.number }
+    }
+
+    /// The snapshot with this id, unless it was removed.
+    package func attachableSnapshot(_ id: SnapID?) -> ImageSnapshot? {
+        snapshots.first { $0.id == id && !$0.isBeingRemoved && !$0.isHidden }
+    }
+
     /// The steps that end all attachments and their requirement, for an image that a mirror or a migration is about to
     /// overwrite. Its users must be unable to write already. Their numbers are never valid again.
     package var stepsToDropAttachments: [ObjectOperation] {
