@@ -52,6 +52,8 @@ package enum MonitorBounds {
     package static let mutes = 256
     /// The maximum number of gateways in the records.
     package static let gateways = 16384
+    /// The maximum number of NVMe hosts that have a disk or a key.
+    package static let nvmeHosts = 8192
     /// The number of crash reports that are kept.
     package static let crashes = 100
     /// The maximum number of backup and mirror services whose reports are kept.

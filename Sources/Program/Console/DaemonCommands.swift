@@ -24,8 +24,20 @@ import Wire
 struct NBDListenOptions: ParsableArguments {
     @Flag(help: "Also listen at addresses that other hosts can reach, although clients are not authenticated.")
     var allowRemote = false
-    @Flag(help: "Let writes over NBD wait when a pool is full or at its quota, instead of failing. For kernel devices.")
+    @Flag(help: "Let writes wait when a pool is full or at its quota, instead of failing. For kernel devices.")
     var waitForSpace = false
+    @Option(
+        help: ArgumentHelp(
+            """
+            Also serve NVMe over TCP at this address; repeat it for more. Other hosts need TLS, or --allow-remote. \
+            Default port: \(NVMeListener.defaultPort).
+            """, valueName: "ip:port"))
+    var nvmeListen: [String] = []
+    @Option(
+        help: ArgumentHelp(
+            "The address that NVMe hosts connect to, if it is different; one for each --nvme-listen.",
+            valueName: "ip:port"))
+    var nvmePublicAddr: [String] = []
 
     static let standard = "127.0.0.1:\(ListenAddress.defaultPort)"
 
@@ -37,12 +49,14 @@ struct NBDListenOptions: ParsableArguments {
         if tcp != "none" {
             let endpoint = try Endpoint(reading: tcp, defaultPort: ListenAddress.defaultPort)
             addresses.insert(.tcp(host: endpoint.host, port: endpoint.port), at: 0)
-        } else if addresses.isEmpty, sockets.isEmpty {
+        } else if addresses.isEmpty, sockets.isEmpty, nvmeListen.isEmpty {
             throw CommandError(errno: EINVAL, "the server listens nowhere: give --socket, or an address")
         }
         var configuration = NBDConfiguration(listen: addresses, sockets: sockets)
         (configuration.allowRemote, configuration.waitsForSpace) = (allowRemote, waitForSpace)
         configuration.polling = waiting.polling
+        configuration.nvme = try NVMeListener.parse(
+            listen: nvmeListen, publicAddresses: nvmePublicAddr, allowRemote: allowRemote)
         return configuration
     }
 }
@@ -289,7 +303,7 @@ struct OSDRunCommand: AsyncParsableCommand {
 struct NBDCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "nbd",
-        abstract: "Serve images over NBD.",
+        abstract: "Serve images over NBD, and NVMe over TCP.",
         discussion: """
             The name of an export is an image spec, [pool/]image: nbd://127.0.0.1/rbd/disk. Prints `ready nbd URI` \
             when it serves. SIGTERM or SIGINT complete the requests in flight, and then stop it. SIGUSR2 restarts it \
@@ -363,6 +377,11 @@ struct NBDCommand: AsyncParsableCommand {
         configuration.predecessor = Predecessor()
         guard !shared || !exclusive else {
             throw CommandError(errno: EINVAL, "--shared and --exclusive conflict: give only one")
+        }
+        guard configuration.nvme.isEmpty || !shared && !exclusive && !exports.onlyExports else {
+            throw CommandError(
+                errno: EINVAL,
+                "--shared, --exclusive and --only-exports do not apply to NVMe: give --nvme-listen to another gateway")
         }
         configuration.isExclusive = exclusive
         if let threads { configuration.loops = threads }

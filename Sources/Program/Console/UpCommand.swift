@@ -203,6 +203,8 @@ struct UpCommand: AsyncParsableCommand {
             "--s3-listen": values(s3Listen), "--nbd-socket": values(nbdSocket),
             "--nbd-listen": nbdListen == NBDListenOptions.standard ? nil : [nbdListen],
             "--allow-remote": flag(nbd.allowRemote), "--wait-for-space": flag(nbd.waitForSpace),
+            "--nvme-listen": nbd.nvmeListen.isEmpty ? nil : nbd.nvmeListen,
+            "--nvme-public-addr": nbd.nvmePublicAddr.isEmpty ? nil : nbd.nvmePublicAddr,
             "--no-mds": flag(noMds),
             "--class-dir": values(classes.classDir), "--metrics-listen": values(metrics.metricsListen),
             "--busy-poll": waiting.busyPoll == BusyPolling.standard.microseconds ? nil : ["\(waiting.busyPoll)"],

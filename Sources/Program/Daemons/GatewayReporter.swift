@@ -33,6 +33,12 @@ package final class GatewayReporter: Sendable {
         reporting.withLock { $0 = Task { await self.run() } }
     }
 
+    /// Sends the first report now.
+    func announce() async {
+        isKnown.store(true, ordering: .relaxed)
+        _ = await send(baseReport, Self.requestTimeout)
+    }
+
     private func run() async {
         do { try await Task.sleep(for: Self.start) } catch { return }
         async let _ = trackCephClients()

@@ -17,6 +17,8 @@ import Wire
 package struct NBDConfiguration: Sendable {
     /// The addresses where it listens.
     package var listen: [ListenAddress]
+    /// The addresses where it serves NVMe over TCP.
+    package var nvme: [NVMeListener] = []
     /// Sockets that are already listening.
     package var sockets: [InheritedSocket] = []
     /// The previous run of the gateway, if it has left connections.
@@ -63,16 +65,21 @@ package struct NBDConfiguration: Sendable {
     fileprivate var addresses: [ListenAddress] { sockets.map(\.address) + listen }
 
     /// The name and the addresses of the gateway, as reported to the monitors.
-    fileprivate var baseReport: GatewayReport {
+    fileprivate func baseReport(_ service: NVMeService) -> GatewayReport {
         GatewayReport(
-            name: GatewayReporter.name(host: HostName.current, addresses),
-            addresses: addresses.map(\.description) + machines.map(\.path))
+            name: GatewayReporter.name(host: HostName.current, addresses.isEmpty ? nvme.map(\.listenAddress) : addresses),
+            addresses: addresses.map(\.description) + service.announced + machines.map(\.path))
     }
 
     /// Refuses addresses that other hosts can reach, unless all clients must authenticate, or this is explicitly
     /// allowed.
     fileprivate func requireSafeAddresses(_ logger: Logger) throws(CommandError) {
         warnOfDuplicateSerials(logger)
+        for listener in nvme where !listener.address.isLoopback && !listener.requiresTLS {
+            logger.warning(
+                "serving NVMe on \(listener.address) without TLS: everyone who can reach it can pose as a host that has no key"
+            )
+        }
         if let encryption, encryption.isRequired, encryption.authenticatesClients { return }
         for address in addresses where !address.isLocal {
             guard allowRemote else {
@@ -137,7 +144,7 @@ package struct NBDConfiguration: Sendable {
     /// `willStop` is called before clients are disconnected.
     fileprivate func serve<Directory: ServedExports>(
         _ server: NBDServer<Directory>, _ directory: Directory, on loop: any EventLoop, _ logger: Logger,
-        metrics: MetricsSource? = nil, willStop: @escaping @Sendable () -> Void = {},
+        nvme: NVMeService, metrics: MetricsSource? = nil, willStop: @escaping @Sendable () -> Void = {},
         handOver: RunningDaemon.HandOver? = nil,
         startControl: (ByteBudget) -> VhostUserControl? = { _ in nil },
         stop: @escaping @Sendable () async -> Void
@@ -158,7 +165,7 @@ package struct NBDConfiguration: Sendable {
             for socket in sockets { bound.append(uri(try await server.listen(on: socket))) }
             for address in listen { bound.append(uri(try await server.listen(on: address))) }
             let (control, configured) = (startControl(budget), virtioServers)
-            let exitsWhenUnreachable = exitsWhenUnreachable && configured.isEmpty && control == nil
+            let exitsWhenUnreachable = exitsWhenUnreachable && configured.isEmpty && control == nil && nvme.bound.isEmpty
             // This must come before the directory refuses clients: QEMU does not recover from such a refusal.
             @Sendable func stopAdmittingMachines() async -> [VirtioBlockServer] {
                 let all = await configured + (control?.close() ?? [])
@@ -166,7 +173,7 @@ package struct NBDConfiguration: Sendable {
                 return all
             }
             var daemon = RunningDaemon(
-                ready: "nbd " + bound.joined(separator: " "),
+                ready: "nbd " + (bound + nvme.bound).joined(separator: " "),
                 failed: { await exitsWhenUnreachable ? OrphanedServerCheck.waitUntilOrphaned(of: server) : nil },
                 reload: { [encryption] in
                     guard let encryption else { return }
@@ -181,6 +188,7 @@ package struct NBDConfiguration: Sendable {
                 stop: {
                     let all = await stopAdmittingMachines()
                     willStop()
+                    await nvme.stop()
                     _ = await all.concurrentMap(width: .max) { await $0.stop(within: RunningDaemon.shutdownTimeout) }
                     await stop()
                 })
@@ -193,6 +201,7 @@ package struct NBDConfiguration: Sendable {
             return daemon
         } catch {
             for virtioServer in virtioServers { await virtioServer.stop(within: .zero) }
+            await nvme.stop()
             await stop()
             throw CommandError(errno: EADDRINUSE, error.description)
         }
@@ -230,10 +239,19 @@ extension RunningDaemon {
                 at: configuration.addresses, isShared: isShared, isExclusive: configuration.isExclusive),
             waitsForSpace: configuration.waitsForSpace, report: { logger.warning("\($0)") })
         if !configuration.servesClients { images.willStop() }
-        let server = await images.server(on: cluster.loop, options: configuration.makeServerOptions(logger))
+        let options = configuration.makeServerOptions(logger)
+        let server = await images.server(on: cluster.loop, options: options)
+        let nvme: NVMeService
+        do {
+            nvme = try await .start(configuration.nvme, images, of: cluster, monitors: monitors, beside: server, options)
+        } catch {
+            await loops.shutdown()
+            throw error
+        }
+        let report = configuration.baseReport(nvme)
         let schedules = Task { await cluster.keepSchedules { logger.warning("\($0)") } }
-        let reporter = GatewayReporter(cluster, configuration.baseReport, images.use)
-        let troubleReporter = DaemonReporter(cluster, kind: "nbd", name: configuration.baseReport.name) {
+        let reporter = GatewayReporter(cluster, report, images.use)
+        let troubleReporter = DaemonReporter(cluster, kind: "nbd", name: report.name) {
             let wait = await images.use.longestWait()
             return .init(
                 connections: await loops.furtherConnections, wait: wait.map { .init(seconds: $0, reason: $1) })
@@ -245,9 +263,11 @@ extension RunningDaemon {
         if let handed = await configuration.predecessor?.takeConnections(logger) {
             await server.resume(handed, listeningOn: configuration.addresses)
         }
+        // Hosts can be admitted as soon as the gateway is ready.
+        if !nvme.announced.isEmpty { await reporter.announce() }
         let handOver: HandOver = { await server.handOver(within: shutdownTimeout, deadline: $0) }
         return try await configuration.serve(
-            server, images, on: cluster.loop, logger, metrics: MetricsSource(cluster, images.use, of: monitors),
+            server, images, on: cluster.loop, logger, nvme: nvme, metrics: MetricsSource(cluster, images.use, of: monitors),
             willStop: willStop, handOver: handOver
         ) { budget in
             store.map { VhostUserControl($0, images, budget, on: cluster.loop, logger) }
@@ -295,8 +315,10 @@ extension RunningDaemon {
         let loop = group.next()
         configuration.polling.enable(on: loop)
         let directory = SoleExport(disk)
-        let server = await directory.server(on: loop, options: configuration.makeServerOptions(logger))
-        return try await configuration.serve(server, directory, on: loop, logger) {
+        let options = configuration.makeServerOptions(logger)
+        let server = await directory.server(on: loop, options: options)
+        let nvme = try await NVMeService.start(configuration.nvme, disk, on: loop, beside: server, options)
+        return try await configuration.serve(server, directory, on: loop, logger, nvme: nvme) {
             await server.stop(within: shutdownTimeout)
             try? await group.shutdownGracefully()
         }

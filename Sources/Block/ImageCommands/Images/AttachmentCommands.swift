@@ -1,6 +1,7 @@
 import ArgumentParser
 import CommandSupport
 import Glibc
+import RADOS
 import RBD
 import Reports
 import Wire
@@ -23,7 +24,7 @@ struct AttachmentCommand: AsyncParsableCommand {
         func run() async throws {
             let spec = try target.imageSpec
             try await clientOptions.images(in: spec.place) { images in
-                let rows = try await images.attachments(of: spec.image).all.map(AttachmentRow.init)
+                let rows = AttachmentRow.all(in: try await images.leading(to: spec.image).info.header)
                 clientOptions.output.show(rows, as: XMLNames("attachments", "attachment")) { rows in
                     TextFormat.table(
                         [("NUMBER", .right), ("HOLDER", .left), ("ACCESS", .left)],
@@ -38,15 +39,34 @@ struct AttachmentCommand: AsyncParsableCommand {
             commandName: "add", abstract: "Add an attachment for a holder, such as a host, and print its number.",
             discussion: "Give the image and the holder's name. The image requires attachments from then on.")
         @OptionGroup var target: ImageArguments
+        @Option(
+            help: ArgumentHelp(
+                """
+                The holder is the NVMe host with this NQN: print the commands that connect it. It may also get a \
+                snapshot, which does not affect the image's writers.
+                """, valueName: "host-nqn"))
+        var nvme: String?
         @Flag(help: "The holder may only read.") var readOnly = false
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
+            if let nvme { return try await admit(nvme) }
             let (spec, arguments) = try target.split(["holder"])
+            guard !ImageAttachment.isNVMeHost(Name(arguments[0])) else {
+                throw CommandError(errno: EINVAL, "'\(Text.short(arguments[0]))' is an NVMe host: put --nvme before it")
+            }
             try await clientOptions.images(in: spec.place) { images in
                 let added = try await images.addAttachment(
                     for: Name(arguments[0]), isReadOnly: readOnly, to: spec.image)
                 clientOptions.output.show(AttachmentRow(added), as: XMLNames("attachment")) { "\($0.number)" }
+            }
+        }
+
+        private func admit(_ host: String) async throws {
+            let spec = try target.split([], orSnapshot: true).spec
+            try await clientOptions.rbd { cluster in
+                let row = try await HostAdmission(of: host, in: cluster).admit(to: spec, isReadOnly: readOnly)
+                clientOptions.output.show(row, as: XMLNames("attachment")) { $0.nvme?.text ?? "" }
             }
         }
     }
@@ -54,16 +74,27 @@ struct AttachmentCommand: AsyncParsableCommand {
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "rm", abstract: "Remove an attachment. When this returns, its holder writes nothing more.",
-            discussion: "Give the image, and the attachment's number or its holder.", aliases: ["remove"])
+            discussion: "Give the image or snapshot, and the attachment's number or its holder.", aliases: ["remove"])
         @OptionGroup var target: ImageArguments
         @OptionGroup var clientOptions: ClientOptions
 
         func run() async throws {
-            let (spec, arguments) = try target.split(["attachment's number or holder"])
-            try await clientOptions.images(in: spec.place) { images in
-                let all = try await images.attachments(of: spec.image).all
-                try await images.removeAttachment(
-                    try Self.resolveAttachmentNumber(arguments[0], among: all, of: spec), of: spec.image)
+            let (spec, arguments) = try target.split(["attachment's number or holder"], orSnapshot: true)
+            try await clientOptions.rbd { cluster in
+                let images = try await cluster.images(in: spec.place)
+                let (active, info) = try await images.leading(to: spec.image)
+                let snapshot = try spec.snapshot.map { try active.find($0, info).id }
+                let number = try Self.resolveAttachmentNumber(
+                    arguments[0], among: info.header.listedAttachments.filter { $0.snapshot == snapshot }, of: spec)
+                let attachment = info.header.attachments[number]
+                if let attachment, snapshot != nil, attachment.snapshot != snapshot {
+                    throw CommandError(errno: ENOENT, "'\(spec)' has no attachment \(number): see `rbd attachment ls`")
+                }
+                try await images.removeAttachment(number, of: spec.image)
+                guard let attachment, attachment.isNVMe else { return }
+                // This needs more rights. A record that stays gives no access, and is removed later.
+                try? await HostAdmission(of: attachment.holder.text, in: cluster)
+                    .forget([NVMeDisk(attachment, of: info, in: active, cluster)])
             }
         }
 
@@ -108,11 +139,23 @@ struct AttachmentRow: Report {
     var readOnly: Bool
     /// True if `attachment rm` was interrupted, or is still running.
     var removing: Bool
+    /// Absent for an attachment of the image itself.
+    var snapshot: Name?
+    /// Only for a host that was just admitted.
+    var nvme: HostSetup?
 
-    init(_ attachment: ImageAttachment) {
+    static func all(in header: ImageHeader) -> [AttachmentRow] {
+        header.listedAttachments.map { AttachmentRow($0, in: header) }
+    }
+
+    init(_ attachment: ImageAttachment, in header: ImageHeader? = nil) {
+        snapshot = header?.attachableSnapshot(attachment.snapshot)?.name
         (number, holder) = (attachment.number, attachment.holder)
         (readOnly, removing) = (attachment.isReadOnly, attachment.isBeingRemoved)
     }
 
-    var access: String { removing ? "being removed" : readOnly ? "read-only" : "read-write" }
+    var access: String {
+        if let snapshot { return "reads @\(Text.clean(snapshot.text))" }
+        return removing ? "being removed" : readOnly ? "read-only" : "read-write"
+    }
 }

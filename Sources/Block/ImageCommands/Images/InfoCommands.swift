@@ -144,9 +144,8 @@ extension RBDCommand {
                     })
                 report.migration = try await MigrationReport(of: info, in: images)
                 report.barred = try await FencingReport(from: info, in: images)
-                if info.header.attachments.areRequired {
-                    report.attachments = info.header.attachments.all.map(AttachmentRow.init)
-                }
+                let attachments = AttachmentRow.all(in: info.header)
+                if info.header.attachments.areRequired || !attachments.isEmpty { report.attachments = attachments }
                 clientOptions.output.show(report, as: XMLNames("status")) { report in
                     let watchers = zip(watchers, report.watchers).map {
                         "\twatcher=\($1.address) \($1.address) cookie=\($1.cookie) (\($0.label($1.peers ?? [])))"
@@ -344,7 +343,7 @@ private struct ImageStatus: Report {
     var migration: MigrationReport?
     /// Absent if every client may change the image.
     var barred: FencingReport?
-    /// Absent unless the image requires attachments.
+    /// Absent unless the image has or requires attachments.
     var attachments: [AttachmentRow]?
 
     var attachmentText: String {

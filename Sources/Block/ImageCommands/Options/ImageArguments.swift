@@ -27,13 +27,13 @@ struct ImageArguments: ParsableArguments, TargetArguments {
     @OptionGroup var location: PoolAndImageOptions
 
     /// Splits the arguments into the image and the rest. Throws EINVAL, naming a missing or extra argument.
-    func split(_ others: [String], orMore: Bool = false) throws(CommandError) -> (spec: ImageSpec, others: [String]) {
+    func split(_ others: [String], orMore: Bool = false, orSnapshot: Bool = false) throws(CommandError) -> (spec: ImageSpec, others: [String]) {
         var arguments = words[...]
         let spec = try ImageSpec(
             spec: location.image == nil ? arguments.popFirst() : nil, pool: location.pool,
             namespace: location.namespace,
             image: location.image)
-        guard spec.snapshot == nil else {
+        guard spec.snapshot == nil || orSnapshot else {
             throw CommandError(errno: EINVAL, "'\(spec)' names a snapshot: this command needs an image")
         }
         return (spec, try Self.requireArgumentCount(arguments, others, orMore: orMore))

@@ -51,16 +51,25 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
 
     /// The current name of the image that was last seen at `known`, or of its snapshot with the id that it had there.
     package func spec(at known: ImagePlace, snapshot: SnapID?, of cluster: Cluster) async throws -> ImageSpec {
-        let map = try await cluster.map()
         let gone = RBDError(
             errno: Errno.noEntry, "image \(self) does not exist, or belongs to another namespace or cluster")
-        guard map.cluster.description == self.cluster else { throw gone }
+        guard let spec = try await name(lastSeenAt: known, of: cluster) else { throw gone }
+        guard let snapshot else { return spec }
+        let info = try await Images(pool: try await cluster.pool(spec.place)).info(spec.image)
+        guard let found = info.header.snapshots.first(where: { $0.id == snapshot }) else { throw gone }
+        return try ImageSpec(in: spec.place, image: spec.image, snapshot: found.name)
+    }
+
+    /// The current name of the image; nil if it was removed, or is in the trash.
+    package func name(lastSeenAt known: ImagePlace, of cluster: Cluster) async throws -> ImageSpec? {
+        let map = try await cluster.map()
+        guard map.cluster.description == self.cluster else { return nil }
         var at = known
         for _ in 0...ImageLimits.maxMigrationHops {
             guard let pool = map.pools[at.pool]?.name else {
                 // The pool's records of migrated images were deleted with it, so search the other pools.
                 guard let place = try await findMovedImage(in: map.pools.values.map(\.name), of: cluster) else {
-                    throw gone
+                    return nil
                 }
                 at = place
                 continue
@@ -68,12 +77,12 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
             let place = PoolSpec(pool: pool, namespace: at.namespace)
             let images = Images(pool: try await cluster.pool(place))
             if let name = try await images.name(of: at.id) {
-                return try await spec(of: name, at: snapshot, in: place, images, gone)
+                return try ImageSpec(in: place, image: name)
             }
-            guard let next = try await images.newLocation(afterMigrationOf: at.id) else { throw gone }
+            guard let next = try await images.newLocation(afterMigrationOf: at.id) else { return nil }
             at = next
         }
-        throw gone
+        return nil
     }
 
     /// Searches the directories of these pools for the new location of a migrated image.
@@ -92,15 +101,5 @@ public struct ImageIdentity: Hashable, Sendable, CustomStringConvertible {
             }
         }
         return nil
-    }
-
-    private func spec(
-        of name: Name, at snapshot: SnapID?, in place: PoolSpec, _ images: Images, _ gone: RBDError
-    ) async throws -> ImageSpec {
-        let spec = try ImageSpec(in: place, image: name)
-        guard let snapshot else { return spec }
-        let known = try await images.info(name).header.snapshots.first { $0.id == snapshot }
-        guard let known else { throw gone }
-        return try ImageSpec(in: place, image: name, snapshot: known.name)
     }
 }

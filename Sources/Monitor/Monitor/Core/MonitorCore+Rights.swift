@@ -21,10 +21,11 @@ extension MonitorCore {
             return nil
         }
         let command = CommandTable.fullCommand(request.words)
+        if command == NVMeRequest.keys, records.mayServeNVMe(authenticatedPeer.entity) { return nil }
         var rights: MonitorRights = .read
         if case .change = function, !Self.isReport(request) { rights.insert(.write) }
         // These commands show keys, which give access to everything, including encrypted disks.
-        if ["auth ", "config-key ", "disk key "].contains(where: command.hasPrefix)
+        if ["auth ", "config-key ", "disk key ", "nvme key "].contains(where: command.hasPrefix)
             || HostKeys.commands.contains(command)
         {
             rights.insert(.execute)

@@ -80,7 +80,7 @@ package enum ClusterCommands {
             BalancerCommands.Mode.self,
             CephDaemonReports.Nodes.self, CephDaemonReports.WholeReport.self, CephDaemonReports.Version.self,
         ] + FileSystemCommands.all + FileSystemReports.all + SubvolumeCommands.all + SubvolumeKeyCommands.all
-        + StretchCommands.all + ofScripts
+        + StretchCommands.all + NVMeCommands.all + ofScripts
 
     /// Commands that only scripts for Ceph use.
     private static let ofScripts: [any ClusterCommand.Type] = [
@@ -147,6 +147,11 @@ package enum ClusterCommands {
         "disk drain": .change(DiskCommands.drain),
         "disk key create": .change(DiskKeyCommands.create),
         "disk key get": .read(DiskKeyCommands.get),
+        NVMeRequest.gateways: .read(NVMeCommands.gateways),
+        NVMeRequest.host: .read(NVMeCommands.host),
+        NVMeRequest.keys: .read(NVMeKeyCommands.fetch),
+        NVMeRequest.admit: .change(NVMeCommands.admit),
+        NVMeRequest.forget: .change(NVMeCommands.forget),
         "turn take": .change(MaintenanceLockCommands.acquireLock),
         "osd balance": .change(UpmapCommands.balance),
         "auth prepare": .change(AccessCommands.prepareAuthentication),

@@ -35,6 +35,8 @@ import Wire
 /// | `estranged/` + OSD | an epoch in which its history differs from the monitors', for which it was refused |
 /// | `noout/` + OSD, bucket or class | empty; there while these OSDs stay in |
 /// | `gateway/` + name | `GatewayRecord` |
+/// | `nvme-host/` + NQN | `NVMeHost` as JSON; from level 11 on |
+/// | `nvme-keys/` + NQN | its TLS keys as JSON; from level 11 on |
 /// | `key/` + name | a value of `config-key set` |
 /// | `time/` + what | when OSDs went up or down last, or in or out, in seconds since 1970 |
 /// | `log/` + channel | how many lines it has had |

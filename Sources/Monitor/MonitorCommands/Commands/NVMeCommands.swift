@@ -1,0 +1,131 @@
+import ArgumentParser
+import Authentication
+import Glibc
+import Wire
+
+/// `nvme …`: the hosts that use images over NVMe, and the gateways that serve them.
+///
+/// The monitors list the disks of each host, so that no gateway has to search the pools. Only administrators may change
+/// the list: a client that can write to one pool must not be able to show its images to any host.
+enum NVMeCommands {
+    static let all: [any ClusterCommand.Type] = [
+        List.self, NVMeKeyCommands.Create.self, NVMeKeyCommands.Rotate.self, NVMeKeyCommands.Retire.self,
+        NVMeKeyCommands.Remove.self,
+    ]
+
+    struct List: ClusterCommand {
+        struct Line: Codable {
+            var host: String
+            var numKeys: Int
+        }
+
+        typealias Reply = [Line]
+        static let entry = CommandEntry(
+            "nvme ls", "Show the hosts that were admitted or have a key.", aliases: ["list"],
+            .read { view, _ in CommandResult(view.records.nvmeHosts.map { Line(host: $0.nqn, numKeys: $0.numKeys) }) })
+        func text(_ lines: [Line]) -> String {
+            TextFormat.table(
+                [("HOST", .left), ("KEY", .left)],
+                lines.map { [$0.host, $0.numKeys == 0 ? "no" : $0.numKeys == 1 ? "yes" : "being replaced"] })
+        }
+    }
+
+    /// Any client can report as a gateway, so only those count that may serve NVMe.
+    static func gateways(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        var found: [NVMeGateway] = []
+        for (_, record) in view.records.gateways {
+            for var gateway in record.addresses.compactMap(NVMeGateway.init(uri:))
+            where record.entity.isEmpty || view.records.mayServeNVMe(record.entity) {
+                gateway.isSilent = record.silentSince != 0
+                found.append(gateway)
+            }
+        }
+        return CommandResult(found)
+    }
+
+    static func host(_ view: ClusterView, _ arguments: CommandArguments) throws(CommandFailure) -> CommandResult {
+        let name = try arguments.required("host")
+        var result = CommandResult(NVMeHost(nqn: name))
+        if let stored = view.records[MonitorRecords.nvmeHostKey(name)] { result.output = stored }
+        return result
+    }
+
+    static func admit(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        var host = try draft.nvmeHost(arguments)
+        try draft.requireRoom(for: host)
+        guard !arguments.input.isEmpty else { return CommandResult("") }
+        guard arguments.input.count <= maxDiskBytes, let disk = try? NVMeDisk(json: arguments.input),
+            UniqueID(disk.uuid) != nil
+        else { throw CommandFailure(EINVAL, "the input is not a disk of at most \(maxDiskBytes) bytes") }
+        // A delayed request must not replace a newer attachment.
+        host.disks.removeAll { $0.uuid == disk.uuid && $0.attachment <= disk.attachment }
+        if !host.disks.contains(where: { $0.uuid == disk.uuid }) { host.disks.append(disk) }
+        guard host.disks.count <= NVMeHost.maxDisks else {
+            throw CommandFailure(EDQUOT, "\(host.nqn) has \(NVMeHost.maxDisks) disks, which is the limit: remove some")
+        }
+        host.disks.sort { $0.uuid < $1.uuid }
+        draft.set(host)
+        return CommandResult("")
+    }
+
+    /// So many bytes for each disk of a host fit into its record.
+    private static let maxDiskBytes = 1000
+
+    static func forget(
+        _ draft: inout MapDraft, _ view: ClusterView, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandResult {
+        var host = try draft.nvmeHost(arguments)
+        guard let disks = try? [NVMeDisk](json: arguments.input), disks.count <= NVMeHost.maxDisks else {
+            throw CommandFailure(EINVAL, "the input is not a list of at most \(NVMeHost.maxDisks) disks")
+        }
+        let ended = Dictionary(disks.map { ($0.uuid, $0.attachment) }, uniquingKeysWith: max)
+        host.disks.removeAll { $0.attachment <= ended[$0.uuid] ?? 0 }
+        draft.set(host)
+        return CommandResult("")
+    }
+}
+
+extension MonitorRecords {
+    fileprivate static func nvmeHostKey(_ name: String) -> Bytes { Bytes("nvme-host/\(name)") }
+
+    fileprivate var nvmeHosts: [NVMeHost] {
+        withPrefix(Self.nvmeHostKey("")).compactMap { try? NVMeHost(json: $0.value) }
+    }
+
+    /// Whether an entity may read the keys of all NVMe hosts. The gateway of `nacre up` may, since it can also fetch the
+    /// administrator's key.
+    package func mayServeNVMe(_ name: String) -> Bool {
+        guard let name = EntityName(name), let entry = entity(name) else { return false }
+        return acceptsRotatedKeys(name)
+            || Capabilities(words: entry.capabilities).allowsCommand(NVMeRequest.keys, [:], needing: [.read, .execute])
+    }
+}
+
+extension MapDraft {
+    /// The host that a command is about to change.
+    func nvmeHost(_ arguments: CommandArguments) throws(CommandFailure) -> NVMeHost {
+        let name = try arguments.required("host")
+        if let refusal = NVMeHost.refusal(ofName: name) { throw CommandFailure(EINVAL, refusal) }
+        try require(.attachments, for: "an NVMe host")
+        return records[MonitorRecords.nvmeHostKey(name)].flatMap { try? NVMeHost(json: $0) } ?? NVMeHost(nqn: name)
+    }
+
+    func requireRoom(for host: NVMeHost) throws(CommandFailure) {
+        let key = MonitorRecords.nvmeHostKey(host.nqn)
+        guard records[key] == nil else { return }
+        try requireRoomForRecord(for: key, "")
+        guard records.withPrefix(MonitorRecords.nvmeHostKey("")).count < MonitorBounds.nvmeHosts else {
+            throw CommandFailure(
+                EDQUOT,
+                "there are \(MonitorBounds.nvmeHosts) NVMe hosts, which is the limit: remove the disks and keys of some")
+        }
+    }
+
+    /// Stores a host, or forgets it if it has neither disks nor keys.
+    mutating func set(_ host: NVMeHost) {
+        let key = MonitorRecords.nvmeHostKey(host.nqn), value = host == NVMeHost(nqn: host.nqn) ? nil : host.json()
+        if records[key] != value { setRecord(key, to: value) }
+    }
+}

@@ -1,0 +1,125 @@
+import Authentication
+import ClusterMap
+import CommandSupport
+import Glibc
+import ImageCommands
+import NBD
+import NBDGateway
+import NVMe
+import Protocol
+import RADOS
+import RBD
+import Reports
+import Synchronization
+import Tasks
+import Wire
+
+/// The attachments of NVMe hosts as subsystems. Nothing is cached, and only the headers of a host's own images are read.
+///
+/// Linux removes a disk after a final refusal. So a host is refused only if its attachment is certainly gone. After
+/// any other failure it is told to try again.
+final class AttachedSubsystems: SubsystemDirectory {
+    private let cluster: Cluster
+    private let images: ImageDirectory
+    private let listeners = Mutex<[(listener: NVMeListener, announced: NVMeGateway)]>([])
+    private let queries = Atomic(0)
+
+    /// Anybody can cause queries. They must leave room for the gateway's other commands, which fence writers.
+    private static let maxQueries = 128
+    private static let timeout: Duration = .seconds(5)
+
+    init(_ cluster: Cluster, _ images: ImageDirectory) { (self.cluster, self.images) = (cluster, images) }
+
+    /// Adds an address of this gateway.
+    func add(_ listener: NVMeListener, announced: NVMeGateway) {
+        listeners.withLock { $0.append((listener, announced)) }
+    }
+
+    /// Throws if the monitors deny this gateway the keys of hosts.
+    func requireRights() async throws(CommandError) {
+        guard (try? await send(NVMeRequest.keys, ["host": "-"]))?.errno == EACCES else { return }
+        throw CommandError(
+            errno: EPERM,
+            "this gateway may not read the keys of NVMe hosts: give its entity mon 'profile rbd, allow command \"\(NVMeRequest.keys)\"'"
+        )
+    }
+
+    func keys(of host: String) async throws(OpenFailure) -> [Bytes] {
+        let keys: [String] = try await ask(NVMeRequest.keys, ["host": host])
+        return keys.compactMap(Base64.decode)
+    }
+
+    func entries(for host: String, at port: NVMePort) async throws(OpenFailure) -> [DiscoveryEntry] {
+        let known: NVMeHost = try await ask(NVMeRequest.host, ["host": host])
+        guard !known.disks.isEmpty else { return [] }
+        let reached = Endpoint("[\(port.address)]:\(port.number)") ?? Endpoint(host: port.address, port: port.number)
+        let ports = try await gateways(reachedAt: reached).endpoints(hasKey: known.numKeys > 0)
+            .filter { reached.isLoopback || !$0.isLoopback }.map { NVMePort(address: $0.host, number: $0.port) }
+        // An image that does not answer is listed, and must not hide the others.
+        let deadline = ContinuousClock.now + Self.timeout
+        let areGone = await known.disks.concurrentMap { [cluster] disk -> Bool in
+            guard ContinuousClock.now < deadline else { return false }
+            let isGone = try? await withTimeout(deadline - .now, .abandon) {
+                try await AttachedDisk.find(disk, of: host, in: cluster) == nil
+            }
+            return isGone == true
+        }
+        return zip(known.disks, areGone).flatMap { disk, isGone in
+            isGone ? [] : ports.map { DiscoveryEntry(subsystem: disk.subsystem, port: $0) }
+        }
+    }
+
+    /// All gateways. This one's wildcard listener has the address at which the host has reached it.
+    private func gateways(reachedAt reached: Endpoint) async throws(OpenFailure) -> [NVMeGateway] {
+        let all: [NVMeGateway] = try await ask(NVMeRequest.gateways), own = listeners.withLock { $0 }
+        return all.filter { gateway in !own.contains { $0.announced.address == gateway.address } }
+            + own.map { listener, announced in
+                guard listener.address.isEverywhere, listener.address.port == reached.port,
+                    listener.publicAddress == nil
+                else { return announced }
+                return NVMeGateway(address: "\(reached)", requiresTls: listener.requiresTLS)
+            }
+    }
+
+    func open(_ subsystem: String, for host: String, peer: String) async throws(OpenFailure) -> Admission {
+        let known: NVMeHost = try await ask(NVMeRequest.host, ["host": host])
+        do {
+            if let record = known.disks.first(where: { $0.subsystem == subsystem }), let uuid = UniqueID(record.uuid),
+                let disk = try await AttachedDisk.find(record, of: host, in: cluster)
+            {
+                let path = try await images.openPath(
+                    to: disk.spec, id: disk.info.id, attachment: disk.attachment.number, for: peer)
+                let bytes = [uuid.high, uuid.low].flatMap { withUnsafeBytes(of: $0.bigEndian, Array.init) }
+                return Admission(
+                    export: path, controllerID: path.controllerID, uuid: Bytes(bytes),
+                    serial: String(record.uuid.filter(\.isHexDigit).prefix(20))
+                ) { await path.close() }
+            }
+        } catch {
+            throw OpenFailure(.unavailable, "\(error)")
+        }
+        throw OpenFailure(
+            .refused, "\(host) has no attachment of \(subsystem): admit it with 'nacre rbd attachment add --nvme'")
+    }
+
+    private func ask<Reply: Report>(_ command: String, _ arguments: [String: String] = [:]) async throws(OpenFailure)
+        -> Reply
+    {
+        defer { queries.subtract(1, ordering: .relaxed) }
+        guard queries.add(1, ordering: .relaxed).newValue <= Self.maxQueries else {
+            throw OpenFailure(.unavailable, "\(Self.maxQueries) other hosts wait for the monitors")
+        }
+        do {
+            let reply = try await send(command, arguments)
+            guard reply.errno == 0 else { throw CommandError(errno: reply.errno, reply.message) }
+            return try Reply(json: reply.output)
+        } catch {
+            throw OpenFailure(.unavailable, "\(error)")
+        }
+    }
+
+    private func send(_ command: String, _ arguments: [String: String]) async throws -> CommandReply {
+        try await cluster.command(
+            command.split(separator: " ").map(String.init), arguments: arguments, timeout: Self.timeout)
+    }
+}
