@@ -47,6 +47,10 @@ public enum ImageLimits {
     static let commandPolls = 250
     /// How many notifications a session may leave unanswered before the removal of its attachment blocklists it.
     package static let fencingNotices = 2
+    /// How long a path waits for the host's other paths before it fences them.
+    static let pathNoticeMilliseconds: UInt32 = 750
+    /// The usual and the longest time for which a path leaves the image to another one that has claimed it.
+    static let pathBackoffNanoseconds: ClosedRange<UInt64> = 1_500_000_000...10_000_000_000
     /// The valid image sizes in bytes. Backup tools create empty images and resize them later.
     public static let size = FormatLimits.size
     /// The valid orders. The order is the base-2 logarithm of the object size.

@@ -80,6 +80,8 @@ package enum ImageNaming {
     package static let lastDevice = Bytes("nacre_last_device")
     /// Header: who may write (`ImageAttachments`).
     package static let attachments = Bytes("nacre_attachments")
+    /// Header: which path of each NVMe host may write (`ActivePaths`).
+    package static let activePaths = Bytes("nacre_active_paths")
     /// Header: the image is a new volume, which may be formatted. The value is the number of the attachment that
     /// formats it, or 0. Any other writer removes the key before its first write.
     package static let unformatted = Bytes("nacre_unformatted")

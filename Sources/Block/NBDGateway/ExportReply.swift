@@ -59,7 +59,7 @@ package enum ExportReply: ImageReply {
         case Errno.invalid: .invalid
         case Errno.tryAgain: .outOfMemory
         case Errno.notPermitted: .notPermitted
-        case Errno.blocklisted: .shutdown
+        case Errno.blocklisted, PathTracker.retryErrno: .shutdown
         default: .inputOutput
         }
     }

@@ -100,6 +100,10 @@ public final class ImageDirectory: ExportDirectory {
     ) async throws -> ImageExport {
         var user = key.writer?.user(at: self.user, peer: peer) ?? self.user
         (user.peer, user.reopens, user.checksForUsers) = (peer, true, checksForUsers)
+        return try await open(found, key, as: user)
+    }
+
+    func open(_ found: FoundImage, _ key: ImageExport.Key, as user: ImageUser) async throws -> ImageExport {
         let shared = try await sharedImages.use(key.identity) { [loops] in await SharedImage(in: found.pool, on: loops)
         }
         do { return try await open(found, key, as: user, at: shared) } catch {

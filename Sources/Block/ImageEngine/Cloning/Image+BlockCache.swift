@@ -13,8 +13,9 @@ import Wire
 /// reader can use the cache too, if the header lists no possible writer and the reader's watch is certainly valid. A
 /// writer would not wait for a reader whose watch has expired.
 extension Image {
-    /// True while the image's own blocks can be cached, because no other client adds to them.
-    public var mayRemember: Bool { snapshot != nil || isOnlyWriter || isIdle }
+    /// True while the image's own blocks can be cached, because no other client adds to them. A path may be
+    /// fenced before it learns of the next writer, so it never relies on that.
+    public var mayRemember: Bool { snapshot != nil || tracker.path == nil && (isOnlyWriter || isIdle) }
 
     /// Caches the blocks that the image itself owns. A rollback by a Ceph client can also remove a clone's objects.
     func cacheOwnBlocks(_ own: OwnBlocks, isComplete: Bool, of object: UInt64, _ layering: Layering) {

@@ -54,7 +54,10 @@ extension Image {
     /// Records a write to the object. True if the request is a discard that can skip it.
     func recordAccessAndCheckSkip(_ object: UInt64, for request: Int) -> Bool {
         switch requests[request].kind {
-        case .discard: return absentObjects.skipsDiscard(of: object, at: requests[request].start)
+        case .discard:
+            // Only an OSD can tell that a path has not been fenced.
+            if tracker.path != nil, requests[request].partsInFlight == 0 { return false }
+            return absentObjects.skipsDiscard(of: object, at: requests[request].start)
         case .write, .provision: absentObjects.written(object)
         case .read, .map: break
         }

@@ -16,6 +16,8 @@ struct HeaderTracker<Change> {
     }
     /// Whether a change may start now, computed in advance because every change needs it.
     private(set) var mayChange: Bool
+    /// Set if the session is one of a host's paths.
+    private(set) var path: PathTracker?
     /// False for a snapshot.
     private let isWritable: Bool
     /// The client instance that is known to own the image; nil for none.
@@ -236,7 +238,12 @@ struct HeaderTracker<Change> {
     mutating func applyOwner(in header: ImageHeader) -> Ownership.Change? {
         (knownOwner, hasExclusiveLock) = (header.knownOwner, header.hasExclusiveLock)
         ownership.apply(hasLock: hasExclusiveLock)
-        return ownership.headerWasRead(headerReads.lastAppliedRead, header.owner(for: ownership.attachment))
+        let owner = path?.isNamed == false ? nil : header.owner(for: ownership.attachment)
+        let change = ownership.headerWasRead(headerReads.lastAppliedRead, owner)
+        guard path?.isAttached == true, change?.isLoss == true else { return change }
+        ownership.forgetLoss()
+        ownership.apply(hasLock: hasExclusiveLock)
+        return .switchedPath
     }
 
     /// Releases the image. The next change takes it over again.
@@ -250,6 +257,17 @@ struct HeaderTracker<Change> {
         defer { held = [] }
         return held
     }
+
+    // MARK: Paths
+
+    mutating func setPath(_ path: PathTracker) { self.path = path }
+
+    mutating func applyPaths(in header: ImageHeader, now: UInt64) { path?.apply(header, now: now) }
+
+    /// The errno for a change that needs a takeover, if this is a path that must not begin one now.
+    mutating func pathRefusal(now: UInt64) -> Int32? { ownership.state == .none ? path?.beginTakeover(now: now) : nil }
+
+    mutating func takeoverWasInterrupted(now: UInt64) { path?.takeoverWasInterrupted(now: now) }
 
     // MARK: Moves
 
@@ -290,6 +308,8 @@ struct HeaderTracker<Change> {
     /// Inherits the state of the replaced image. `header` is that of the new one.
     mutating func inheritState(_ old: HeaderTracker, header: ImageHeader) -> Ownership.Change? {
         formerSnapshots = old.formerSnapshots
+        // Another path may have claimed the old image after its header was copied. So a path takes over again.
+        guard path == nil else { return nil }
         return ownership.inherit(from: old.ownership, owner: header.owner(for: ownership.attachment))
     }
 }

@@ -23,6 +23,7 @@ extension Image {
         }
         guard !isRemovedOrRolledBack(header) else { return markRemoved() }
         tracker.apply(isBeingMoved: header.move != nil)
+        tracker.applyPaths(in: header, now: objects.now)
         if snapshot == nil {
             let event = changeOwnership { $0.applyOwner(in: header) }
             let context = header.context
@@ -48,6 +49,7 @@ extension Image {
         } else if applyParent(header) {
             startNewGeneration()
         }
+        objects.headerApplied()
         replyToNotices()
     }
 

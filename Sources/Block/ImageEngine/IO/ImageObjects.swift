@@ -19,6 +19,8 @@ public protocol ImageObjects: AnyObject {
     var now: UInt64 { get }
     /// Called when the image has been resized.
     func sizeChanged(to size: ByteCount)
+    /// Called when the header was read and applied, before notifications are acknowledged.
+    func headerApplied()
     /// The image was removed: everything on it fails from now on.
     func imageRemoved()
     /// Called when the watch was removed, or its removal failed. Nothing more is submitted.
@@ -46,6 +48,7 @@ public protocol ImageObjects: AnyObject {
 
 extension ImageObjects {
     public var now: UInt64 { 0 }
+    public func headerApplied() {}
     public func held(by holder: Bytes) {}
     public func askVoters() -> Bool { false }
 }

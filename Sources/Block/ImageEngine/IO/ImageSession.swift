@@ -78,6 +78,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     package var onLoss: (() -> Void)?
     /// Called on the loop when the block device has switched to a newer connection. Writes on this one then fail.
     package var onSuperseded: (() -> Void)?
+    /// Called on the loop when the size, the ownership or the attachments may have changed.
+    package var onStateChange: (() -> Void)?
     /// Lists the data objects of the image; nil if that is not worthwhile. Without it, every discard is sent.
     package var objectLister: (@Sendable (Images, ImageInfo) async -> [UInt64]?)?
     /// The Ceph client that most recently announced that it took the image.
@@ -102,7 +104,8 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         // blocklisted while the connection's other sessions continue.
         let cookie = ClientLimits.randomNumber()
         let handleRecord = OpenHandleRecord(
-            client: cookie, mayHaveWritten: false, peers: SessionUsers(user.peer).listedInHeader)
+            client: cookie, mayHaveWritten: false, peers: SessionUsers(user.peer).listedInHeader,
+            attachment: user.pathHost == nil ? nil : user.attachment)
         let opened = try await resolveAndWatch(
             name, at: snapshot, in: pool, cookie: cookie, as: handleRecord, by: user.actor)
         if user.yields, user.checksForUsers, opened.snapshot == nil {
@@ -192,6 +195,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         lockedBacking.withLock { $0 = opened }
         image = Image(opened.info, cookie: cookie, snapshot: opened.snapshot, objects: self)
         image.requireOwnership(as: ownerEntry(as: cookie), attachment: user.attachment)
+        if user.pathHost != nil, let number = user.attachment { image.becomePath(of: number, opened.info.header) }
         if user.reopens { image.allowReopening() }
         let receiver = receiver(self)
         channel = opened.pool.channel(for: receiver)
@@ -365,10 +369,13 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
 
     public func sizeChanged(to size: ByteCount) {}
 
+    public func headerApplied() { onStateChange?() }
+
     public func imageRemoved() {}
 
     public func ownership(_ event: OwnershipEvent) {
         onLoss?()
+        onStateChange?()
         guard event == .shutOut else { return report(event) }
         // Only another client instance can ask who has the image now.
         let (images, info, own) = (Images(pool: connection), info, image.tracker.ownership.ownEntry)
@@ -393,17 +400,24 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
 
     public func takeOver() {
         let peers = users.present
-        let takeover = Takeover(makeClaimant(), cookie: cookie, peers: peers)
+        let (claimant, host, operations) = (makeClaimant(), user.pathHost, pathOperations)
         let (images, id, cookie, loop) = (Images(pool: pool), info.id, cookie, loop)
         Task { [weak self] in
             var former: ImageOwner?
-            let end = await images.takeOver(id, takeover, former: { former = $0 }) { [weak self] in self != nil }
+            let end: Takeover.End
+            if let host {
+                end = await operations.takeOver(as: claimant, peers: peers, for: host)
+            } else {
+                let takeover = Takeover(claimant, cookie: cookie, peers: peers)
+                end = await images.takeOver(id, takeover, former: { former = $0 }) { [weak self] in self != nil }
+            }
             loop.execute { [weak self, former] in
                 // The image may have been moved or reopened in the meantime.
                 guard let self, info.id == id, self.cookie == cookie else { return }
                 if let former { report(.taken(from: former)) }
                 if end == .superseded { onSuperseded?() }
                 image.takeoverEnded(end)
+                onStateChange?()
                 users.listedInHeader = peers
                 updateUsersInHeader()
             }

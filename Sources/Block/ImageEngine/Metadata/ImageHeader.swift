@@ -33,6 +33,7 @@ public struct ImageHeader: Hashable, Sendable {
     var pausedOwner: ImageOwner?
     /// Who may write.
     package private(set) var attachments = ImageAttachments()
+    package private(set) var activePaths = ActivePaths()
     /// The value of `ImageNaming.unformatted`; nil unless the image is a new volume.
     package private(set) var unformatted: Bytes?
     /// True if the header has the mark `ImageNaming.trashed`, which may be outdated.
@@ -123,7 +124,7 @@ public struct ImageHeader: Hashable, Sendable {
         ImageNaming.lastRollback, ImageNaming.shrinking, ImageNaming.owner, ImageNaming.parent, ImageNaming.flattened,
         ImageNaming.snapshotLimit, ImageNaming.group, ImageNaming.hold, ImageNaming.stripeUnit, ImageNaming.stripeCount,
         ImageNaming.move, ImageNaming.origin, ImageNaming.dataPool, ImageNaming.pausedOwner, ImageNaming.trashed,
-        ImageNaming.mirror, ImageNaming.attachments, ImageNaming.unformatted,
+        ImageNaming.mirror, ImageNaming.attachments, ImageNaming.unformatted, ImageNaming.activePaths,
     ]
 
     /// The requests that read the header, for `init(decoding:)`.
@@ -196,6 +197,9 @@ public struct ImageHeader: Hashable, Sendable {
         }
         if let entry = entries.first(where: { $0.key == ImageNaming.attachments }) {
             attachments = try ImageAttachments(decoding: entry.value)
+        }
+        if let entry = entries.first(where: { $0.key == ImageNaming.activePaths }) {
+            activePaths = try ActivePaths(decoding: entry.value)
         }
         unformatted = entries.first { $0.key == ImageNaming.unformatted }?.value
         hasTrashMark = value(ImageNaming.trashed) != nil

@@ -20,9 +20,10 @@ extension ImageSession {
 
     public func moved(to place: ImagePlace) {
         let (opened, cookie, loop) = (backing, cookie, loop)
-        // A client that takes over the image relies on replies from all possible writers.
+        // A client that takes over the image relies on replies from all possible writers. A path writes only after
+        // a new takeover.
         let handleRecord = OpenHandleRecord(
-            client: cookie, mayHaveWritten: true, peers: users.listedInHeader, attachment: user.attachment)
+            client: cookie, mayHaveWritten: user.pathHost == nil, peers: users.listedInHeader, attachment: user.attachment)
         Task { [weak self] in
             while self != nil {
                 do throws(RBDError) {

@@ -49,6 +49,11 @@ extension Image {
         changeOwnership { $0.setOwnership(by: ownership) }
     }
 
+    /// Makes this session one of the paths of an attachment's holder. Must be called before any operation.
+    package func becomePath(of attachment: UInt64, _ header: ImageHeader) {
+        tracker.setPath(PathTracker(attachment: attachment, client: cookie, header))
+    }
+
     /// Assumes that no other client changes the image, without a takeover.
     package func assumeSoleWriter() {
         changeOwnership { $0.setOwnership(by: Ownership($0.ownership.ownEntry, isFree: true, isSoleWriter: true)) }
@@ -88,6 +93,7 @@ extension Image {
         guard snapshot == nil else { return reply.finish(.failed(errno: Errno.invalid)) }
         guard offset <= size, length <= size - offset else { return reply.finish(.failed(errno: beyondEnd)) }
         guard length > 0 else { return reply.finish(.done) }
+        if let errno = tracker.pathRefusal(now: objects.now) { return reply.finish(.failed(errno: errno)) }
         switch tracker.requestChange() {
         case .waits(let begins):
             tracker.queueUntilTakeover(
@@ -122,6 +128,7 @@ extension Image {
             failHeld(Errno.notPermitted)
         case .failed(Errno.blocklisted): handleBlocklisting()
         case .failed(let errno):
+            if end == .interrupted { tracker.takeoverWasInterrupted(now: objects.now) }
             tracker.takeoverFailed(nil)
             failHeld(errno)
         }
@@ -155,7 +162,7 @@ extension Image {
     func handleOwnerChange(_ event: Ownership.Change?) {
         switch event {
         case nil: break
-        case .isOwn: resumeOrFailHeldChanges()
+        case .isOwn, .switchedPath: resumeOrFailHeldChanges()
         case .lost(let owner):
             failHeld(Errno.notPermitted)
             objects.ownership(.lost(to: owner))
@@ -195,7 +202,8 @@ extension Image {
         let plain = [.tryWhenFull] + Images.unwatchSteps(cookie: cookie, atSnapshot: snapshot != nil)
         // Another client may be taking the image over right now. If so, it has taken it from a client that is leaving.
         let ownership = tracker.ownership
-        let first = ownership.mayBeRecordedOwner && !ownEntry.isShared ? 0 : ownership.wasRefused ? 1 : 2
+        let mayOwn = ownership.mayBeRecordedOwner || tracker.path?.isNamed == true
+        let first = mayOwn && !ownEntry.isShared ? 0 : ownership.wasRefused ? 1 : 2
         switch max(first, tracker.watch.refusals) {
         case 0:
             let isOwn = ObjectOperation.compareOmap(key: ImageNaming.owner, expected: ownEntry.encoded)

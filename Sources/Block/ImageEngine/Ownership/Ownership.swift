@@ -37,6 +37,8 @@ package struct Ownership {
         case isOwn
         /// The image was ours, and now has this owner; nil when a command took it away.
         case lost(to: ImageOwner?)
+        /// This session is no longer its host's active path, but may take over again.
+        case switchedPath
 
         var isLoss: Bool { self != .isOwn }
     }
@@ -85,6 +87,9 @@ package struct Ownership {
 
     /// Gives up ownership while the image stays open.
     package mutating func release() { if state == .owner { state = .none } }
+
+    /// Allows another takeover after a loss. That is safe for a path, because its host has one cache for all paths.
+    mutating func forgetLoss() { if state == .lost { state = .none } }
 
     /// Decides what happens to a change that arrives while `mayChange` is false.
     package mutating func requestChange() -> Verdict {

@@ -18,6 +18,8 @@ package struct Claimant: Sendable {
     /// Set if the session only inherits the image: the client instance that must still be the owner. Its requests
     /// must have ended.
     package var predecessor: UInt64?
+    /// Set if the session is one of a host's paths: its client instance.
+    var path: UInt64?
 
     package init(
         _ entry: ImageOwner, attachment: UInt64? = nil, connection: DeviceConnection? = nil, now: UInt64,
@@ -55,7 +57,7 @@ struct OwnershipRecords {
 
     private static let keys = [
         ImageNaming.owner, ImageNaming.pausedOwner, ImageNaming.attachments, ImageNaming.devices,
-        ImageNaming.lastDevice, ImageNaming.unformatted,
+        ImageNaming.lastDevice, ImageNaming.unformatted, ImageNaming.activePaths,
     ]
     /// The maximum number of displacement records that one claim updates or removes.
     private static let updatedMarks = 8
@@ -66,6 +68,7 @@ struct OwnershipRecords {
     /// The Ceph client that has released the lock temporarily, if it still has a watch.
     private let pausedOwner: ImageOwner?
     private let attachments: ImageAttachments
+    let activePaths: ActivePaths
     private let devices: DeviceHistory
     private let lastDevice: DeviceConnection?
     /// The keys of displaced seats, and when their clients were last connected; 0 if they still are.
@@ -109,6 +112,7 @@ struct OwnershipRecords {
         owner = try stored[ImageNaming.owner].map(ImageOwner.init(decoding:))
         pausedOwner = watchers.contains { $0.client == paused?.client } ? paused : nil
         attachments = try stored[ImageNaming.attachments].map(ImageAttachments.init(decoding:)) ?? ImageAttachments()
+        activePaths = try stored[ImageNaming.activePaths].map(ActivePaths.init(decoding:)) ?? ActivePaths()
         devices = try stored[ImageNaming.devices].map(DeviceHistory.init(decoding:)) ?? DeviceHistory()
         lastDevice = try stored[ImageNaming.lastDevice].map(DeviceConnection.init(decoding:))
         (self.stored, self.marks, self.watchers) = (stored, marks, watchers)
@@ -118,6 +122,8 @@ struct OwnershipRecords {
 
     func verdict(on claimant: Claimant) -> Verdict {
         guard attachments.allowWrites(of: claimant.attachment) else { return .barred }
+        // A path writes only after its host has confirmed it.
+        if claimant.path != nil { return .admitted }
         if let predecessor = claimant.predecessor { return owner?.client == predecessor ? .admitted : .barred }
         if let connection = claimant.connection {
             if let lastDevice, lastDevice.device == connection.device {
@@ -182,6 +188,12 @@ struct OwnershipRecords {
             ]
         } else {
             removed.append(ImageNaming.lastDevice)
+        }
+        if let path = claimant.path, let attachment = claimant.attachment {
+            var paths = activePaths
+            paths.prune(to: attachments)
+            paths[attachment] = path
+            entries.append(KeyValue(ImageNaming.activePaths, paths.encoded))
         }
         if let former = displacedOwner(by: claimant) {
             entries.append(KeyValue(ImageNaming.displacedKey(former.seat), ImageNaming.number(former.leftAt)))

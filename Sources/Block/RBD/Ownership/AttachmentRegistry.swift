@@ -55,7 +55,7 @@ struct AttachmentRegistry: Sendable {
                 errno: Errno.busy,
                 "image '\(images.displayName(info.name))' is in use by \(user): close it there first")
         }
-        try await evict(writers, of: info)
+        try await SessionFence(images).evict(writers, of: info)
         attachments.areRequired = areRequired
         let steps: [ObjectOperation] = [
             lease.guardStep, .compareOmap(key: ImageNaming.owner, expected: info.header.owner?.encoded),
@@ -212,15 +212,7 @@ struct AttachmentRegistry: Sendable {
             guard left.contains(where: { $0.watcher != nil }) else { break }
             await images.pause(.milliseconds(ImageLimits.noticePauseMilliseconds))
         }
-        try await evict(left, of: info)
-    }
-
-    /// Fences sessions, and removes their records.
-    private func evict(_ sessions: [Images.OpenHandle], of info: ImageInfo) async throws(RBDError) {
-        guard !sessions.isEmpty else { return }
-        try await WriterFence(images).fence(sessions, of: info)
-        let forget: [ObjectOperation] = [.assertExists, .removeOmap(keys: sessions.map(\.key))]
-        _ = try await images.performGuarded(forget, on: ImageNaming.header(info.id), info.name)
+        try await SessionFence(images).evict(left, of: info)
     }
 }
 

@@ -27,6 +27,7 @@ struct SnapshotRollback: Sendable {
             let info = try await images.info(name)
             guard info.id == seen.id else { throw .contended(images.displayName(name)) }
             let snapshot = try images.find(snapshotName, info)
+            try await requireNoReturningHost(info)
             try await beginRollback(to: snapshot, info, lease)
             // The image cannot be opened now.
             try await images.blocklist(try await images.openHandles(of: info), of: info, for: lease)
@@ -45,6 +46,21 @@ struct SnapshotRollback: Sendable {
         } catch {
             try? await images.release(lease, name)
             throw error
+        }
+    }
+
+    /// An NVMe host reconnects with its cache, and a gateway cannot tell that from a first connection.
+    private func requireNoReturningHost(_ info: ImageInfo) async throws(RBDError) {
+        guard info.header.activePaths != ActivePaths() else { return }
+        // A path updates the header before it closes the image.
+        let watching = Set(try await images.watchers(of: info).map(\.client))
+        guard let header = try await images.header(of: info.id, name) else { return }
+        for attachment in header.attachments.all {
+            guard let client = header.activePaths[attachment.number], !watching.contains(client) else { continue }
+            throw RBDError(
+                errno: Errno.busy,
+                "image '\(images.displayName(name))' is in use by '\(ImageSpec.displayName(attachment.holder))', which "
+                    + "may reconnect: disconnect it there, and remove attachment \(attachment.number)")
         }
     }
 

@@ -1,0 +1,91 @@
+import Protocol
+import RADOS
+import Storage
+import Wire
+
+/// The host at the other end of a path.
+package protocol PathHost: Sendable {
+    /// False once the path has ended.
+    var isConnected: Bool { get }
+    /// True if the host has answered a message that was sent on this path after the call.
+    func confirm() async -> Bool
+}
+
+/// The requests that one path sends to the cluster, apart from its I/O. This is the shell of `PathTakeover`.
+package struct PathOperations: Sendable {
+    private let images: Images
+    private let info: ImageInfo
+    private let cookie: UInt64
+
+    /// `images` sends requests as the session's client instance, which is `cookie`.
+    package init(_ images: Images, _ info: ImageInfo, cookie: UInt64) {
+        (self.images, self.info, self.cookie) = (images, info, cookie)
+    }
+
+    /// Makes this the active path. While the cluster is unavailable, it tries for as long as the host is connected.
+    package func takeOver(as claimant: Claimant, peers: [String], for host: any PathHost) async -> Takeover.End {
+        var takeover = PathTakeover(claimant, cookie: cookie, peers: peers, info.header)
+        while host.isConnected {
+            do throws(RBDError) { return try await run(&takeover, host) } catch {
+                guard [Errno.timedOut, Errno.tryAgain].contains(error.errno) else { return .failed(errno: error.errno) }
+            }
+            await images.pause(.milliseconds(ImageLimits.retryMilliseconds))
+        }
+        return .interrupted
+    }
+
+    private func run(_ takeover: inout PathTakeover, _ host: any PathHost) async throws(RBDError) -> Takeover.End {
+        var step = takeover.begin()
+        while true {
+            switch step {
+            case .request(let steps):
+                let (errno, outputs) = try await perform(steps)
+                step = takeover.answered(errno: errno, outputs)
+            case .listSessions: step = takeover.listed(try await images.openHandles(of: info))
+            case .fence(let sessions):
+                try await SessionFence(images).evict(sessions, of: info)
+                step = takeover.proceed()
+            case .pause(let milliseconds):
+                guard host.isConnected else { return .interrupted }
+                await images.pause(.milliseconds(milliseconds))
+                step = takeover.proceed()
+            case .askHost: step = takeover.hostAnswered(isConfirmed: await host.confirm())
+            case .end(let end): return end
+            }
+        }
+    }
+
+    private func perform(_ steps: [ObjectOperation]) async throws(RBDError) -> (errno: Int32, outputs: [Bytes]) {
+        do throws(RADOSError) { return (0, try await images.pool.perform(steps, on: info.headerObject)) } catch {
+            guard error.isAnswer else { throw RBDError(error, images.displayName(info.name)) }
+            return (error.errno, [])
+        }
+    }
+
+    /// Records that the host has disconnected cleanly, unless another of its paths is active.
+    package func release(_ attachment: UInt64) async throws(RBDError) {
+        for _ in 0..<ImageLimits.attempts {
+            let outputs = try await perform(OwnershipRecords.readOperations(for: Seat.attachment(attachment))).outputs
+            guard let records = try? OwnershipRecords(decoding: outputs), let active = records.activePaths[attachment],
+                active == cookie || !records.watchers.contains(where: { $0.client == active })
+            else { return }
+            var paths = records.activePaths
+            paths[attachment] = nil
+            let steps: [ObjectOperation] = [
+                .tryWhenFull, .compareOmap(key: ImageNaming.activePaths, expected: records.activePaths.encoded),
+                .setOmap(entries: [KeyValue(ImageNaming.activePaths, paths.encoded)]),
+            ]
+            guard try await perform(steps).errno == Errno.canceled else { return }
+        }
+    }
+}
+
+/// For a session whose user has a `pathHost`.
+extension ImageSession {
+    package var pathOperations: PathOperations { PathOperations(Images(pool: backing.pool), info, cookie: cookie) }
+    /// The cookie of the session's watch. That of a path never changes.
+    package var watchCookie: UInt64 { cookie }
+    package var isAttached: Bool { image.tracker.path?.isAttached ?? false }
+    package var isBlocklisted: Bool { image.isShutOut }
+    package var ownershipState: Ownership.State { image.tracker.ownership.state }
+}

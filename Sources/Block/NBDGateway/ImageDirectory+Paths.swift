@@ -1,0 +1,58 @@
+import NBD
+import NIOCore
+import Protocol
+import RADOS
+import RBD
+import Wire
+
+extension ImageDirectory {
+    /// Opens an image, or a snapshot of it, for a new NVMe controller. The image must still have this id.
+    package func openPath(
+        to spec: ImageSpec, id: String, attachment: UInt64, for peer: String
+    ) async throws(OpenFailure) -> ImagePath {
+        guard !gateway.isStopping else { throw OpenFailure(.shutdown, "the server is stopping") }
+        do {
+            let found = try await FoundImage(
+                "\(id)@@attachment=\(attachment)", at: spec, in: cluster, defaultPool: defaultPool, ExportPolicy())
+            guard found.info.id == id else { throw FoundImage.renameInProgressError(spec) }
+            for _ in 0..<ImageLimits.attempts {
+                if let path = try await openPath(to: found, attachment, for: peer) { return path }
+            }
+            throw OpenFailure(.unavailable, "'\(spec)' has no free controller id: try again")
+        } catch {
+            // A rename or a rollback may be in progress, and a host removes its disk after a final refusal. The lookup
+            // of its next attempt decides.
+            throw OpenFailure(.unavailable, Self.failure(error).description)
+        }
+    }
+
+    /// Nil if the controller id is in use.
+    private func openPath(to found: FoundImage, _ attachment: UInt64, for peer: String) async throws -> ImagePath? {
+        let key = await key(of: found, for: peer, isWritable: !found.isReadOnly && found.snapshot == nil)
+        let link = PathLink()
+        var user = ImageUser(peer: peer)
+        (user.attachment, user.pathHost) = (attachment, link)
+        let export = try await open(found, key, as: user)
+        do {
+            let image = export.image
+            let id = Self.controllerID(image.watchCookie)
+            // Of two sessions with one id, the later sees the watch of the earlier.
+            let others = try await image.images.watchers(of: image.info).filter { $0.cookie != image.watchCookie }
+            if !others.contains(where: { Self.controllerID($0.cookie) == id }) {
+                await prepare(export, for: peer, found)
+                return try await image.loop.submit {
+                    guard image.isAttached else { throw OpenFailure(.refused, "attachment \(attachment) was removed") }
+                    return ImagePath(export, link, attachment: attachment, controllerID: id)
+                }.get()
+            }
+        } catch {
+            await export.close()
+            throw error
+        }
+        await export.close()
+        return nil
+    }
+
+    /// NVMe reserves the ids from 0xFFF0 on.
+    private static func controllerID(_ cookie: UInt64) -> UInt16 { UInt16(cookie % 0xFFEF) + 1 }
+}

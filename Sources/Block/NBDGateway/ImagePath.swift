@@ -1,0 +1,96 @@
+import NBD
+import NIOCore
+import RBD
+import Wire
+
+/// An image as one NVMe controller uses it. It has a session of its own, which decides when the controller may write
+/// (`PathTakeover`). This type tells the controller of the session's state. Confined to the image's event loop.
+package final class ImagePath: ExportPath, @unchecked Sendable {
+    /// Readable from any thread.
+    package let controllerID: UInt16
+    package private(set) var state = PathState.nonOptimized
+    package private(set) var size: UInt64
+    private let export: ImageExport
+    private let link: PathLink
+    private let attachment: UInt64
+    private var isAttached: Bool
+    private var hasShutDown = false
+
+    /// Call this on the image's event loop.
+    init(_ export: ImageExport, _ link: PathLink, attachment: UInt64, controllerID: UInt16) {
+        (self.export, self.link, self.attachment, self.controllerID) = (export, link, attachment, controllerID)
+        (size, isAttached) = (export.size, export.image.isAttached)
+        export.image.onStateChange = { [weak self] in self?.update() }
+    }
+
+    package func attach(_ controller: any PathController) {
+        // The host reads the state before it confirms, and should then send its other writes here too.
+        link.connect(to: controller, on: export.image.loop) { [weak self] in self?.state = .optimized }
+        export.image.loop.execute { self.update() }
+    }
+
+    private func update() {
+        let image = export.image
+        isAttached = image.isAttached
+        // The host connects again, and gets a new session if it is still admitted.
+        if image.isBlocklisted { link.controller?.disconnect(because: "its session was blocklisted") }
+        if size != image.size {
+            size = image.size
+            link.controller?.sizeDidChange()
+        }
+        if state == .optimized, [.none, .lost].contains(image.ownershipState) {
+            state = .nonOptimized
+            link.controller?.stateDidChange()
+        }
+    }
+
+    /// Call this once, when all operations have completed.
+    package func close() async {
+        let image = export.image
+        if (try? await image.loop.submit { self.hasShutDown }.get()) == true {
+            try? await image.pathOperations.release(attachment)
+        }
+        await export.close()
+    }
+
+    // MARK: The export
+
+    package var loop: (any EventLoop)? { export.loop }
+    package var description: ExportDescription { export.description }
+
+    package func read(offset: UInt64, length: Int, reply: PendingReply) {
+        guard isAttached else { return reply.fail(.notPermitted) }
+        export.read(offset: offset, length: length, reply: reply)
+    }
+
+    package func write(offset: UInt64, data: Bytes, fua: Bool, reply: PendingReply) {
+        export.write(offset: offset, data: data, fua: fua, reply: reply)
+    }
+
+    package func flush(reply: PendingReply) { export.flush(reply: reply) }
+
+    package func trim(offset: UInt64, length: UInt64, fua: Bool, reply: PendingReply) {
+        export.trim(offset: offset, length: length, fua: fua, reply: reply)
+    }
+
+    package func writeZeroes(offset: UInt64, length: UInt64, options: ZeroOptions, reply: PendingReply) {
+        export.writeZeroes(offset: offset, length: length, options: options, reply: reply)
+    }
+
+    package func status(of context: ExportContext, offset: UInt64, length: UInt64, isOne: Bool, reply: StatusReply) {
+        export.status(of: context, offset: offset, length: length, isOne: isOne, reply: reply)
+    }
+
+    package func joined(by client: ExportClient) { export.joined(by: client) }
+
+    package func left(by client: ExportClient) {
+        hasShutDown = link.isConnected
+        link.close()
+        export.left(by: client)
+    }
+
+    package func connectionLost(_ connection: ConnectionID, hasAsked: Bool) {
+        link.close()
+        export.connectionLost(connection, hasAsked: hasAsked)
+    }
+}
