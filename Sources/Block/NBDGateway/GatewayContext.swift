@@ -31,9 +31,10 @@ final class GatewayContext: Sendable {
     func record(_ event: OwnershipEvent, of user: ImageUser, about spec: ImageSpec) {
         // The device has reconnected.
         if case .lost(let owner?) = event, owner.seat == user.seat, user.connection != nil { return }
+        switch event {
         // A blocklisted path only reconnects.
-        if user.pathHost != nil, event != .lost(to: nil) {
-            guard case .barred = event else { return }
+        case .shutOut, .lost(_?): if user.pathHost != nil { return }
+        case .taken, .lost(nil), .refused, .barred: break
         }
         log(event.logLine(about: spec, for: user))
         let client = ImageSpec.displayName(user.peer)

@@ -34,6 +34,7 @@ package final class ImagePath: ExportPath, @unchecked Sendable {
         isAttached = image.isAttached
         // The host connects again, and gets a new session if it is still admitted.
         if image.isBlocklisted { link.controller?.disconnect(because: "its session was blocklisted") }
+        if image.isRemoved { link.controller?.disconnect(because: "its image is gone") }
         if size != image.size {
             size = image.size
             link.controller?.sizeDidChange()

@@ -78,7 +78,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
     package var onLoss: (() -> Void)?
     /// Called on the loop when the block device has switched to a newer connection. Writes on this one then fail.
     package var onSuperseded: (() -> Void)?
-    /// Called on the loop when the size, the ownership or the attachments may have changed.
+    /// Called on the loop when the size, the ownership or the attachments may have changed, or the image is gone.
     package var onStateChange: (() -> Void)?
     /// Lists the data objects of the image; nil if that is not worthwhile. Without it, every discard is sent.
     package var objectLister: (@Sendable (Images, ImageInfo) async -> [UInt64]?)?
@@ -371,7 +371,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
 
     public func headerApplied() { onStateChange?() }
 
-    public func imageRemoved() {}
+    public func imageRemoved() { onStateChange?() }
 
     public func ownership(_ event: OwnershipEvent) {
         onLoss?()

@@ -57,6 +57,7 @@ extension ImageSession {
     /// Fails all operations from now on, and closes the old image so that no command waits for this session.
     private func handleFailedHandover(_ error: RBDError) {
         image.failHandover(error.errno)
+        onStateChange?()
         if error.errno == Errno.notPermitted { report(.barred(error.description)) }
         if closing == nil { image.close() }
     }
