@@ -146,8 +146,12 @@ public final class ImageDirectory: ExportDirectory {
         }
     }
 
-    private func find(_ name: String) async throws -> FoundImage {
-        try await FoundImage(name, in: cluster, defaultPool: defaultPool, policy)
+    func find(_ name: String) async throws -> FoundImage {
+        let found = try await FoundImage(name, in: cluster, defaultPool: defaultPool, policy)
+        if let number = found.options.attachment, found.info.header.attachments[number]?.isNVMe == true {
+            throw OpenFailure(.refused, "attachment \(number) of '\(found.spec)' is for an NVMe host: give another one")
+        }
+        return found
     }
 
     public func list() async throws(OpenFailure) -> [String] {

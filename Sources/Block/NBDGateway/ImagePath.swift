@@ -39,7 +39,7 @@ package final class ImagePath: ExportPath, @unchecked Sendable {
             size = image.size
             link.controller?.sizeDidChange()
         }
-        if state == .optimized, [.none, .lost].contains(image.ownershipState) {
+        if state == .optimized, !image.isTakingOrOwning {
             state = .nonOptimized
             link.controller?.stateDidChange()
         }

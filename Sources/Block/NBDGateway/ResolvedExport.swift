@@ -19,7 +19,7 @@ extension ImageDirectory {
     /// Looks an export up without opening it.
     package func resolve(_ name: String) async throws(OpenFailure) -> ResolvedExport {
         do {
-            let found = try await FoundImage(name, in: cluster, defaultPool: defaultPool, policy)
+            let found = try await find(name)
             return ResolvedExport(
                 spec: found.spec, identity: found.identity, id: found.info.id,
                 size: (found.snapshot?.size ?? found.info.header.size).rawValue,

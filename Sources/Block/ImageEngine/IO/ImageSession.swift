@@ -105,7 +105,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         let cookie = ClientLimits.randomNumber()
         let handleRecord = OpenHandleRecord(
             client: cookie, mayHaveWritten: false, peers: SessionUsers(user.peer).listedInHeader,
-            attachment: user.pathHost == nil ? nil : user.attachment)
+            attachment: user.pathAttachment)
         let opened = try await resolveAndWatch(
             name, at: snapshot, in: pool, cookie: cookie, as: handleRecord, by: user.actor)
         if user.yields, user.checksForUsers, opened.snapshot == nil {
@@ -195,7 +195,7 @@ public final class ImageSession<Reply: ImageReply>: ImageObjects, ReplyReceiver,
         lockedBacking.withLock { $0 = opened }
         image = Image(opened.info, cookie: cookie, snapshot: opened.snapshot, objects: self)
         image.requireOwnership(as: ownerEntry(as: cookie), attachment: user.attachment)
-        if user.pathHost != nil, let number = user.attachment { image.becomePath(of: number, opened.info.header) }
+        if let number = user.pathAttachment { image.becomePath(of: number, opened.info.header) }
         if user.reopens { image.allowReopening() }
         let receiver = receiver(self)
         channel = opened.pool.channel(for: receiver)

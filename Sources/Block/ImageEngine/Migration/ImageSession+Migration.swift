@@ -23,7 +23,8 @@ extension ImageSession {
         // A client that takes over the image relies on replies from all possible writers. A path writes only after
         // a new takeover.
         let handleRecord = OpenHandleRecord(
-            client: cookie, mayHaveWritten: user.pathHost == nil, peers: users.listedInHeader, attachment: user.attachment)
+            client: cookie, mayHaveWritten: user.pathHost == nil, peers: users.listedInHeader,
+            attachment: user.attachment)
         Task { [weak self] in
             while self != nil {
                 do throws(RBDError) {

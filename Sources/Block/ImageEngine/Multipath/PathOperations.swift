@@ -87,5 +87,5 @@ extension ImageSession {
     package var watchCookie: UInt64 { cookie }
     package var isAttached: Bool { image.tracker.path?.isAttached ?? false }
     package var isBlocklisted: Bool { image.isShutOut }
-    package var ownershipState: Ownership.State { image.tracker.ownership.state }
+    package var isTakingOrOwning: Bool { image.isTakingOrOwning }
 }

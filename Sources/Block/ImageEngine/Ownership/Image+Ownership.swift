@@ -38,6 +38,9 @@ extension Image {
     /// True once another client has taken over the image.
     public var isDisplaced: Bool { tracker.ownership.state == .lost && !isShutOut }
 
+    /// True from the start of a takeover until it fails, or the image is lost.
+    package var isTakingOrOwning: Bool { tracker.ownership.mayBeRecordedOwner }
+
     /// True once this client instance is blocklisted.
     public var isShutOut: Bool { tracker.watch.isBlocklisted }
 

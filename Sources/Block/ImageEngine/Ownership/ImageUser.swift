@@ -35,6 +35,7 @@ public struct ImageUser: Sendable {
     package var connection: DeviceConnection?
     /// Set if the user is one of a host's paths. It must have an attachment, and must not reopen.
     package var pathHost: (any PathHost)?
+    package var pathAttachment: UInt64? { pathHost == nil ? nil : attachment }
     /// If true, the session continues as a new client instance when a command has blocklisted it for being slow.
     package var reopens = false
     /// True for the name of a client whose process has certainly ended, so that its reply is not awaited.
