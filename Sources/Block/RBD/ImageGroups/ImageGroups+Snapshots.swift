@@ -271,6 +271,8 @@ extension ImageGroups {
             _ = try images.find(own, info)
             try await images.refreshClients(of: info)
             try await images.requireNoWatchers(info.id, info.name)
+            _ = try await SnapshotRollback(of: info.name, in: images, to: own, progress: nil).requireNoReturningHost(
+                info)
         }
         for (index, info) in infos.enumerated() {
             try await images.rollBack(info.name, to: own)

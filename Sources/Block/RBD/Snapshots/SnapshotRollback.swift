@@ -50,7 +50,7 @@ struct SnapshotRollback: Sendable {
 
     /// An NVMe host reconnects with its cache, and a gateway cannot tell that from a first connection. So each host
     /// that has written must have disconnected cleanly. Returns the guard for those that are still connected.
-    private func requireNoReturningHost(_ info: ImageInfo) async throws(RBDError) -> [ObjectOperation] {
+    func requireNoReturningHost(_ info: ImageInfo) async throws(RBDError) -> [ObjectOperation] {
         guard info.header.activePaths != ActivePaths() else { return [] }
         // A path updates the header before it closes the image.
         let watching = Set(try await images.watchers(of: info).map(\.client))

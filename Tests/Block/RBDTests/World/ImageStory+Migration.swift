@@ -5,7 +5,7 @@ import Wire
 
 extension ImageMover {
     /// Moves images in a process that may crash.
-    fileprivate init(on host: WorldHost) {
+    init(on host: WorldHost) {
         self.init(migrating: host.images(as: host.world.nextNumber())) {
             old, new, from, to async throws(RBDError) -> UInt64 in
             if try await new.images.info(new.info.name).header.size != to.size {

@@ -32,6 +32,9 @@ final class ImageWorld: @unchecked Sendable {
     private var objects = MemoryObjects()
     private var snapshots = PoolSnapshots()
     private(set) var blocklist: Set<UInt64> = []
+    /// If true, a PG learns of a blocklisting only through a request of a process that has asked for it.
+    var delaysBlocklists = false
+    private var delayedBlocklist: [UInt64: (hosts: Set<String>, groups: Set<UInt32>)] = [:]
     var level = FormatLevel.oldest
     /// Seconds that the wall clock has jumped ahead.
     var skippedSeconds = 0
@@ -175,7 +178,10 @@ final class ImageWorld: @unchecked Sendable {
         _ steps: [ObjectOperation], on id: ObjectID, _ seed: UInt32, _ scope: SnapshotScope, from host: WorldHost,
         as instance: UInt64, _ answer: @escaping (Int32, [Bytes]) -> Void
     ) {
-        guard !blocklist.contains(instance) else {
+        for (client, aware) in delayedBlocklist where aware.hosts.contains(host.name) {
+            delayedBlocklist[client]?.groups.insert(seed)
+        }
+        guard !blocklist.contains(instance) || delayedBlocklist[instance]?.groups.contains(seed) == false else {
             if steps.contains(where: { $0.isWrite }), id.name.description.hasPrefix("rbd_data") {
                 count("a write of one that was shut out came too late")
             }
@@ -220,7 +226,8 @@ final class ImageWorld: @unchecked Sendable {
     }
 
     /// Blocklists a client instance and expires its watches.
-    func blocklist(_ instance: UInt64) {
+    func blocklist(_ instance: UInt64, for host: WorldHost? = nil) {
+        if delaysBlocklists, let host { delayedBlocklist[instance, default: ([], [])].hosts.insert(host.name) }
         blocklist.insert(instance)
         for key in renewals.keys.filter({ $0.client == instance }).sorted(by: { $0.object < $1.object }) { expire(key) }
     }

@@ -48,7 +48,7 @@ extension WorldDisk {
 
     private func switchOver(to place: ImagePlace) async {
         let handleRecord = OpenHandleRecord(
-            client: cookie, mayHaveWritten: true, peers: [seat], attachment: user.attachment)
+            client: cookie, mayHaveWritten: user.pathHost == nil, peers: [seat], attachment: user.attachment)
         let images = host.images(as: cookie)
         while !host.isDead {
             do throws(RBDError) {

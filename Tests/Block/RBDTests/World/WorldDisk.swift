@@ -47,7 +47,8 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
         _ name: Name, at snapshot: Name? = nil, in host: WorldHost, as user: ImageUser, asks: Bool = true
     ) async throws(RBDError) -> WorldDisk {
         let cookie = host.world.nextNumber()
-        let handleRecord = OpenHandleRecord(client: cookie, mayHaveWritten: false, peers: [user.seat])
+        let handleRecord = OpenHandleRecord(
+            client: cookie, mayHaveWritten: false, peers: [user.seat], attachment: user.pathAttachment)
         let images = host.images(as: cookie).acting(as: user.actor)
         // During a migration, both names resolve to the authoritative image.
         var name = snapshot == nil ? name : try await images.leading(to: name).info.name
@@ -81,6 +82,7 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
     private func begin(at snapshot: ImageSnapshot?) {
         image = Image(info, cookie: cookie, snapshot: snapshot, objects: self)
         if asks { image.requireOwnership(as: owner(as: cookie), attachment: user.attachment) }
+        if let number = user.pathAttachment { image.becomePath(of: number, info.header) }
         if user.reopens { image.allowReopening() }
     }
 
@@ -233,10 +235,16 @@ final class WorldDisk: ImageObjects, @unchecked Sendable {
     func takeOver() {
         let (world, host, images, id) = (world, host, host.images(as: cookie), info.id)
         let takeover = Takeover(claimant, cookie: cookie, peers: [seat])
-        world.time.begin { [self, cookie] in
-            let end = await images.takeOver(id, takeover) { !host.isDead }
+        let path = PathOperations(images, info, cookie: cookie)
+        world.time.begin { [self, cookie, claimant] in
+            let end =
+                if let pathHost = user.pathHost {
+                    await path.takeOver(as: claimant, peers: [seat], for: pathHost)
+                } else {
+                    await images.takeOver(id, takeover) { !host.isDead }
+                }
             world.note("\(host.name) takes \(id) as \(cookie): \(end)")
-            guard !host.isDead, cookie == self.cookie else { return }
+            guard !host.isDead, id == info.id, cookie == self.cookie else { return }
             if end == .superseded {
                 world.count("a connection was superseded")
                 onSuperseded()

@@ -131,10 +131,10 @@ final class WorldPool: ObjectPool, SitePool, @unchecked Sendable {
     }
 
     func blocklist(_ client: UInt64, seconds: UInt64) async throws(RADOSError) {
-        let world = world
+        let (world, host) = (world, host)
         let _: Bool = try await host.answer { answer in
             let blocklist = { (_: inout PoolSnapshots) -> Bool in
-                world.blocklist(client)
+                world.blocklist(client, for: host)
                 return true
             }
             world.askMonitors(from: host, blocklist, answer)

@@ -1,0 +1,238 @@
+"""An NVMe host has several paths to an image, and none of its writes is applied late."""
+
+import contextlib
+import errno
+import urllib.request
+
+import nbd
+import pytest
+from harness.connections import BLOCK, Connection, Link
+from harness.disks import wait_until_closed
+from harness.nvme import ANA_LOG, CHANGED_NAMESPACES_LOG, Controller, NVMeError, Status, host_nqn, retrying
+from harness.processes import wait_until
+
+pytestmark = pytest.mark.soak("nvme")
+OPTIMIZED, NON_OPTIMIZED = 1, 2
+
+
+def block(byte):
+    return bytes([byte]) * BLOCK
+
+
+class Site:
+    """A cluster with the NVMe gateways `a` and `b`."""
+
+    def __init__(self, images):
+        self.images, self.cluster, self.rbd, self.workspace = images, images.cluster, images.rbd, images.workspace
+        self.addresses, self.metrics = ({name: self.workspace.address() for name in "ab"} for _ in range(2))
+        for name, address in self.addresses.items():
+            self.cluster.start_gateway(name, "--nvme-listen", address, "--metrics-listen", self.metrics[name])
+
+    def create(self, *options):
+        self.rbd("create", "--size", "16M", "disk", *options)
+        return Host(self, 1)
+
+
+class Host:
+    """A host to which `disk` is attached."""
+
+    def __init__(self, site, number, *options):
+        self.site, self.name = site, host_nqn(number)
+        attachment = site.rbd.json("attachment", "add", "--nvme", self.name, "disk", *options)
+        self.attachment, self.subsystem = attachment["number"], attachment["nvme"]["disks"][0]["subsystem"]
+
+    def connect(self, gateway, **options):
+        """`gateway` is a name or an address."""
+        address = self.site.addresses.get(gateway, gateway)
+        return Controller(self.site.workspace, address, self.subsystem, self.name, **options)
+
+    def write(self, path, gateway, byte, offset=0):
+        """Returns the path that has written. On a busy machine, a former writer may have been fenced."""
+        try:
+            retrying(lambda: path.write(offset, block(byte)))
+        except ConnectionError:
+            path = self.connect(gateway)
+            retrying(lambda: path.write(offset, block(byte)))
+        return path
+
+
+@pytest.fixture
+def site(own_images):
+    return Site(own_images)
+
+
+def refusal(action):
+    with pytest.raises(NVMeError) as caught:
+        action()
+    return caught.value.status, caught.value.is_final
+
+
+@pytest.mark.parametrize(
+    ("second", "options"), [pytest.param("b", (), marks=pytest.mark.core), ("a", ()), ("b", ("--image-shared",))]
+)
+def test_write_that_the_network_holds_back_is_not_applied(site, second, options):
+    host, link = site.create(*options), Link(site.workspace, site.addresses[second])
+    live = host.write(host.connect("a"), "a", 1)
+    dead = host.connect(link.address, rearms=False)
+    assert live.id != dead.id and [live.ana_state(), dead.ana_state()] == [OPTIMIZED, NON_OPTIMIZED]
+    link.hold()
+    late = dead.start_write(0, block(2))
+    for byte in 2, 3:
+        live.write(0, block(byte))
+    link.release()
+    dead.wait_for_event(ANA_LOG)
+    live = host.write(live, "a", 4, offset=BLOCK)
+    assert live.read(0, 2 * BLOCK) == block(3) + block(4)
+
+    # A confirmation is of no use after another takeover.
+    dead.rearms = True
+    with pytest.raises((NVMeError, ConnectionError)):
+        dead.finish(late)
+    assert site.cluster.content("disk")[:BLOCK] == block(3)
+
+
+def test_path_without_a_confirmation_is_closed(site):
+    path = site.create().connect("a", rearms=False)
+    with pytest.raises(ConnectionError):
+        path.write(0, block(1))
+    wait_until_closed(site.rbd, "disk")
+    assert site.cluster.content("disk")[:BLOCK] == block(0)
+
+
+@pytest.mark.core
+def test_acknowledged_write_survives_a_crash_of_the_gateway_and_all_osds(site):
+    host = site.create()
+    path, data = host.connect("a"), bytes(range(256)) * 1024
+    # The write covers two objects.
+    offset = (4 << 20) - BLOCK
+    path.write(offset, data)
+    osds = [f"osd.{number}" for number in site.cluster.osds]
+    site.cluster.kill("a", *osds)
+    site.cluster.start_again(*osds)
+    assert site.cluster.content("disk")[offset : offset + len(data)] == data
+    assert host.write(host.connect("b"), "b", 1).read(offset, len(data)) == data
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("fault", ["kill", "freeze", "stop"])
+def test_hosts_of_a_shared_image_leave_a_failed_gateway(site, within, fault):
+    hosts = [site.create("--image-shared"), Host(site, 2)]
+    old, new = ([host.connect(name) for host in hosts] for name in "ab")
+    for index in 0, 1, 0, 1:
+        old[index].write(index * BLOCK, block(1))
+    assert [path.events for path in old] == [[ANA_LOG]] * 2, "the hosts have displaced each other"
+
+    getattr(site.cluster.daemons["a"], fault)()
+    late = old[0].start_write(0, block(2)) if fault == "freeze" else None
+    for index in 1, 0:
+        with within(3):
+            hosts[index].write(new[index], "b", 3, index * BLOCK)
+    if late:
+        site.cluster.daemons["a"].resume()
+        with pytest.raises(ConnectionError):
+            old[0].finish(late)
+    else:
+        site.cluster.start_again("a")
+    assert new[0].read(0, 2 * BLOCK) == block(3) * 2
+    assert hosts[0].write(hosts[0].connect("a"), "a", 4).read(0, BLOCK) == block(4)
+
+
+def test_paths_that_write_at_once_agree_on_one(site):
+    host = site.create()
+    paths = [host.connect(name) for name in "aab"]
+    writes = [(path, path.start_write(0, block(1))) for path in paths]
+    outcomes = []
+    for path, write in writes:
+        with contextlib.suppress(NVMeError):
+            path.finish(write)
+        outcomes.append(write.status_field >> 1)
+    assert set(outcomes) - {Status.ANA_TRANSITION} == {Status.SUCCESS}
+    assert sorted(path.ana_state() for path in paths) == [OPTIMIZED, NON_OPTIMIZED, NON_OPTIMIZED]
+
+
+def test_removed_attachment_ends_all_io_of_its_host_only(site):
+    host, other, reader = site.create("--image-shared"), Host(site, 2), Host(site, 3, "--read-only")
+    number = int(site.rbd("attachment", "add", "disk", "machine"))
+    client = Connection(site.workspace, site.cluster.gateways["a"], f"disk@@attachment={number}")
+    with pytest.raises(nbd.Error):
+        Connection(site.workspace, site.cluster.gateways["a"], f"disk@@attachment={host.attachment}")
+    active, idle, kept, reading = host.connect("a"), host.connect("b"), other.connect("a"), reader.connect("b")
+    active.write(0, block(1))
+    assert client.write(2) == "ok" and reading.read(0, BLOCK) == block(2)
+    kept.write(0, block(3))
+    for each in host, reader:
+        site.rbd("attachment", "rm", "disk", each.attachment)
+    for path in active, idle, reading:
+        assert refusal(lambda path=path: path.write(0, block(4))) == (Status.WRITE_PROTECTED, True)
+        assert refusal(lambda path=path: path.read(0, BLOCK))[1]
+    assert client.read() == 3 and client.write(5) == "ok"
+    kept.write(0, block(6))
+
+
+def test_paths_follow_commands_on_a_clone(site):
+    site.images.create("parent", "16M", block(9) * 4)
+    site.rbd("snap", "create", "parent@s")
+    site.images.clone("parent@s", "disk")
+    host = Host(site, 1)
+    path, standby = host.connect("a"), host.connect("b")
+    reader = Connection(site.workspace, site.cluster.gateways["b"], "disk")
+    assert reader.read() == standby.read(0, BLOCK)[0] == 9
+    path.write(0, block(1))
+    assert reader.read() == standby.read(0, BLOCK)[0] == 1
+
+    (lock,) = site.rbd.json("lock", "ls", "disk")
+    site.cluster.create_pool("other")
+    commands = [
+        ("lock", "rm", "disk", lock["id"], lock["locker"]),
+        ("flatten", "disk"),
+        ("resize", "--size", "32M", "disk"),
+        ("rename", "disk", "renamed"),
+        ("migration", "prepare", "renamed", "other/moved"),
+        ("migration", "execute", "other/moved"),
+        ("migration", "commit", "other/moved"),
+    ]
+    for byte, command in enumerate(commands, 2):
+        site.rbd(*command)
+        path.write(0, block(byte))
+        assert standby.read(0, 2 * BLOCK) == block(byte) + block(9), command
+    standby.wait_for_event(CHANGED_NAMESPACES_LOG)
+    host.write(standby, "b", 20, offset=30 << 20)
+
+
+def test_rollback_needs_a_clean_disconnect(site):
+    host = site.create()
+    site.rbd("snap", "create", "disk@s")
+    path = host.write(host.connect("a"), "a", 1)
+    site.images.refused(errno.EBUSY, "127.0.0.1:", "snap", "rollback", "disk@s")
+    path.lose()
+    wait_until_closed(site.rbd, "disk")
+    site.images.refused(errno.EBUSY, "may reconnect", "snap", "rollback", "disk@s")
+    host.connect("b").disconnect()
+    wait_until_closed(site.rbd, "disk")
+    site.rbd("snap", "rollback", "disk@s")
+    assert host.connect("a").read(0, BLOCK) == block(0)
+
+
+def test_writes_that_wait_for_a_limit_are_not_applied_late(site):
+    host = site.create()
+    dead = host.write(host.connect("a"), "a", 1)
+    site.rbd("config", "image", "set", "disk", "rbd_qos_write_iops_limit", 1)
+    dead.rearms = False
+    writes = [dead.start_write(0, block(2)) for _ in range(60)]
+    live = host.write(host.connect("b"), "b", 3)
+    assert not dead.is_answered(writes[-1])
+    wait_until("a waiting write has taken the image", lambda: dead.ana_state() == OPTIMIZED)
+    host.write(live, "b", 4, offset=BLOCK)
+    assert site.cluster.content("disk")[:BLOCK] == block(3)
+
+
+def test_reports_show_the_host(site):
+    path = site.create().connect("a", source="127.0.0.9")
+    path.write(0, block(1))
+    path.finish(site.cluster.stall("osd.0", lambda: path.start_write(0, block(2))))
+    assert "127.0.0.9:" in site.rbd("status", "disk")
+    wait_until("the gateway lists the host", lambda: "127.0.0.9:" in str(site.cluster.nacre.json("gateway", "ls")))
+    assert "write" in site.cluster.nacre("slow", "disk")
+    with urllib.request.urlopen(f"http://{site.metrics['a']}/metrics") as page:
+        lines = page.read().decode().splitlines()
+    assert any("disk" in line and "write" in line and line.endswith(f" {2 * BLOCK}") for line in lines)
