@@ -43,7 +43,7 @@ package struct PathOperations: Sendable {
                 step = takeover.answered(errno: errno, outputs)
             case .listSessions: step = takeover.listed(try await images.openHandles(of: info))
             case .fence(let sessions):
-                try await SessionFence(images).evict(sessions, of: info)
+                try await SessionFence(images, hasEnded: takeover.claimant.hasEnded).evict(sessions, of: info)
                 step = takeover.proceed()
             case .pause(let milliseconds):
                 guard host.isConnected else { return .interrupted }

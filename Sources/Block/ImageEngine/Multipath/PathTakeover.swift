@@ -33,7 +33,7 @@ struct PathTakeover {
 
     private enum Phase { case reading, claiming, notifying, checking }
 
-    private let claimant: Claimant
+    let claimant: Claimant
     private let record: OpenHandleRecord
     /// True if readers of the image cache which blocks it owns, until they learn of a writer.
     private let awaitsReaders: Bool

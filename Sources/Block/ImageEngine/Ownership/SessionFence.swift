@@ -5,8 +5,12 @@ import Wire
 /// Ends the writes that unresponsive sessions may still have in transit.
 package struct SessionFence: Sendable {
     private let images: Images
+    private let hasEnded: @Sendable (String) -> Bool
 
-    package init(_ images: Images) { self.images = images }
+    /// `hasEnded` is true for the name of a process that has ended. Its sessions leave the blocklist sooner.
+    package init(_ images: Images, hasEnded: @escaping @Sendable (String) -> Bool = { _ in false }) {
+        (self.images, self.hasEnded) = (images, hasEnded)
+    }
 
     /// Blocklists sessions, and waits until every PG with data of the image refuses their requests.
     package func fence(_ sessions: [Images.OpenHandle], of info: ImageInfo) async throws(RBDError) {
@@ -14,7 +18,9 @@ package struct SessionFence: Sendable {
         do throws(RADOSError) {
             let own = try await pool.client()
             for session in sessions where session.client != own {
-                try await pool.blocklist(session.client, seconds: ImageLimits.exclusionSeconds)
+                let isDead = session.watcher.map { hasEnded($0.name) } ?? false
+                try await pool.blocklist(
+                    session.client, seconds: isDead ? ImageLimits.endedExclusionSeconds : ImageLimits.exclusionSeconds)
             }
             let data = try await pool.neighbour(info.header.dataPool ?? pool.id, namespace: pool.namespace)
             // Any request makes a PG wait for our map. At the end of the PG, there is next to nothing to list.

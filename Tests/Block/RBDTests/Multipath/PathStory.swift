@@ -15,6 +15,7 @@ final class PathStory: @unchecked Sendable {
     private var lastApplied: [ObjectName: [UInt64: UInt64]] = [:]
     private var detached: Set<UInt64> = []
     private var hasMigrated = false
+    private var isOver = false
 
     init(seed: UInt64, isShared: Bool = false, asksHosts: Bool = true) {
         writers = WriterStory(seed: seed, isShared: isShared)
@@ -66,12 +67,11 @@ final class PathStory: @unchecked Sendable {
 
     /// Each host writes and reads two blocks at a time, during this many faults. The first host is then detached.
     func play(_ hosts: [MultipathHost], faults: Int) async throws {
-        nonisolated(unsafe) var isOver = false
         var workers: [Task<Void, Never>] = []
         for host in hosts {
             for object: UInt64 in 0..<2 {
                 workers.append(
-                    world.time.begin { [world] in
+                    world.time.begin { [self] in
                         while await host.write(to: object), !isOver {
                             await world.time.pause(world.draw(1000))
                             await host.verify(object)
