@@ -92,8 +92,8 @@ static void make_method(void) {
 // MARK: Keys
 
 static SSL_SESSION *session_of_key(SSL *ssl, const uint8_t *key, size_t count) {
-    static const uint8_t aes_256_gcm_sha384[] = {0x13, 0x02};
-    const SSL_CIPHER *cipher = SSL_CIPHER_find(ssl, aes_256_gcm_sha384);
+    // The key has the hash of the context's only cipher suite for version 1.3, which comes first.
+    const SSL_CIPHER *cipher = sk_SSL_CIPHER_value(SSL_get_ciphers(ssl), 0);
     SSL_SESSION *session = SSL_SESSION_new();
     if (session && cipher && SSL_SESSION_set1_master_key(session, key, count) && SSL_SESSION_set_cipher(session, cipher)
         && SSL_SESSION_set_protocol_version(session, TLS1_3_VERSION))
@@ -214,6 +214,10 @@ nacre_tls_context *nacre_tls_context_new(int is_acceptor, int is_lenient) {
     if (is_set) return (nacre_tls_context *)context;
     SSL_CTX_free(context);
     return NULL;
+}
+
+int nacre_tls_use_algorithms(nacre_tls_context *context, const char *suite, const char *groups) {
+    return SSL_CTX_set_ciphersuites((SSL_CTX *)context, suite) && SSL_CTX_set1_groups_list((SSL_CTX *)context, groups);
 }
 
 void nacre_tls_context_free(nacre_tls_context *context) { SSL_CTX_free((SSL_CTX *)context); }

@@ -52,6 +52,17 @@ public final class TLSContext: @unchecked Sendable {
         return context
     }
 
+    /// For a protocol that prescribes TLS 1.3 with pre-shared keys, a cipher suite and groups. The names are OpenSSL's.
+    package static func prescribed(
+        isAcceptor: Bool, suite: String, groups: String, recordsPerKey: Int
+    ) throws(TLSError) -> TLSContext {
+        let context = try TLSContext(isAcceptor: isAcceptor, isLenient: false, recordsPerKey: recordsPerKey)
+        guard nacre_tls_use_algorithms(context.pointer, suite, groups) == 1 else {
+            throw TLSError(.broken, "cannot use \(suite) with \(groups): \(lastErrorText())")
+        }
+        return context
+    }
+
     /// Whether its own certificate has expired.
     package var hasExpired: Bool { nacre_tls_has_expired(pointer) == 1 }
 

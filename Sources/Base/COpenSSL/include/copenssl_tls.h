@@ -22,6 +22,8 @@ typedef struct {
 /// A context that speaks version 1.3, and 1.2 when `is_lenient`. NULL when there is no memory.
 nacre_tls_context *nacre_tls_context_new(int is_acceptor, int is_lenient);
 void nacre_tls_context_free(nacre_tls_context *);
+/// Replaces the one cipher suite and the key exchange groups of a context that is not lenient.
+int nacre_tls_use_algorithms(nacre_tls_context *, const char *suite, const char *groups);
 /// Sets the certificate to present. Intermediate certificates follow it in the same file.
 int nacre_tls_show_certificate(nacre_tls_context *, const char *certificate_file, const char *key_file);
 /// Returns 1 if that certificate has expired.
