@@ -15,8 +15,6 @@ package enum PathState: UInt8, Sendable {
     case optimized = 1
     /// The host uses this path if it has no optimized one.
     case nonOptimized = 2
-    /// The host keeps its requests, or uses another path. This state must end within ten seconds.
-    case changing = 15
 }
 
 /// What a path can ask of its controller. No method calls the path before it returns.
@@ -25,9 +23,9 @@ package protocol PathController: AnyObject {
     func stateDidChange()
     /// Tells the host to read the export's size and description again.
     func sizeDidChange()
-    /// Like `stateDidChange`. Calls `proven` when the host has answered an event that was sent after this call, which
+    /// Like `stateDidChange`. Calls `confirmed` when the host has answered an event that was sent after this call, which
     /// shows that it still used the controller then. This may never happen. A later call replaces the earlier one.
-    func requestProof(_ proven: @escaping () -> Void)
+    func requestConfirmation(_ confirmed: @escaping () -> Void)
     /// Closes all connections without further replies. From now on, no request is awaited.
     func disconnect(because reason: String)
 }

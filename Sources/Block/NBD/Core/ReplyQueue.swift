@@ -7,13 +7,9 @@ struct ReplyAddress {
     var offset: UInt64
 }
 
-/// Batches replies for the socket, so that a turn of the event loop costs one system call. Large data is not copied,
-/// and ends the current batch.
+/// Encodes replies, and keeps them until the socket gets them.
 package struct ReplyQueue: ~Copyable {
-    private var finishedBuffers: [Payload] = []
-    private var current = ByteWriter(ofPayload: 0)
-    /// The memory that the next payload will need. The estimate falls slowly, since a buffer that grows is copied.
-    private var expectedBytes = 0
+    private var batch = OutputBatch()
     private let format: NegotiatedOptions.ReplyFormat
     /// The bytes that `next` has yet to return.
     package private(set) var byteCount = 0
@@ -47,8 +43,8 @@ package struct ReplyQueue: ~Copyable {
         } else {
             beginData(at: address.offset, count: data.count, to: address, isLast: true)
         }
-        current.writeRaw(data)
-        if data.count >= Payload.shortestRun { finishCurrentBuffer() }
+        batch.writer.writeRaw(data)
+        if data.count >= Payload.shortestRun { batch.finish() }
     }
 
     /// Queues a read reply, and returns the number of data bytes sent. Zeros are sent as holes if the client supports
@@ -63,7 +59,7 @@ package struct ReplyQueue: ~Copyable {
         }
         var isLong = false
         for part in parts { isLong = write(part) || isLong }
-        if isLong { finishCurrentBuffer() }
+        if isLong { batch.finish() }
         return count
     }
 
@@ -74,8 +70,8 @@ package struct ReplyQueue: ~Copyable {
             var (end, count) = (index + 1, parts[index].count)
             if case .zeroes = parts[index] {
                 beginChunk(ChunkType.offsetHole, to: address, isLast: end == parts.count, bytes: 12)
-                current.writeU64(offset.byteSwapped)
-                current.writeU32(UInt32(count).byteSwapped)
+                batch.writer.writeU64(offset.byteSwapped)
+                batch.writer.writeU32(UInt32(count).byteSwapped)
             } else {
                 while end < parts.count, case .data(let next) = parts[end] {
                     count += next.count
@@ -88,7 +84,7 @@ package struct ReplyQueue: ~Copyable {
             offset += UInt64(count)
             index = end
         }
-        if isLong { finishCurrentBuffer() }
+        if isLong { batch.finish() }
         return sent
     }
 
@@ -97,18 +93,18 @@ package struct ReplyQueue: ~Copyable {
         if format == .extended {
             beginChunk(
                 ChunkType.blockStatusExtended, to: address, isLast: isLast, bytes: 8 + 16 * extents.count)
-            current.writeU32(context.byteSwapped)
-            current.writeU32(UInt32(extents.count).byteSwapped)
+            batch.writer.writeU32(context.byteSwapped)
+            batch.writer.writeU32(UInt32(extents.count).byteSwapped)
             for extent in extents {
-                current.writeU64(extent.length.byteSwapped)
-                current.writeU64(extent.flags.byteSwapped)
+                batch.writer.writeU64(extent.length.byteSwapped)
+                batch.writer.writeU64(extent.flags.byteSwapped)
             }
         } else {
             beginChunk(ChunkType.blockStatus, to: address, isLast: isLast, bytes: 4 + 8 * extents.count)
-            current.writeU32(context.byteSwapped)
+            batch.writer.writeU32(context.byteSwapped)
             for extent in extents {
-                current.writeU32(UInt32(extent.length).byteSwapped)
-                current.writeU32(UInt32(truncatingIfNeeded: extent.flags).byteSwapped)
+                batch.writer.writeU32(UInt32(extent.length).byteSwapped)
+                batch.writer.writeU32(UInt32(truncatingIfNeeded: extent.flags).byteSwapped)
             }
         }
     }
@@ -117,9 +113,9 @@ package struct ReplyQueue: ~Copyable {
     mutating func appendFailure(_ failure: IOFailure, to address: ReplyAddress, isLast: Bool) {
         let text = Bytes(failure.text)
         beginChunk(ChunkType.error, to: address, isLast: isLast, bytes: 6 + text.count)
-        current.writeU32(failure.rawValue.byteSwapped)
-        current.writeU16(UInt16(text.count).byteSwapped)
-        current.writeRaw(text)
+        batch.writer.writeU32(failure.rawValue.byteSwapped)
+        batch.writer.writeU16(UInt16(text.count).byteSwapped)
+        batch.writer.writeRaw(text)
     }
 
     /// Queues the end of a reply whose other chunks are already queued.
@@ -129,9 +125,7 @@ package struct ReplyQueue: ~Copyable {
 
     /// Returns the next collected payload; nil when nothing waits.
     package mutating func next() -> Payload? {
-        if finishedBuffers.isEmpty, current.count > 0 { finishCurrentBuffer() }
-        guard !finishedBuffers.isEmpty else { return nil }
-        let payload = finishedBuffers.removeFirst()
+        guard let payload = batch.next() else { return nil }
         byteCount -= payload.count
         dequeuedBytes += payload.count
         return bytesSentAhead == 0 ? payload : withoutBytesSentAhead(payload)
@@ -169,34 +163,34 @@ package struct ReplyQueue: ~Copyable {
 
     /// "Simple reply message": magic, error, cookie; big-endian.
     private mutating func beginSimple(error: UInt32, _ address: ReplyAddress, dataBytes: Int) {
-        reserveBuffer()
-        current.writeU32(Magic.simpleReply.byteSwapped)
-        current.writeU32(error.byteSwapped)
-        current.writeU64(address.cookie.byteSwapped)
+        batch.reserve()
+        batch.writer.writeU32(Magic.simpleReply.byteSwapped)
+        batch.writer.writeU32(error.byteSwapped)
+        batch.writer.writeU64(address.cookie.byteSwapped)
         byteCount += 16 + dataBytes
     }
 
     /// "Structured reply chunk message" or "Extended reply chunk message": magic, flags, type, cookie, in the extended one the
     /// request's offset, then the length of the payload in 32 or 64 bits; big-endian.
     private mutating func beginChunk(_ type: UInt16, to address: ReplyAddress, isLast: Bool, bytes: Int) {
-        reserveBuffer()
+        batch.reserve()
         let isExtended = format == .extended
-        current.writeU32((isExtended ? Magic.extendedReply : Magic.structuredReply).byteSwapped)
-        current.writeU16((isLast ? 1 as UInt16 : 0).byteSwapped)
-        current.writeU16(type.byteSwapped)
-        current.writeU64(address.cookie.byteSwapped)
+        batch.writer.writeU32((isExtended ? Magic.extendedReply : Magic.structuredReply).byteSwapped)
+        batch.writer.writeU16((isLast ? 1 as UInt16 : 0).byteSwapped)
+        batch.writer.writeU16(type.byteSwapped)
+        batch.writer.writeU64(address.cookie.byteSwapped)
         if isExtended {
-            current.writeU64(address.offset.byteSwapped)
-            current.writeU64(UInt64(bytes).byteSwapped)
+            batch.writer.writeU64(address.offset.byteSwapped)
+            batch.writer.writeU64(UInt64(bytes).byteSwapped)
         } else {
-            current.writeU32(UInt32(bytes).byteSwapped)
+            batch.writer.writeU32(UInt32(bytes).byteSwapped)
         }
         byteCount += (isExtended ? 32 : 20) + bytes
     }
 
     private mutating func beginData(at offset: UInt64, count: Int, to address: ReplyAddress, isLast: Bool) {
         beginChunk(ChunkType.offsetData, to: address, isLast: isLast, bytes: 8 + count)
-        current.writeU64(offset.byteSwapped)
+        batch.writer.writeU64(offset.byteSwapped)
     }
 
     // MARK: Bytes
@@ -205,22 +199,11 @@ package struct ReplyQueue: ~Copyable {
     private mutating func write(_ part: ReadPart) -> Bool {
         switch part {
         case .data(let data):
-            current.writeRaw(data)
+            batch.writer.writeRaw(data)
             return data.count >= Payload.shortestRun
         case .zeroes(let count):
-            current.writeRaw(atMost: count) { $0.initializeMemory(as: UInt8.self, repeating: 0).count }
+            batch.writer.writeRaw(atMost: count) { $0.initializeMemory(as: UInt8.self, repeating: 0).count }
             return false
         }
-    }
-
-    private mutating func reserveBuffer() {
-        if current.count == 0, expectedBytes > 0 { current = ByteWriter(ofPayload: expectedBytes) }
-    }
-
-    private mutating func finishCurrentBuffer() {
-        expectedBytes = min(max(current.count, expectedBytes - expectedBytes / 8), Limits.gatheredReplyBytes)
-        var closed = ByteWriter(ofPayload: 0)
-        swap(&closed, &current)
-        finishedBuffers.append(closed.finishPayload())
     }
 }

@@ -18,14 +18,6 @@ struct MigratingConnection<Disk: Export>: @unchecked Sendable {
     /// Set if the connection comes from the server's predecessor.
     var handed: (progress: PausedTransmission, unsent: Bytes)?
 
-    /// Duplicates a channel's socket descriptor; nil if the process has too many open files.
-    static func duplicateSocket(of channel: any Channel) -> CInt? {
-        let copy = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
-            fcntl($0, F_DUPFD_CLOEXEC, 0)
-        }
-        return copy.flatMap { $0 }.flatMap { $0 >= 0 ? $0 : nil }
-    }
-
     /// Closes the connection; returns false.
     func refuse() -> Bool {
         close(socket)

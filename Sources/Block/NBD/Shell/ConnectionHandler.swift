@@ -281,7 +281,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         let turn: @Sendable () -> Void = { handler.value.runRequestedTurn() }
         let task = DirectTask { handler.value.runRequestedTurn() }
         let transmission = Transmission(
-            connection: connection, export: disk, negotiated: negotiated, budget: server.parts.budget
+            connection: connection, export: disk, negotiated: negotiated, budget: server.parts.resources.budget
         ) { if !task.schedule() { loop.execute(turn) } }
         phase = .transmitting(transmission, disk)
         let rest = input
@@ -301,7 +301,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: sent)
         sent.futureResult.assumeIsolated().whenSuccess { [self] in
             guard let context = self.context else { return }
-            let copy = MigratingConnection<Directory.Disk>.duplicateSocket(of: context.channel)
+            let copy = ServerChannels.duplicateSocket(of: context.channel)
             if copy == nil {
                 server.report(.ended(connection, reason: "the process is out of file descriptors for connections"))
             }
@@ -407,7 +407,7 @@ final class ConnectionHandler<Directory: ExportDirectory>: ChannelInboundHandler
         unsent.writeImmutableBuffer(output)
         let count = unread.readableBytes + unsent.readableBytes
         guard server.parts.detachedBytes.wrappingAdd(count, ordering: .relaxed).newValue <= Limits.handedBytes,
-            let copy = MigratingConnection<Directory.Disk>.duplicateSocket(of: context.channel)
+            let copy = ServerChannels.duplicateSocket(of: context.channel)
         else {
             server.parts.detachedBytes.wrappingSubtract(count, ordering: .relaxed)
             server.parts.reportFailedHandover(of: peer, "the server is short of memory or file descriptors")

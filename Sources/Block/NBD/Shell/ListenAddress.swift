@@ -64,7 +64,7 @@ public enum ListenAddress: Hashable, Sendable, CustomStringConvertible {
 public struct ListenFailure: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
 
-    init(_ address: ListenAddress, _ reason: String) {
+    package init(_ address: ListenAddress, _ reason: String) {
         description = "cannot listen on \(address): \(reason)"
     }
 }

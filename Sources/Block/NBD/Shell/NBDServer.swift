@@ -13,6 +13,8 @@ public final class NBDServer<Directory: ExportDirectory>: Sendable {
     let parts: ServerParts<Directory>
     let state: NIOLoopBound<ServerState<Directory>>
 
+    package var resources: ServerResources { parts.resources }
+
     /// A server that listens nowhere yet.
     public init(directory: Directory, on loop: any EventLoop, options: ServerOptions = ServerOptions()) async {
         Limits.check()
@@ -118,29 +120,12 @@ public final class NBDServer<Directory: ExportDirectory>: Sendable {
     }
 
     private func bootstrap(for address: ListenAddress) -> ServerBootstrap {
-        let state = state
-        let common = ServerBootstrap(group: loop)
-            .serverChannelOption(.backlog, value: Limits.backlog)
-            .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try state.value.accept(channel, at: address) }
-            }
-        guard case .tcp = address else {
-            return common.childChannelOption(.socketOption(.so_sndbuf), value: SocketOptionValue(Limits.localBytes))
-        }
-        return
-            common
-            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-            .childChannelOption(.socketOption(.so_keepalive), value: 1)
-            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPIDLE)), value: Limits.keepAliveSeconds.idle)
-            .childChannelOption(.tcpOption(.init(rawValue: TCP_KEEPINTVL)), value: Limits.keepAliveSeconds.interval)
-            // This replaces the system's limits on the numbers of probes and retransmissions.
-            .childChannelOption(.tcpOption(.init(rawValue: TCP_USER_TIMEOUT)), value: Limits.keptSilenceSeconds * 1000)
+        ServerChannels.bootstrap(for: address, on: loop) { [state] in try state.value.accept($0, at: address) }
     }
 }
 
 extension ListenFailure {
-    init(_ address: ListenAddress, error: any Error) { self.init(address, Self.describe(error)) }
+    package init(_ address: ListenAddress, error: any Error) { self.init(address, Self.describe(error)) }
 
     private static func describe(_ error: any Error) -> String {
         guard let system = error as? IOError else { return "\(error)" }

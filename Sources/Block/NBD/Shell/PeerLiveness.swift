@@ -2,7 +2,7 @@ import Glibc
 import NIOCore
 
 /// What the system knows about the client at the other end of a socket.
-enum PeerLiveness {
+package enum PeerLiveness {
     /// The time before the first check, and the longest time between two checks. A client's system acknowledges at once
     /// when the client reads, and within 40 ms otherwise.
     static let firstCheckDelay = TimeAmount.microseconds(100)
@@ -31,7 +31,7 @@ enum PeerLiveness {
 
     /// True if the client's machine has left probes or data unanswered for `Limits.silenceSeconds`. The machine of a
     /// stopped process still answers.
-    static func isSilent(on channel: any Channel) -> Bool {
+    package static func isSilent(on channel: any Channel) -> Bool {
         let isSilent = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
             of: NIOBSDSocket.Handle.self
         ) { descriptor -> Bool in

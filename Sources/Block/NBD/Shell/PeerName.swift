@@ -6,7 +6,7 @@ import Sockets
 /// A client's display name: its address, or its process if it is on this host.
 package enum PeerName {
     /// `10.0.0.7:40112`, or `process 812 (qemu-system-x86)`.
-    static func of(_ channel: any Channel) -> String {
+    package static func of(_ channel: any Channel) -> String {
         if let address = channel.remoteAddress, let host = address.ipAddress, let port = address.port {
             return host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
         }
@@ -19,9 +19,12 @@ package enum PeerName {
     /// The address in a client's name, without the port; nil for a process.
     package static func address(in name: String) -> String? {
         guard !name.contains(" "), let colon = name.lastIndex(of: ":") else { return nil }
-        let host = name[..<colon].drop { $0 == "[" }.prefix { $0 != "]" }
-        // A listener for IPv6 shows clients of IPv4 in this form.
-        return String(host.hasPrefix("::ffff:") && host.contains(".") ? host.dropFirst(7) : host)
+        return unmapped(String(name[..<colon].drop { $0 == "[" }.prefix { $0 != "]" }))
+    }
+
+    /// Removes the prefix with which a listener for IPv6 shows addresses of IPv4.
+    package static func unmapped(_ address: String) -> String {
+        address.hasPrefix("::ffff:") && address.contains(".") ? String(address.dropFirst(7)) : address
     }
 
     /// True if `text` is the client's name, its address, or the id of its process.

@@ -17,11 +17,7 @@ final class ServerParts<Directory: ExportDirectory>: Sendable {
     let directory: Directory
     let dataPath: DataPath<Directory.Disk>
     let options: ServerOptions
-    let budget = ByteBudget()
-    /// The number of connections that are served.
-    let served = Atomic(0)
-    /// The number of served connections that have lost their client.
-    let abandoned = Atomic(0)
+    let resources: ServerResources
     /// The number of the predecessor's exports whose connections are not served yet.
     let resuming = Atomic(0)
     /// The predecessor's listeners that are not in use yet, by their configured addresses.
@@ -32,6 +28,7 @@ final class ServerParts<Directory: ExportDirectory>: Sendable {
 
     init(directory: Directory, dataPath: DataPath<Directory.Disk>, options: ServerOptions) {
         (self.directory, self.dataPath, self.options) = (directory, dataPath, options)
+        resources = ServerResources(connections: options.connections)
     }
 
     /// Returns the server's part on an event loop, and must be called on that loop. Nil if the server is stopping and
@@ -58,13 +55,4 @@ final class ServerParts<Directory: ExportDirectory>: Sendable {
 
     /// Drops the parts once all have stopped.
     func removeAllParts() { parts.withLock { $0.all = [:] } }
-
-    /// An abandoned connection stays until its export has completed its requests. Such connections must not block
-    /// clients of other exports.
-    var hasCapacity: Bool {
-        let (served, abandoned) = (served.load(ordering: .relaxed), abandoned.load(ordering: .relaxed))
-        if served < options.connections { return true }
-        return served - abandoned < options.connections
-            && abandoned < options.connections * Limits.abandonedPerConnection
-    }
 }

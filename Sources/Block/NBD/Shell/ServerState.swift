@@ -34,11 +34,8 @@ final class ServerState<Directory: ExportDirectory> {
     /// already being refused, this throws, which closes the connection.
     func accept(_ channel: any Channel, at listener: ListenAddress) throws {
         var refusal: OpenFailure?
-        if isStopping || !parts.hasCapacity {
-            let reason =
-                isStopping
-                ? "the server is stopping"
-                : "the server has \(parts.options.connections) connections, which is its limit: close some of them"
+        if isStopping || !parts.resources.hasCapacity {
+            let reason = isStopping ? "the server is stopping" : parts.resources.refusal
             report(.turnedAway(peer: PeerName.of(channel), reason: reason))
             guard !isStopping, refusedConnections < Limits.refusedConnections else { throw RejectionReason() }
             refusal = OpenFailure(.refused, reason)
@@ -49,9 +46,9 @@ final class ServerState<Directory: ExportDirectory> {
             connection: connection, from: ConnectionOrigin(listener: listener.description), server: self,
             refusal: refusal)
         connections[connection] = handler
-        if refusal == nil { parts.served.wrappingAdd(1, ordering: .relaxed) }
+        if refusal == nil { parts.resources.served.wrappingAdd(1, ordering: .relaxed) }
         do {
-            try Self.prepare(channel, for: handler)
+            try ServerChannels.prepare(channel, for: handler)
         } catch {
             removeConnection(connection)
             throw error
@@ -73,44 +70,26 @@ final class ServerState<Directory: ExportDirectory> {
 
     private func serve(_ socket: CInt, with handler: ConnectionHandler<Directory>) {
         connections[handler.connection] = handler
-        let bound = NIOLoopBound(handler, eventLoop: loop)
-        ClientBootstrap(group: loop)
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try Self.prepare(channel, for: bound.value) }
-            }
-            .withConnectedSocket(socket)
-            .whenFailure { _ in bound.value.handleFailedAdoption() }
-    }
-
-    private static func prepare(_ channel: any Channel, for handler: ConnectionHandler<Directory>) throws {
-        let receive = AdaptiveRecvByteBufferAllocator(
-            minimum: Limits.receiveBytes.least, initial: Limits.receiveBytes.first,
-            maximum: Limits.receiveBytes.greatest)
-        let marks = ChannelOptions.Types.WriteBufferWaterMark(
-            low: Limits.unsentBytes.low, high: Limits.unsentBytes.high)
-        try channel.syncOptions?.setOption(.autoRead, value: false)
-        try channel.syncOptions?.setOption(.maxMessagesPerRead, value: Limits.receivesPerTurn)
-        try channel.syncOptions?.setOption(.recvAllocator, value: receive)
-        try channel.syncOptions?.setOption(.writeBufferWaterMark, value: marks)
-        try channel.pipeline.syncOperations.addHandler(handler)
+        ServerChannels.adopt(socket, on: loop, for: handler).assumeIsolated()
+            .whenFailure { _ in handler.handleFailedAdoption() }
     }
 
     var isUseful: Bool {
-        !connections.isEmpty || parts.served.load(ordering: .relaxed) > 0 || isStopping
+        !connections.isEmpty || parts.resources.served.load(ordering: .relaxed) > 0 || isStopping
             || listeners.contains { $0.file?.exists ?? true }
     }
 
     private func removeConnection(_ connection: ConnectionID) {
         guard let handler = connections.removeValue(forKey: connection) else { return }
         guard !handler.isRefused else { return refusedConnections -= 1 }
-        if moved.remove(connection) == nil { parts.served.wrappingSubtract(1, ordering: .relaxed) }
-        if abandoned.remove(connection) != nil { parts.abandoned.wrappingSubtract(1, ordering: .relaxed) }
+        if moved.remove(connection) == nil { parts.resources.served.wrappingSubtract(1, ordering: .relaxed) }
+        if abandoned.remove(connection) != nil { parts.resources.abandoned.wrappingSubtract(1, ordering: .relaxed) }
     }
 
     /// Marks a connection as abandoned by its client. The connection remains until its pending requests complete.
     func markAbandoned(of handler: ConnectionHandler<Directory>) {
         guard !handler.isRefused, abandoned.insert(handler.connection).inserted else { return }
-        parts.abandoned.wrappingAdd(1, ordering: .relaxed)
+        parts.resources.abandoned.wrappingAdd(1, ordering: .relaxed)
     }
 
     func report(_ event: ServerEvent) {
@@ -194,7 +173,7 @@ final class ServerState<Directory: ExportDirectory> {
         return listeners.compactMap { channel, file, address in
             defer { channel.close(promise: nil) }
             guard let address, file?.exists != false,
-                let copy = MigratingConnection<Directory.Disk>.duplicateSocket(of: channel)
+                let copy = ServerChannels.duplicateSocket(of: channel)
             else { return nil }
             return HandedState.Listener(descriptor: copy, address: address.description)
         }
@@ -205,7 +184,7 @@ final class ServerState<Directory: ExportDirectory> {
     >] { Array(connections.values).compactMap { $0.detach(repeating: unanswered) } }
 
     func adopt(_ handshake: HandedState.Connection<PausedNegotiation>) {
-        parts.served.wrappingAdd(1, ordering: .relaxed)
+        parts.resources.served.wrappingAdd(1, ordering: .relaxed)
         serve(handshake.socket.descriptor, with: ConnectionHandler(handshake, as: nextConnection(), server: self))
     }
 
@@ -216,7 +195,7 @@ final class ServerState<Directory: ExportDirectory> {
             connection: nextConnection(), socket: socket.descriptor, origin: socket.origin, disk: disk,
             negotiated: handed.progress.negotiated, input: socket.unread.withUnsafeBytes { ByteBuffer(bytes: $0) },
             encryption: nil, handed: (handed.progress, socket.unsent))
-        parts.served.wrappingAdd(1, ordering: .relaxed)
+        parts.resources.served.wrappingAdd(1, ordering: .relaxed)
         return target.submit { parts.part(on: target)?.state.value.adopt(arrival) ?? arrival.refuse() }
     }
 }
