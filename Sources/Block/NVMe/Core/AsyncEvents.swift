@@ -1,0 +1,44 @@
+/// The events that a controller has to report, and the host's one Asynchronous Event Request.
+///
+/// A host can send its next request only when it has received an event. So that request confirms that the host still used
+/// the controller after the event. Unlike in the specification, an unread log does not mask later events: a confirmation must
+/// not depend on it.
+struct AsyncEvents {
+    /// The raw value is the event's bit in the host's configuration.
+    enum Event: UInt32 {
+        case namespaceChanged = 0x100
+        case pathChanged = 0x800
+
+        /// The log page, the kind of notice, and the type "notice".
+        var result: UInt64 { self == .pathChanged ? 0x0c_03_02 : 0x04_00_02 }
+    }
+
+    static let supported = Event.namespaceChanged.rawValue | Event.pathChanged.rawValue
+
+    /// The events that the host wants. Others wait until it does.
+    var enabled: UInt32 = 0
+    private var pending: UInt32 = 0
+    private var requestSlot: Int?
+    private var confirmation: (isSent: Bool, confirmed: () -> Void)?
+
+    mutating func raise(_ event: Event) { pending |= event.rawValue }
+
+    mutating func requestConfirmation(_ confirmed: @escaping () -> Void) { confirmation = (false, confirmed) }
+
+    /// Returns what has waited for this request as a confirmation.
+    mutating func addRequest(slot: Int) throws(Status) -> (() -> Void)? {
+        guard requestSlot == nil else { throw .tooManyEventRequests }
+        requestSlot = slot
+        return confirmation?.isSent == true ? confirmation.take()?.confirmed : nil
+    }
+
+    /// The completion that must be sent now.
+    mutating func next() -> (slot: Int, result: UInt64)? {
+        let due = pending & enabled | (confirmation == nil ? 0 : Event.pathChanged.rawValue)
+        guard due != 0, let slot = requestSlot.take() else { return nil }
+        let event: Event = due & Event.pathChanged.rawValue != 0 ? .pathChanged : .namespaceChanged
+        pending &= ~event.rawValue
+        confirmation?.isSent = true
+        return (slot, event.result)
+    }
+}

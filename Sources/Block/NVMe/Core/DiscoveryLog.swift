@@ -1,0 +1,31 @@
+import NBD
+
+/// The discovery log of one host. A read of its beginning fetches the entries again; other reads see the same ones.
+struct DiscoveryLog {
+    private let requiresTLS: Bool
+    private var entries: [DiscoveryEntry] = []
+    private var generation = 0
+    private var page: Page?
+    private var waiting: (slot: Int, request: LogRequest)?
+
+    init(requiresTLS: Bool) { self.requiresTLS = requiresTLS }
+
+    /// Nil if the request waits for `update`.
+    mutating func read(_ request: LogRequest, slot: Int) throws(Status) -> [ReadPart]? {
+        guard request.log == .discovery else { throw .invalidLogPage }
+        if let page, request.offset > 0 { return try request.part(of: page) }
+        guard waiting == nil else { throw .temporaryError }
+        waiting = (slot, request)
+        return nil
+    }
+
+    /// Returns the answer to the waiting request. `new` is nil if the entries are not available.
+    mutating func update(_ new: [DiscoveryEntry]?) -> (slot: Int, Result<[ReadPart], Status>) {
+        guard let (slot, request) = waiting.take() else { preconditionFailure("no request waits for entries") }
+        guard let new else { return (slot, .failure(.temporaryError)) }
+        if new != entries { (entries, generation) = (new, generation + 1) }
+        let page = Page.discovery(entries, generation: generation, requiresTLS: requiresTLS)
+        self.page = page
+        return (slot, Result { () throws(Status) in try request.part(of: page) })
+    }
+}

@@ -1,0 +1,273 @@
+import NBD
+import Wire
+
+/// What a controller needs from its shell. No method calls the controller before it returns.
+package protocol ControllerEnvironment: AnyObject {
+    /// Schedules a call of `resume`.
+    func requestTurn()
+    /// Fetches the host's entries, and passes them to `discovered`.
+    func discover()
+    /// Closes the export, and then calls `exportDidClose`.
+    func closeExport()
+    /// All queues have ended. There is a reason unless the host has closed a connection.
+    func controllerDidEnd(reason: String?)
+}
+
+/// One host's association with a subsystem: its queues, its admin commands and its lifetime. No I/O.
+///
+/// The export hears of an end only in `resume`, because the export itself may have caused it.
+package final class NVMeController: CommandSet, PathController {
+    private let id: UInt16
+    private let subsystem: String
+    private let environment: any ControllerEnvironment
+    private let admin: QueuePair
+    /// Nil for a discovery controller.
+    private let namespace: Namespace?
+    private var queues = [QueuePair?](repeating: nil, count: NVMeLimits.ioQueues)
+    private var properties = ControllerProperties()
+    private var events = AsyncEvents()
+    private var discovery: DiscoveryLog
+    private var keepAliveMilliseconds: UInt32
+    private var silentSeconds = 0
+    private var shutdownSeconds = 0
+    private var pathChanges = 0
+    private var hasNamespaceChanged = false
+    private var isEnded = false
+
+    /// Accepts the Connect command of an admin queue. Without an admission, it is a discovery controller.
+    package init(
+        _ request: ConnectRequest, on admin: QueuePair, id: UInt16, serving admission: Admission?,
+        connection: ConnectionID,
+        isEncrypted: Bool, environment: any ControllerEnvironment
+    ) {
+        (subsystem, keepAliveMilliseconds) = (request.subsystem, request.keepAliveMilliseconds)
+        (self.id, self.admin, self.environment) = (id, admin, environment)
+        namespace = admission.map { Namespace($0, connection: connection) }
+        discovery = DiscoveryLog(requiresTLS: isEncrypted)
+        admin.accept(request, controller: id, commands: self)
+    }
+
+    // MARK: Events of the shell
+
+    /// Begins to use the export. This must be the first event.
+    package func start(peer: String, isSilent: @escaping () -> Bool) {
+        namespace?.path?.attach(self)
+        namespace?.join(as: ExportClient(name: peer, tracksSize: true, isSilent: isSilent) { self.end() })
+    }
+
+    /// Answers the Connect command of an I/O queue, and returns whether it has succeeded.
+    package func add(_ queue: QueuePair, _ request: ConnectRequest) -> Bool {
+        let index = Int(request.queueID) - 1
+        guard let namespace, namespace.isServing else {
+            queue.refuse(request.slot, .unknownController)
+            return false
+        }
+        guard properties.state == .ready, queues[index] == nil else {
+            queue.refuse(request.slot, ConnectRefusal(.sequenceError))
+            return false
+        }
+        (queues[index], silentSeconds) = (queue, 0)
+        queue.accept(request, controller: id, commands: IOCommands(queue, namespace, of: self))
+        return true
+    }
+
+    package func resume() {
+        namespace?.refresh()
+        if namespace?.leave() == true { environment.closeExport() }
+    }
+
+    /// A second has passed. Time in which the server does not run is not held against the host.
+    package func tick() {
+        if properties.state == .shuttingDown { shutdownSeconds += 1 }
+        if shutdownSeconds >= NVMeLimits.shutdownSeconds { properties.completeShutdown() }
+        silentSeconds += 1
+        // No data depends on this timeout, so a busy host gets twice its time.
+        let timeout = 2 * ((Int(keepAliveMilliseconds) + 999) / 1000)
+        let limit = timeout > 0 ? timeout : namespace?.isServing == true ? Int.max : NVMeLimits.idleSeconds
+        if silentSeconds > limit { end(reason: "it has sent no Keep Alive command for \(limit) s") }
+    }
+
+    package func exportDidClose() { properties.completeShutdown() }
+
+    /// `entries` is nil if they are not available now.
+    package func discovered(_ entries: [DiscoveryEntry]?) {
+        switch discovery.update(entries) {
+        case (let slot, .success(let parts)): admin.complete(slot, parts: parts)
+        case (let slot, .failure(let status)): admin.complete(slot, status)
+        }
+    }
+
+    // MARK: Events of the path
+
+    package func stateDidChange() {
+        pathChanges += 1
+        events.raise(.pathChanged)
+        sendEvent()
+    }
+
+    package func sizeDidChange() {
+        hasNamespaceChanged = true
+        events.raise(.namespaceChanged)
+        sendEvent()
+        requestTurn()
+    }
+
+    package func requestConfirmation(_ confirmed: @escaping () -> Void) {
+        guard namespace?.isServing == true else { return }
+        events.requestConfirmation(confirmed)
+        stateDidChange()
+    }
+
+    package func disconnect(because reason: String) { end(reason: reason) }
+
+    private func sendEvent() {
+        if let (slot, result) = events.next() { admin.complete(slot, result: result) }
+    }
+
+    // MARK: The end
+
+    func requestTurn() { environment.requestTurn() }
+
+    func queueDidEnd(wasBusy: Bool) { end() }
+
+    func end(reason: String? = nil) {
+        guard !isEnded else { return }
+        isEnded = true
+        stopServing(isShutdown: false)
+        admin.end()
+        environment.controllerDidEnd(reason: reason)
+    }
+
+    private func stopServing(isShutdown: Bool) {
+        events = AsyncEvents()
+        guard let namespace else { return properties.completeShutdown() }
+        guard namespace.isServing else { return }
+        namespace.stop(isShutdown: isShutdown)
+        for queue in queues { queue?.end() }
+        requestTurn()
+    }
+
+    // MARK: Admin commands
+
+    func execute(_ command: NVMeCommand, _ data: Bytes, slot: Int) throws(Status) {
+        silentSeconds = 0
+        if let type = command.fabricsType { return admin.complete(slot, result: try execute(type, command)) }
+        guard let opcode = AdminOpcode(rawValue: command.opcode) else { throw .invalidOpcode }
+        guard properties.state == .ready || opcode == .keepAlive else { throw .sequenceError }
+        switch opcode {
+        case .identify:
+            guard command.dataBytes == Page.identifyBytes else { throw .invalidDataLength }
+            admin.complete(slot, data: Bytes(try identify(command).bytes))
+        case .getLogPage:
+            guard let parts = try readLog(command, slot: slot) else { return environment.discover() }
+            admin.complete(slot, parts: parts)
+        case .getFeatures:
+            // Only current values can be selected.
+            guard command.dword10 & 0x700 == 0 else { throw .invalidField }
+            admin.complete(slot, result: UInt64(value(of: try feature(of: command))))
+        case .setFeatures:
+            admin.complete(slot, result: UInt64(try setFeature(command)))
+            sendEvent()
+        case _ where command.dataBytes > 0: throw .invalidDataLength
+        case .eventRequest:
+            let confirmed = try events.addRequest(slot: slot)
+            confirmed?()
+            sendEvent()
+        // The result says that the command was not aborted.
+        case .abort: admin.complete(slot, result: 1)
+        case .keepAlive: admin.complete(slot)
+        }
+    }
+
+    private func execute(_ type: FabricsType, _ command: NVMeCommand) throws(Status) -> UInt64 {
+        guard type != .connect else { throw .sequenceError }
+        guard command.dataBytes == 0 else { throw .invalidDataLength }
+        guard type == .setProperty else { return try properties.get(command) }
+        try properties.set(command)
+        if properties.state == .reset || properties.state == .shuttingDown {
+            stopServing(isShutdown: properties.state == .shuttingDown)
+        }
+        return 0
+    }
+
+    private func identify(_ command: NVMeCommand) throws(Status) -> Page {
+        let structure = command.dword10 & 0xff
+        if structure == 1 { return .controller(id: id, subsystem: subsystem, namespace) }
+        guard let namespace else { throw .invalidField }
+        switch structure {
+        case 0, 3:
+            guard command.namespace == NVMeCommand.soleNamespace else { throw .invalidNamespace }
+            namespace.refresh()
+            return structure == 0 ? .namespace(namespace) : .identifiers(of: namespace)
+        case 2:
+            guard command.namespace < NVMeCommand.allNamespaces - 1 else { throw .invalidNamespace }
+            return .namespaceList(isEmpty: command.namespace >= NVMeCommand.soleNamespace)
+        case 6 where command.dword11 >> 24 == 0: return .commandLimits(namespace)
+        default: throw .invalidField
+        }
+    }
+
+    /// Nil if the command waits for `discovered`.
+    private func readLog(_ command: NVMeCommand, slot: Int) throws(Status) -> [ReadPart]? {
+        let request = try LogRequest(command)
+        guard let namespace else { return try discovery.read(request, slot: slot) }
+        guard command.namespace <= NVMeCommand.soleNamespace || command.namespace == NVMeCommand.allNamespaces else {
+            throw .invalidNamespace
+        }
+        let page: Page
+        switch request.log {
+        case .errors: page = .errors
+        case .health: page = .health(namespace.usage)
+        case .firmware: page = .firmware
+        case .commandEffects: page = .commandEffects(namespace.features)
+        case .changedNamespaces: page = .namespaceList(isEmpty: !hasNamespaceChanged)
+        case .pathStates:
+            let state = namespace.path?.state ?? .optimized
+            page = .pathState(state, changes: pathChanges, isGroupOnly: request.wantsGroupsOnly)
+        case .discovery: throw .invalidLogPage
+        }
+        let parts = try request.part(of: page)
+        if request.log == .changedNamespaces, !request.retainsEvent { hasNamespaceChanged = false }
+        return parts
+    }
+
+    // MARK: Features
+
+    private enum Feature: UInt32 {
+        case queueCount = 0x07
+        case events = 0x0b
+        case keepAlive = 0x0f
+    }
+
+    private func feature(of command: NVMeCommand) throws(Status) -> Feature {
+        guard let feature = Feature(rawValue: command.dword10 & 0xff), feature != .queueCount || namespace != nil else {
+            throw .invalidField
+        }
+        guard command.dataBytes == 0 else { throw .invalidDataLength }
+        return feature
+    }
+
+    private func value(of feature: Feature) -> UInt32 {
+        switch feature {
+        case .queueCount: UInt32(NVMeLimits.ioQueues - 1) * 0x1_0001
+        case .events: events.enabled
+        case .keepAlive: keepAliveMilliseconds
+        }
+    }
+
+    private func setFeature(_ command: NVMeCommand) throws(Status) -> UInt32 {
+        let (feature, new) = (try feature(of: command), command.dword11)
+        guard command.dword10 >> 31 == 0 else { throw .notSaveable }
+        switch feature {
+        case .queueCount:
+            guard new & 0xffff != 0xffff, new >> 16 != 0xffff else { throw .invalidField }
+            guard queues.allSatisfy({ $0 == nil }) else { throw .sequenceError }
+        case .events:
+            // The low byte asks for health warnings, of which there are none.
+            guard new & ~(namespace == nil ? 0 : AsyncEvents.supported | 0xff) == 0 else { throw .invalidField }
+            events.enabled = new
+        case .keepAlive: keepAliveMilliseconds = new
+        }
+        return value(of: feature)
+    }
+}
