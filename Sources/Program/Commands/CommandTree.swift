@@ -9,7 +9,8 @@ package enum CommandTree {
 
     /// The top-level command groups of `nacre`.
     package static let commandGroups: [any ParsableCommand.Type] = [
-        rbd, rados, MonitorCommandGroup<NVMeCommandGroup>.self, MonitorCommandGroup<FileSystemCommandGroups>.self, HostCommand.self, PoolCommand.self,
+        rbd, rados, MonitorCommandGroup<NVMeCommandGroup>.self, MonitorCommandGroup<FileSystemCommandGroups>.self,
+        HostCommand.self, PoolCommand.self,
         PlacementGroupCommand.self,
         CrushToolCommand.self,
         AuthCommand.self, SettingsCommand.self, LogCommand.self, WatchCommand.self, ImageCommandTree.slow,

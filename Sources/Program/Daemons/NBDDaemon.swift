@@ -67,7 +67,8 @@ package struct NBDConfiguration: Sendable {
     /// The name and the addresses of the gateway, as reported to the monitors.
     fileprivate func baseReport(_ service: NVMeService) -> GatewayReport {
         GatewayReport(
-            name: GatewayReporter.name(host: HostName.current, addresses.isEmpty ? nvme.map(\.listenAddress) : addresses),
+            name: GatewayReporter.name(
+                host: HostName.current, addresses.isEmpty ? nvme.map(\.listenAddress) : addresses),
             addresses: addresses.map(\.description) + service.announced + machines.map(\.path))
     }
 
@@ -165,7 +166,8 @@ package struct NBDConfiguration: Sendable {
             for socket in sockets { bound.append(uri(try await server.listen(on: socket))) }
             for address in listen { bound.append(uri(try await server.listen(on: address))) }
             let (control, configured) = (startControl(budget), virtioServers)
-            let exitsWhenUnreachable = exitsWhenUnreachable && configured.isEmpty && control == nil && nvme.bound.isEmpty
+            let exitsWhenUnreachable =
+                exitsWhenUnreachable && configured.isEmpty && control == nil && nvme.bound.isEmpty
             // This must come before the directory refuses clients: QEMU does not recover from such a refusal.
             @Sendable func stopAdmittingMachines() async -> [VirtioBlockServer] {
                 let all = await configured + (control?.close() ?? [])
@@ -243,7 +245,8 @@ extension RunningDaemon {
         let server = await images.server(on: cluster.loop, options: options)
         let nvme: NVMeService
         do {
-            nvme = try await .start(configuration.nvme, images, of: cluster, monitors: monitors, beside: server, options)
+            nvme = try await .start(
+                configuration.nvme, images, of: cluster, monitors: monitors, beside: server, options)
         } catch {
             await loops.shutdown()
             throw error
@@ -263,11 +266,10 @@ extension RunningDaemon {
         if let handed = await configuration.predecessor?.takeConnections(logger) {
             await server.resume(handed, listeningOn: configuration.addresses)
         }
-        // Hosts can be admitted as soon as the gateway is ready.
-        if !nvme.announced.isEmpty { await reporter.announce() }
         let handOver: HandOver = { await server.handOver(within: shutdownTimeout, deadline: $0) }
-        return try await configuration.serve(
-            server, images, on: cluster.loop, logger, nvme: nvme, metrics: MetricsSource(cluster, images.use, of: monitors),
+        let daemon = try await configuration.serve(
+            server, images, on: cluster.loop, logger, nvme: nvme,
+            metrics: MetricsSource(cluster, images.use, of: monitors),
             willStop: willStop, handOver: handOver
         ) { budget in
             store.map { VhostUserControl($0, images, budget, on: cluster.loop, logger) }
@@ -277,6 +279,9 @@ extension RunningDaemon {
             await troubleReporter.end()
             await loops.shutdown()
         }
+        // Hosts can be admitted as soon as the gateway is ready.
+        if !nvme.announced.isEmpty { await reporter.announce() }
+        return daemon
     }
 
     /// Connects to the cluster. A missing quorum has the same timeout as unreachable monitors, because hosts boot at

@@ -33,9 +33,11 @@ package struct NVMeListener: Sendable {
             let address = try numeric(listen[index], defaultPort: defaultPort)
             let other = publicAddresses.isEmpty ? nil : try numeric(publicAddresses[index], defaultPort: 0)
             if let other, other.isEverywhere {
-                throw CommandError(errno: EINVAL, "no host can connect to \(other.host): give another --nvme-public-addr")
+                throw CommandError(
+                    errno: EINVAL, "no host can connect to \(other.host): give another --nvme-public-addr")
             }
-            return NVMeListener(address: address, publicAddress: other, requiresTLS: !address.isLoopback && !allowRemote)
+            return NVMeListener(
+                address: address, publicAddress: other, requiresTLS: !address.isLoopback && !allowRemote)
         }
     }
 
@@ -44,7 +46,8 @@ package struct NVMeListener: Sendable {
         guard endpoint.isNumeric else {
             throw CommandError(
                 errno: EINVAL,
-                "'\(Text.short(text))' is not an IP address, which NVMe needs: give one such as 10.1.0.5 or [fd00::5]:4420")
+                "'\(Text.short(text))' is not an IP address, which NVMe needs: give one such as 10.1.0.5 or [fd00::5]:4420"
+            )
         }
         return endpoint
     }

@@ -38,7 +38,8 @@ extension NVMeDisk {
     /// changes the ids of snapshots.
     init(_ attachment: ImageAttachment, of info: ImageInfo, in images: Images, _ cluster: Cluster) async throws {
         let identity = try await ImageIdentity(info, of: images.poolID, in: cluster).description
-        var digest = ByteReader(Digest.of(Bytes(identity + (attachment.snapshot == nil ? "" : " \(attachment.number)"))))
+        var digest = ByteReader(
+            Digest.of(Bytes(identity + (attachment.snapshot == nil ? "" : " \(attachment.number)"))))
         var uuid = try UniqueID(from: &digest)
         // Version 8 of RFC 9562.
         (uuid.high, uuid.low) = (uuid.high & ~0xf000 | 0x8000, uuid.low & ~(3 << 62) | 2 << 62)

@@ -27,7 +27,9 @@ struct ImageArguments: ParsableArguments, TargetArguments {
     @OptionGroup var location: PoolAndImageOptions
 
     /// Splits the arguments into the image and the rest. Throws EINVAL, naming a missing or extra argument.
-    func split(_ others: [String], orMore: Bool = false, orSnapshot: Bool = false) throws(CommandError) -> (spec: ImageSpec, others: [String]) {
+    func split(_ others: [String], orMore: Bool = false, orSnapshot: Bool = false) throws(CommandError) -> (
+        spec: ImageSpec, others: [String]
+    ) {
         var arguments = words[...]
         let spec = try ImageSpec(
             spec: location.image == nil ? arguments.popFirst() : nil, pool: location.pool,

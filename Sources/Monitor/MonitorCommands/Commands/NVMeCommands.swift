@@ -119,7 +119,8 @@ extension MapDraft {
         guard records.withPrefix(MonitorRecords.nvmeHostKey("")).count < MonitorBounds.nvmeHosts else {
             throw CommandFailure(
                 EDQUOT,
-                "there are \(MonitorBounds.nvmeHosts) NVMe hosts, which is the limit: remove the disks and keys of some")
+                "there are \(MonitorBounds.nvmeHosts) NVMe hosts, which is the limit: remove the disks and keys of some"
+            )
         }
     }
 

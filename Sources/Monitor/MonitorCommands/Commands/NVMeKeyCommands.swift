@@ -28,7 +28,8 @@ enum NVMeKeyCommands {
         try draft.requireRoom(for: host)
         guard host.disks.isEmpty || arguments.flag(confirmation) else {
             throw CommandFailure(
-                EPERM, "\(host.nqn) has disks, and would lose its connections: disconnect it, and add --\(confirmation)")
+                EPERM, "\(host.nqn) has disks, and would lose its connections: disconnect it, and add --\(confirmation)"
+            )
         }
         try store([makeKey(view)], of: host, in: &draft)
         return CommandResult("created a key for \(host.nqn)")

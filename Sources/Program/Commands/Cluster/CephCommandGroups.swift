@@ -36,7 +36,9 @@ enum CephCommandGroups {
     ]
 
     enum Gateways: CommandPrefix {
-        static let (words, help, isShown) = ("gateway", "Show the gateways, which serve images over NBD and NVMe, or S3.", true)
+        static let (words, help, isShown) = (
+            "gateway", "Show the gateways, which serve images over NBD and NVMe, or S3.", true
+        )
     }
     enum Keys: CommandPrefix {
         static let (words, help, isShown) = ("config-key", "Store values of other programs with the monitors.", true)

@@ -59,7 +59,7 @@ final class AttachedSubsystems: SubsystemDirectory {
         let deadline = ContinuousClock.now + Self.timeout
         let areGone = await known.disks.concurrentMap { [cluster] disk -> Bool in
             guard ContinuousClock.now < deadline else { return false }
-            let isGone = try? await withTimeout(deadline - .now, .abandon) {
+            let isGone = try? await withTimeout(deadline - .now, then: .abandon) {
                 try await AttachedDisk.find(disk, of: host, in: cluster) == nil
             }
             return isGone == true
@@ -81,7 +81,7 @@ final class AttachedSubsystems: SubsystemDirectory {
             }
     }
 
-    func open(_ subsystem: String, for host: String, peer: String) async throws(OpenFailure) -> Admission {
+    func open(_ subsystem: String, for host: String, peer: String) async throws(OpenFailure) -> NVMe.Admission {
         let known: NVMeHost = try await ask(NVMeRequest.host, ["host": host])
         do {
             if let record = known.disks.first(where: { $0.subsystem == subsystem }), let uuid = UniqueID(record.uuid),
@@ -90,7 +90,7 @@ final class AttachedSubsystems: SubsystemDirectory {
                 let path = try await images.openPath(
                     to: disk.spec, id: disk.info.id, attachment: disk.attachment.number, for: peer)
                 let bytes = [uuid.high, uuid.low].flatMap { withUnsafeBytes(of: $0.bigEndian, Array.init) }
-                return Admission(
+                return NVMe.Admission(
                     export: path, controllerID: path.controllerID, uuid: Bytes(bytes),
                     serial: String(record.uuid.filter(\.isHexDigit).prefix(20))
                 ) { await path.close() }

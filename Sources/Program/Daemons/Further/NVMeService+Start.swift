@@ -12,6 +12,8 @@ import Tasks
 extension NVMeService {
     /// A connection whose key was deleted ends after this time.
     private static let keyCheckInterval: Duration = .seconds(5)
+    /// Hosts repeat their requests anyway, and NBD clients wait meanwhile if they are being handed over.
+    private static let stopTimeout: Duration = .seconds(3)
 
     /// Serves the images of a cluster.
     static func start(
@@ -64,7 +66,7 @@ extension NVMeService {
         let checks = Task { while await Poller(every: keyCheckInterval).next() { await server.recheckKeys() } }
         service.stop = {
             checks.cancel()
-            await server.stop(within: RunningDaemon.shutdownTimeout)
+            await server.stop(within: stopTimeout)
         }
         return service
     }
