@@ -1,0 +1,231 @@
+"""Attachments and keys decide which NVMe host sees which image."""
+
+import contextlib
+import errno
+
+import pytest
+from harness.commands import Command
+from harness.disks import wait_until_closed
+from harness.error_advice import follow, printed
+from harness.nvme import Controller, NVMeError, Status, connect_lines, discover, host_nqn
+from harness.processes import wait_until
+
+pytestmark = pytest.mark.soak("nvme")
+
+HOST, OTHER = host_nqn(1), host_nqn(2)
+OLD, NEW = b"o" * 4096, b"n" * 4096
+SURE = "--yes-i-really-mean-it"
+
+
+class Site:
+    """A cluster with the image `disk`, and an NVMe gateway at `address`."""
+
+    def __init__(self, cluster):
+        self.cluster, self.workspace, self.nacre, self.rbd = cluster, cluster.workspace, cluster.nacre, cluster.rbd
+        cluster.create_pool("rbd")
+        cluster.create_image("disk", "8M")
+        cluster.write_image("rbd/disk", OLD)
+        wait_until_closed(self.rbd, "disk")
+        self.address = self.start_gateway("first")
+
+    def start_gateway(self, name, *options):
+        address = self.workspace.address()
+        self.cluster.start_gateway(name, "--nvme-listen", address, *options)
+        return address
+
+    def admit(self, image, *options, host=HOST):
+        """Returns the subsystem."""
+        return self.rbd.json("attachment", "add", "--nvme", host, image, *options)["nvme"]["disks"][0]["subsystem"]
+
+    def connect(self, subsystem, host=HOST, **options):
+        return Controller(self.workspace, self.address, subsystem, host, **options)
+
+    def read(self, subsystem, **options):
+        controller = self.connect(subsystem, **options)
+        data = controller.read(0, 4096)
+        controller.disconnect()
+        return data
+
+    def discovered(self, host=HOST, **options):
+        return {entry.subsystem for entry in discover(self.workspace, self.address, host, **options)}
+
+    def assert_refused(self, subsystem, **options):
+        with pytest.raises(NVMeError) as refusal:
+            self.connect(subsystem, **options)
+        assert (refusal.value.status, refusal.value.is_final) == (Status.INVALID_HOST, True)
+
+    def delete_pool(self, name):
+        self.nacre("osd", "pool", "delete", name, name, "--yes-i-really-really-mean-it")
+
+
+@pytest.fixture
+def site(own_cluster):
+    return Site(own_cluster())
+
+
+def is_cut_off(controller):
+    with contextlib.suppress(ConnectionError, NVMeError):
+        controller.read(0, 512)
+        return False
+    return True
+
+
+@pytest.mark.core
+def test_host_sees_its_own_disks_at_all_gateways(site, workspace):
+    addresses = {site.address, site.start_gateway("second")}
+    script = site.rbd("attachment", "add", "--nvme", HOST, "disk")
+    assert script == site.rbd("attachment", "add", "--nvme", HOST, "disk") == site.nacre("nvme", "setup", HOST)
+    lines = connect_lines(script)
+    assert {line.address for line in lines} == addresses
+    assert {entry.address for entry in discover(workspace, site.address, HOST)} == addresses
+    assert f"nvme://{site.address}" in site.nacre("gateway", "ls")
+    controllers = [Controller(workspace, line.address, line.subsystem, line.host) for line in lines]
+    assert [each.read(0, 4096) for each in controllers] == [OLD, OLD]
+    (disk,) = site.nacre.json("nvme", "setup", HOST)["disks"]
+    assert bytes.fromhex(disk["uuid"].replace("-", "")) in controllers[0].identify(3, 1)
+    assert site.discovered(OTHER) == set()
+    site.assert_refused(disk["subsystem"], host=OTHER)
+
+    site.rbd("attachment", "rm", "disk", HOST)
+    wait_until("the host reads no more", lambda: all(map(is_cut_off, controllers)))
+    assert site.discovered() == set() and site.nacre.json("nvme", "ls") == []
+    site.assert_refused(disk["subsystem"])
+
+
+def test_disks_follow_their_image(site):
+    site.rbd("snap", "create", "disk@s")
+    site.cluster.write_image("rbd/disk", NEW)
+    wait_until_closed(site.rbd, "disk")
+    head, snapshot = site.admit("disk"), site.admit("disk@s")
+
+    def check():
+        assert site.discovered() == {head, snapshot}
+        assert (site.read(head), site.read(snapshot)) == (NEW, OLD)
+
+    site.rbd("rename", "disk", "renamed")
+    site.rbd("snap", "rename", "renamed@s", "renamed@t")
+    site.cluster.create_image("disk")
+    check()
+    site.cluster.create_pool("far")
+    site.rbd("namespace", "create", "far/n")
+    site.rbd("migration", "prepare", "renamed", "far/n/moved")
+    connected = [site.connect(head), site.connect(snapshot)]
+    for step in "execute", "commit":
+        check()
+        site.rbd("migration", step, "far/n/moved")
+    assert [each.read(0, 4096) for each in connected] == [NEW, OLD]
+    check()
+    site.delete_pool("rbd")
+    check()
+    disks = site.nacre.json("nvme", "setup", HOST)["disks"]
+    assert [each["image"] for each in disks] == ["far/n/moved", "far/n/moved@t"]
+    assert (site.admit("far/n/moved"), site.admit("far/n/moved@t")) == (head, snapshot)
+    for each in connected:
+        each.disconnect()
+    wait_until_closed(site.rbd, "far/n/moved")
+    assert HOST in site.rbd.error("trash", "mv", "far/n/moved", status=errno.EBUSY)
+    site.delete_pool("far")
+    wait_until("the disks are gone", lambda: not site.discovered())
+    site.assert_refused(head)
+
+
+def test_snapshot_is_read_beside_any_writer(site):
+    site.rbd("snap", "create", "disk@s")
+    subsystem = site.admit("disk@s")
+    site.cluster.write_image("rbd/disk", NEW)
+    assert site.read(subsystem) == OLD
+    assert f"{HOST} (reads @s)" in site.rbd("status", "disk")
+
+    wait_until_closed(site.rbd, "disk")
+    identifier = site.rbd.json("info", "disk")["id"]
+    site.rbd("trash", "mv", "disk")
+    assert site.discovered() == set()
+    site.assert_refused(subsystem)
+    site.rbd("trash", "restore", identifier)
+    reader, other = site.connect(subsystem), site.connect(site.admit("disk@s", host=OTHER), OTHER)
+    assert reader.is_read_only()
+    site.rbd("attachment", "rm", "disk@s", OTHER)
+    wait_until("the other host reads no more", lambda: is_cut_off(other))
+    assert reader.read(0, 4096) == OLD
+
+    reader.disconnect()
+    other.disconnect()
+    wait_until_closed(site.rbd, "disk")
+    site.rbd("snap", "rm", "disk@s")
+    site.rbd("snap", "create", "disk@s")
+    assert site.discovered() == set() and site.rbd.json("attachment", "ls", "disk") == []
+    site.assert_refused(subsystem)
+    assert site.read(site.admit("disk@s")) == NEW
+
+
+def test_key_is_required_and_replaced(site, workspace):
+    def key():
+        return site.nacre.json("nvme", "setup", HOST)["key"]
+
+    subsystem = site.admit("disk")
+    site.admit("disk", "--read-only", host=OTHER)
+    plain = site.connect(subsystem)
+    assert SURE in site.nacre.error("nvme", "key", "create", HOST, status=errno.EPERM)
+    site.nacre("nvme", "key", "create", HOST, SURE)
+    site.assert_refused(subsystem)
+    with pytest.raises(NVMeError):
+        site.discovered()
+    wait_until("the connection without TLS ends", lambda: is_cut_off(plain))
+    first = key()
+    assert site.discovered(key=first) == {subsystem}
+    with pytest.raises(ConnectionError):
+        site.connect(subsystem, OTHER, key=first)
+
+    advice = printed(site.nacre, "nvme", "key", "rotate", HOST)
+    old, new = site.connect(subsystem, key=first), site.connect(subsystem, key=key())
+    follow(site.nacre, advice, "nvme key retire")
+    wait_until("the connection with the old key ends", lambda: is_cut_off(old))
+    with pytest.raises(ConnectionError):
+        site.connect(subsystem, key=first)
+    assert new.read(0, 4096) == OLD
+    Command(workspace, "sh")("-n", "-c", site.nacre("nvme", "setup", HOST))
+
+    assert SURE in site.nacre.error("nvme", "key", "rm", HOST, status=errno.EPERM)
+    site.nacre("nvme", "key", "rm", HOST, SURE)
+    assert site.read(subsystem) == OLD
+
+
+def test_users_of_images_neither_admit_hosts_nor_read_keys(own_cluster, workspace):
+    site = Site(own_cluster(encrypted=True))
+    keyring = workspace / "user.keyring"
+    site.nacre("auth", "get-or-create", "client.user", "mon", "profile rbd", "osd", "profile rbd", "-o", keyring)
+    user = ("--id", "user", "--keyring", keyring)
+    site.rbd.error("attachment", "add", "--nvme", HOST, "disk", *user, status=errno.EACCES)
+    assert "attachments" not in site.rbd.json("status", "disk")
+    site.nacre("nvme", "key", "create", HOST)
+    site.nacre.error("nvme", "setup", HOST, *user, status=errno.EACCES)
+
+    gateway = ("nbd", "--listen", "none", "--nvme-listen", workspace.address())
+    advice = site.nacre.refused(*gateway, *user, status=errno.EPERM)
+    site.nacre("auth", "caps", "client.user", "mon", advice.split("'")[-2], "osd", "profile rbd")
+    site.address = site.start_gateway("second", *user)
+    subsystem, setup = site.admit("disk"), site.nacre.json("nvme", "setup", HOST)
+    assert site.address in setup["gateways"] and site.read(subsystem, key=setup["key"]) == OLD
+
+    # The monitors keep their record, and it gives no access.
+    site.rbd("attachment", "rm", "disk", HOST, *user)
+    site.assert_refused(subsystem, key=setup["key"])
+
+
+def test_refusals_change_nothing(site):
+    add = site.rbd.extended("attachment", "add")
+    for name in "web", "nqn.", "nqn.a b", "nqn.a;b", "nqn." + "a" * 220:
+        assert "/etc/nvme/hostnqn" in add.error("--nvme", name, "disk", status=errno.EINVAL)
+    assert "--nvme" in add.error("disk", HOST, status=errno.EINVAL)
+    for image in "missing", "disk@missing":
+        add.error("--nvme", HOST, image, status=errno.ENOENT)
+    site.nacre.error("nvme", "setup", HOST, status=errno.ENOENT)
+    listen = site.nacre.extended("nbd", "--listen", "none", "--nvme-listen")
+    listen.refused(site.address, status=errno.EADDRINUSE)
+    listen.error("localhost", status=errno.EINVAL)
+    for option in "--shared", "--exclusive", "--only-exports", "--nvme-public-addr=0.0.0.0":
+        listen.error(site.address, option, status=errno.EINVAL)
+    site.cluster.stop("first")
+    wait_until("the gateway has left", lambda: "nvme://" not in site.nacre("gateway", "ls"))
+    assert "--nvme-listen" in add.error("--nvme", HOST, "disk", status=errno.ENXIO)
+    assert "attachments" not in site.rbd.json("status", "disk") and site.nacre.json("nvme", "ls") == []
