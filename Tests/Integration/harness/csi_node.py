@@ -9,7 +9,7 @@ import socket
 from .commands import Command
 from .csi_client import CSIClient, CSIError, capability
 from .disks import MIB
-from .guest import GUEST_TIMEOUT, GuestSystem
+from .guest import GUEST_TIMEOUT, GuestSystem, run_in_shell
 from .hosts import Hosts
 from .processes import CommandError, wait_until
 from .workspace import NACRE, Workspace
@@ -99,17 +99,8 @@ class GuestNode:
         """Runs a script in the guest, requires success, and returns its output."""
         __tracebackhide__ = True
         with socket.socket(socket.AF_UNIX) as shell:
-            shell.settimeout(GUEST_TIMEOUT)
             shell.connect(str(self.workspace / "shell"))
-            shell.sendall(f"(set -e\n{script}\n) </dev/null; printf '\\nexit status %s\\n' $?\n".encode())
-            output = ""
-            for line in shell.makefile(errors="replace"):
-                if line == "exit status 0\n":
-                    return output.strip()
-                output += line
-                if line.startswith("exit status "):
-                    break
-        raise CommandError(f"{script}\n{output}")
+            return run_in_shell(shell, script)
 
     def fails(self, script):
         """Requires a failure, and returns the output."""

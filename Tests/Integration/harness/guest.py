@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from .commands import Command
-from .processes import wait_until
+from .processes import CommandError, wait_until
 from .workspace import TOP
 
 # Seconds after which a guest counts as hanging.
@@ -94,3 +94,18 @@ class Guest:
         """Waits until it powers off. Its script must have succeeded."""
         assert self.process.wait(GUEST_TIMEOUT) == 0
         assert self.messages("passed")
+
+
+def run_in_shell(shell, script):
+    """Runs a script in the shell at the other end of a socket, requires success, and returns its output."""
+    __tracebackhide__ = True
+    shell.settimeout(GUEST_TIMEOUT)
+    shell.sendall(f"(set -e\n{script}\n) </dev/null; printf '\\nexit status %s\\n' $?\n".encode())
+    output = ""
+    for line in shell.makefile(errors="replace"):
+        if line == "exit status 0\n":
+            return output.strip()
+        output += line
+        if line.startswith("exit status "):
+            break
+    raise CommandError(f"{script}\n{output}")

@@ -1,5 +1,7 @@
 """Network namespaces as hosts."""
 
+import contextlib
+import ctypes
 import json
 import os
 import sys
@@ -41,6 +43,16 @@ class Host:
         """Runs programs in the network of this host, under this name."""
         rename = ("unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', hostname)
         return Command(self._workspace, "ip", "netns", "exec", self._namespace, *rename)
+
+    @contextlib.contextmanager
+    def entered(self):
+        """Moves the calling thread into the network of this host. New threads and processes inherit that."""
+        with Path("/proc/thread-self/ns/net").open() as own, Path("/run/netns", self._namespace).open() as theirs:
+            assert ctypes.CDLL(None).setns(theirs.fileno(), 0) == 0
+            try:
+                yield
+            finally:
+                assert ctypes.CDLL(None).setns(own.fileno(), 0) == 0
 
     @property
     def nacre(self):

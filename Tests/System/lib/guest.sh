@@ -11,7 +11,7 @@ guest_cache=
 guest_modules=(libcrc32c virtio_ring virtio virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci failover net_failover
   virtio_net virtio_blk nbd gf128mul ghash-generic ctr crypto_null gcm libceph rbd netfs fscache ceph)
 # Few guests need these, and load them themselves.
-guest_optional_modules=(xfs)
+guest_optional_modules=(xfs configfs loop tls nvme-keyring nvme-auth nvme-core nvme-fabrics nvme-tcp nvmet nvmet-tcp)
 
 # Where apt looks for their kernel, where that is not of the Debian here.
 guest_apt=()

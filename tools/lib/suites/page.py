@@ -58,6 +58,7 @@ FOREIGN = {
     "csi-sanity": Foreign(
         "[csi-sanity](https://github.com/kubernetes-csi/csi-test), as two tests", r"case (.*\S)  +(.*)"
     ),
+    "blktests": Foreign("[blktests](https://github.com/linux-blktests/blktests), those for any NVMe target"),
     "proxmox": Foreign(f"{PROXMOX} for RBD"),
     "proxmox-files": Foreign(f"{PROXMOX} for CephFS"),
 }
