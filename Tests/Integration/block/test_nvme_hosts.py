@@ -229,3 +229,27 @@ def test_refusals_change_nothing(site):
     wait_until("the gateway has left", lambda: "nvme://" not in site.nacre("gateway", "ls"))
     assert "--nvme-listen" in add.error("--nvme", HOST, "disk", status=errno.ENXIO)
     assert "attachments" not in site.rbd.json("status", "disk") and site.nacre.json("nvme", "ls") == []
+
+
+def test_wildcard_listeners_on_several_hosts(hosts, workspace):
+    first, second, client = hosts
+    hosts.add_second_network()
+    second.ip("addr", "add", "fd77::2/64", "dev", "eth0", "nodad")
+    first.up("--mon-listen", first.address, "--osds", 1, "--nvme-listen", "::", "--nvme-listen", "127.0.0.1:4421")
+    second.join(first, "--nvme-listen", "0.0.0.0", "--nvme-listen", "fd77::2")
+    client.join(first)
+    client.wait_for_quorum(3)
+    first.nacre("osd", "pool", "create", "vms", 8)
+    first.nacre("rbd", "create", "--size", "8M", "vms/disk")
+    add = first.nacre.extended("rbd", "attachment", "add", "--nvme", HOST, "vms/disk")
+    follow(first.nacre, add.error(status=errno.ENOKEY), "nvme key create")
+    others = {"10.77.1.2:4420", "fd77::2:4420"}
+    assert {line.address for line in connect_lines(add())} == {"10.77.1.1:4420", *others}
+
+    options = {"key": add.json()["nvme"]["key"], "source": "0.0.0.0"}
+    with client.network():
+        entries = discover(workspace, "10.77.2.1:4420", HOST, **options)
+        assert {entry.address for entry in entries} == {"10.77.2.1:4420", *others}
+        assert Controller(workspace, "10.77.1.2:4420", entries[0].subsystem, HOST, **options).size() == 8 << 20
+        with pytest.raises((NVMeError, ConnectionError)):
+            discover(workspace, "10.77.1.1:4420", OTHER, source=client.address)
