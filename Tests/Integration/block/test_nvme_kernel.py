@@ -80,7 +80,7 @@ def machine(site, request):
 def guest(machine, site):
     yield machine
     print(
-        machine.sh("nvme disconnect-all; umount -l /mnt 2>/dev/null || true; rm -f /etc/nvme/discovery.conf; dmesg -c")
+        machine.sh("nvme disconnect-all; umount -l /mnt 2>/dev/null || true; : >/etc/nvme/discovery.conf; dmesg -c")
     )
     site.detach_all()
     site.nacre.attempt("nvme", "key", "rm", HOST)
@@ -270,7 +270,8 @@ def test_tls_with_a_replaced_key(site, guest):
     (old,) = keys_in_use()
     with guest.load(disk):
         site.nacre("nvme", "key", "rotate", HOST)
-        guest.run_setup(site.nacre("nvme", "setup", HOST))
+        # nvme-cli fails for a path that exists.
+        guest.run_setup("set +e\n" + site.nacre("nvme", "setup", HOST))
         site.nacre("nvme", "key", "retire", HOST)
         wait_until("no path has the old key", lambda: old not in keys_in_use())
         guest.wait_for_paths(3)

@@ -33,7 +33,8 @@ if [ -e /dev/vda ]; then
     mkdir /mnt/initramfs
     mount --bind / /mnt/initramfs
 fi
-mkdir -p $root/etc/nvme $root/stubs
+mkdir -p $root/etc/nvme $root/etc/modules-load.d $root/stubs
+touch $root/etc/nvme/discovery.conf
 # The modules are loaded, and neither systemd nor udev runs.
 for name in modprobe systemctl udevadm; do echo '#!/bin/sh' >$root/stubs/$name; done
 chmod +x $root/stubs/*
