@@ -23,9 +23,12 @@ final class AttachedSubsystems: SubsystemDirectory {
     private let images: ImageDirectory
     private let listeners = Mutex<[(listener: NVMeListener, announced: NVMeGateway)]>([])
     private let queries = Atomic(0)
+    private let lookups = Atomic(0)
 
     /// Anybody can cause queries. They must leave room for the gateway's other commands, which fence writers.
     private static let maxQueries = 128
+    /// Lookups in an inactive PG outlast their discovery.
+    private static let maxLookups = 1024
     private static let timeout: Duration = .seconds(5)
 
     init(_ cluster: Cluster, _ images: ImageDirectory) { (self.cluster, self.images) = (cluster, images) }
@@ -57,16 +60,21 @@ final class AttachedSubsystems: SubsystemDirectory {
             .filter { reached.isLoopback || !$0.isLoopback }.map { NVMePort(address: $0.host, number: $0.port) }
         // An image that does not answer is listed, and must not hide the others.
         let deadline = ContinuousClock.now + Self.timeout
-        let areGone = await known.disks.concurrentMap { [cluster] disk -> Bool in
-            guard ContinuousClock.now < deadline else { return false }
-            let isGone = try? await withTimeout(deadline - .now, then: .abandon) {
-                try await AttachedDisk.find(disk, of: host, in: cluster) == nil
-            }
-            return isGone == true
-        }
+        let areGone = await known.disks.concurrentMap { await self.isGone($0, of: host, deadline: deadline) }
         return zip(known.disks, areGone).flatMap { disk, isGone in
             isGone ? [] : ports.map { DiscoveryEntry(subsystem: disk.subsystem, port: $0) }
         }
+    }
+
+    /// False if that is not known in time.
+    private func isGone(_ disk: NVMeDisk, of host: String, deadline: ContinuousClock.Instant) async -> Bool {
+        guard .now < deadline else { return false }
+        let answer = try? await withTimeout(deadline - .now, then: .abandon) { [self] () async throws -> Bool in
+            defer { lookups.subtract(1, ordering: .relaxed) }
+            guard lookups.add(1, ordering: .relaxed).newValue <= Self.maxLookups else { return false }
+            return try await AttachedDisk.find(disk, of: host, in: cluster) == nil
+        }
+        return answer == true
     }
 
     /// All gateways. This one's wildcard listener has the address at which the host has reached it.
