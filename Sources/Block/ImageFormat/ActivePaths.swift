@@ -4,13 +4,20 @@ import Wire
 /// host disconnects cleanly.
 package struct ActivePaths: Hashable, Sendable {
     private var clients: [UInt64: UInt64] = [:]
+    /// True once all readers of a clone have seen that there are entries, and so no longer cache which blocks it owns.
+    package var areKnownToReaders = false
 
     package init() {}
+
+    package var isEmpty: Bool { clients.isEmpty }
 
     /// The client instance, by the number of the attachment.
     package subscript(attachment: UInt64) -> UInt64? {
         get { clients[attachment] }
-        set { clients[attachment] = newValue }
+        set {
+            clients[attachment] = newValue
+            if isEmpty { areKnownToReaders = false }
+        }
     }
 
     /// Drops the entries of removed attachments.
@@ -20,12 +27,14 @@ package struct ActivePaths: Hashable, Sendable {
 
     package init(decoding bytes: Bytes) throws(WireError) {
         var reader = ByteReader(bytes)
-        let entries = try reader.versioned("active paths of an image", supported: 1) { r, _ throws(WireError) in
-            try r.readArray(atMost: OwnershipLimits.maxAttachments) { r throws(WireError) in
+        self = try reader.versioned("active paths of an image", supported: 1) { r, _ throws(WireError) in
+            let entries = try r.readArray(atMost: OwnershipLimits.maxAttachments) { r throws(WireError) in
                 (try r.readU64(), try r.readU64())
             }
+            var paths = ActivePaths()
+            (paths.clients, paths.areKnownToReaders) = (Dictionary(entries) { $1 }, try r.readBool())
+            return paths
         }
-        clients = Dictionary(entries) { $1 }
     }
 
     /// The value of `ImageNaming.activePaths`.
@@ -36,6 +45,7 @@ package struct ActivePaths: Hashable, Sendable {
                     w.writeU64(entry.key)
                     w.writeU64(entry.value)
                 }
+                w.writeBool(areKnownToReaders)
             }
         }
     }

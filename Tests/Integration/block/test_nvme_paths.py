@@ -32,6 +32,12 @@ class Site:
         self.rbd("create", "--size", "16M", "disk", *options)
         return Host(self, 1)
 
+    def create_clone(self):
+        self.images.create("parent", "16M", block(9) * 4)
+        self.rbd("snap", "create", "parent@s")
+        self.images.clone("parent@s", "disk")
+        return Host(self, 1)
+
 
 class Host:
     """A host to which `disk` is attached."""
@@ -170,10 +176,7 @@ def test_removed_attachment_ends_all_io_of_its_host_only(site):
 
 
 def test_paths_follow_commands_on_a_clone(site):
-    site.images.create("parent", "16M", block(9) * 4)
-    site.rbd("snap", "create", "parent@s")
-    site.images.clone("parent@s", "disk")
-    host = Host(site, 1)
+    host = site.create_clone()
     path, standby = host.connect("a"), host.connect("b")
     reader = Connection(site.workspace, site.cluster.gateways["b"], "disk")
     assert reader.read() == standby.read(0, BLOCK)[0] == 9
@@ -197,6 +200,21 @@ def test_paths_follow_commands_on_a_clone(site):
         assert standby.read(0, 2 * BLOCK) == block(byte) + block(9), command
     standby.wait_for_event(CHANGED_NAMESPACES_LOG)
     host.write(standby, "b", 20, offset=30 << 20)
+
+
+@pytest.mark.timed
+def test_frozen_reader_of_a_clone_does_not_delay_a_failover(site, within):
+    host = site.create_clone()
+    old, new = host.connect("a"), host.connect("b")
+    reader = Connection(site.workspace, site.cluster.gateways["a"], "disk")
+    assert reader.read(BLOCK) == 9
+    old.write(8 << 20, block(1))
+    assert reader.read(BLOCK) == 9
+    site.cluster.daemons["a"].freeze()
+    with within(3):
+        host.write(new, "b", 2, BLOCK)
+    site.cluster.daemons["a"].resume()
+    assert reader.read(BLOCK) == 2
 
 
 def test_rollback_needs_a_clean_disconnect(site):

@@ -49,7 +49,7 @@ extension Image {
     }
 
     /// Handles the result of reading the header. In `outputs`, the open handles follow the header's fields.
-    func updateOtherWriters(_ outputs: [Bytes]) {
+    func updateOtherWriters(_ outputs: [Bytes], _ header: ImageHeader) {
         guard let layering, outputs.count > ImageHeader.steps.count + 1 else { return }
         var reader = ByteReader(outputs[ImageHeader.steps.count])
         let openHandles = try? reader.readArray(atMost: Int(ImageLimits.listing)) { r throws(WireError) in
@@ -57,7 +57,7 @@ extension Image {
         }
         let isComplete = (try? reader.readBool()) == false
         let hasOthers =
-            !isComplete
+            !isComplete || !header.activePaths.isEmpty
             || openHandles?.contains { handleRecord in
                 handleRecord.key != ImageNaming.openHandleKey(cookie)
                     && (try? OpenHandleRecord(decoding: handleRecord.value))?.mayHaveWritten ?? true

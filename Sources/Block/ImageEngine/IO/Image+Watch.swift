@@ -104,7 +104,7 @@ extension Image {
             // header again.
             tracker.requestAnotherRead()
         } else if errno == 0, let header = try? ImageHeader(decoding: outputs) {
-            updateOtherWriters(outputs)
+            updateOtherWriters(outputs, header)
             tracker.recordHeaderRead(at: outputs.last.flatMap { try? ObjectStatus(decoding: $0).version } ?? .zero)
             apply(header)
         }

@@ -69,12 +69,7 @@ package struct PathOperations: Sendable {
             guard let records = try? OwnershipRecords(decoding: outputs), let active = records.activePaths[attachment],
                 active == cookie || !records.watchers.contains(where: { $0.client == active })
             else { return }
-            var paths = records.activePaths
-            paths[attachment] = nil
-            let steps: [ObjectOperation] = [
-                .tryWhenFull, .compareOmap(key: ImageNaming.activePaths, expected: records.activePaths.encoded),
-                .setOmap(entries: [KeyValue(ImageNaming.activePaths, paths.encoded)]),
-            ]
+            let steps = records.updatePaths { $0[attachment] = nil }
             guard try await perform(steps).errno == Errno.canceled else { return }
         }
     }

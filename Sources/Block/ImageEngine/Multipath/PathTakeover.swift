@@ -31,12 +31,13 @@ struct PathTakeover {
         case end(Takeover.End)
     }
 
-    private enum Phase { case reading, claiming, notifying, checking }
+    private enum Phase { case reading, claiming, notifying, checking, marking }
 
     let claimant: Claimant
     private let record: OpenHandleRecord
-    /// True if readers of the image cache which blocks it owns, until they learn of a writer.
-    private let awaitsReaders: Bool
+    private let isCloneByBlocks: Bool
+    /// True while readers may cache which blocks the clone owns. Only the first takeover has to wait for them.
+    private var awaitsReaders = false
     private var phase = Phase.reading
     /// The keys of the sessions that have seen our claim.
     private var aware: Set<Bytes>
@@ -47,7 +48,7 @@ struct PathTakeover {
         claimant.path = cookie
         self.claimant = claimant
         record = OpenHandleRecord(client: cookie, mayHaveWritten: true, peers: peers, attachment: claimant.attachment)
-        awaitsReaders = !header.hasWholeObjects
+        isCloneByBlocks = !header.hasWholeObjects
         aware = [ImageNaming.openHandleKey(cookie)]
     }
 
@@ -58,6 +59,7 @@ struct PathTakeover {
     }
 
     mutating func answered(errno: Int32, _ outputs: [Bytes]) -> Step {
+        if errno == Errno.canceled, phase == .marking { return .listSessions }
         if errno == Errno.canceled { return phase == .claiming ? begin() : .end(.failed(errno: Errno.noEntry)) }
         guard errno == 0 else { return .end(.failed(errno: errno)) }
         do throws(WireError) {
@@ -71,6 +73,7 @@ struct PathTakeover {
                 }
                 return .listSessions
             case .checking: return check(try OwnershipRecords(decoding: outputs))
+            case .marking: return .askHost
             }
         } catch {
             return .end(.failed(errno: Errno.inputOutput))
@@ -82,7 +85,7 @@ struct PathTakeover {
         return readRecords
     }
 
-    mutating func proceed() -> Step { unaware.contains(where: isAwaitedReader) ? notify() : .askHost }
+    mutating func proceed() -> Step { awaitsReaders ? notify() : .askHost }
 
     func hostAnswered(isConfirmed: Bool) -> Step { .end(isConfirmed ? .taken : .interrupted) }
 
@@ -106,16 +109,19 @@ struct PathTakeover {
         guard claimant.attachment.flatMap({ records.activePaths[$0] }) == record.client else {
             return .end(.interrupted)
         }
+        awaitsReaders = isCloneByBlocks && !records.activePaths.areKnownToReaders
         // Writers of other attachments share the image, or were stopped when their attachments were removed.
         let writers = unaware.filter { $0.mayHaveWritten && $0.record.attachment == claimant.attachment }
         guard writers.isEmpty else { return .fence(writers) }
-        return unaware.contains(where: isAwaitedReader)
-            ? .pause(milliseconds: ImageLimits.noticePauseMilliseconds) : .askHost
+        guard awaitsReaders else { return .askHost }
+        if unaware.contains(where: mayUseCache) { return .pause(milliseconds: ImageLimits.noticePauseMilliseconds) }
+        phase = .marking
+        return .request(records.updatePaths { $0.areKnownToReaders = true })
     }
 
     /// Paths cache nothing, and their records name their attachments from the start.
-    private func isAwaitedReader(_ session: Images.OpenHandle) -> Bool {
-        guard awaitsReaders, session.record.attachment == nil, let watcher = session.watcher else { return false }
+    private func mayUseCache(_ session: Images.OpenHandle) -> Bool {
+        guard session.record.attachment == nil, let watcher = session.watcher else { return false }
         return !watcher.isOfCeph && !claimant.hasEnded(watcher.name)
     }
 }

@@ -162,6 +162,17 @@ struct OwnershipRecords {
 
     // MARK: The claim
 
+    /// The request that changes only the active paths. It fails with ECANCELED if they have changed.
+    func updatePaths(_ change: (inout ActivePaths) -> Void) -> [ObjectOperation] {
+        var paths = activePaths
+        change(&paths)
+        let key = ImageNaming.activePaths
+        return [
+            .tryWhenFull, .compareOmap(key: key, expected: stored[key]),
+            .setOmap(entries: [KeyValue(key, paths.encoded)]),
+        ]
+    }
+
     /// The owner that a claim displaces. Nil if the owner serves the same clients as the claimant, or if the owner's
     /// clients are not expected to reconnect.
     func displacedOwner(by claimant: Claimant) -> ImageOwner? {

@@ -51,7 +51,7 @@ struct SnapshotRollback: Sendable {
     /// An NVMe host reconnects with its cache, and a gateway cannot tell that from a first connection. So each host
     /// that has written must have disconnected cleanly. Returns the guard for those that are still connected.
     func requireNoReturningHost(_ info: ImageInfo) async throws(RBDError) -> [ObjectOperation] {
-        guard info.header.activePaths != ActivePaths() else { return [] }
+        guard !info.header.activePaths.isEmpty else { return [] }
         // A path updates the header before it closes the image.
         let watching = Set(try await images.watchers(of: info).map(\.client))
         guard let header = try await images.header(of: info.id, name) else { return [] }
