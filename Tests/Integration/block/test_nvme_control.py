@@ -26,7 +26,39 @@ ln -s $subsystem subsystems/
 """
 
 # Nacre's answers where they differ on purpose.
-DIFFERENCES = {}
+DIFFERENCES = {
+    # Version 1.4, with queues of 128 entries, transfers of 1 MiB, one namespace and one event request.
+    "controller VER": "0x10400",
+    "CAP": "0x201e01007f",
+    "controller MAXCMD": "0x80",
+    "entry ASQSZ": "0x80",
+    "controller MDTS": "0x8",
+    "controller NN": "0x1",
+    "controller MNAN": "0x1",
+    "controller AERL": "0x0",
+    # No write cache, atomic sizes, discovery events or inaccessible paths. Traffic does not replace Keep Alive.
+    "controller VWC": "0x6",
+    "namespace NSFEAT": "0x10",
+    "discovery OAES": "0x0",
+    "controller ANACAP": "0x53",
+    "controller ANATT": "0x1e",
+    "controller CTRATT": "0x1",
+    # nvmet accepts transport descriptors too, but does not say so.
+    "controller SGLS": "0x300001",
+    "discovery SGLS": "0x300001",
+    # nvmet has less specific answers.
+    **dict.fromkeys(("log 0x6f", "log 0x70", "health of discovery"), "INVALID_LOG_PAGE"),
+    **dict.fromkeys(("read across the end", "write after the end", "zero after the end"), "OUT_OF_RANGE"),
+    **dict.fromkeys(("identify namespace 0", "identify namespace 5000"), "INVALID_NAMESPACE"),
+    "identify before Connect": "SEQUENCE_ERROR",
+    # nvmet refuses this while the timer is off.
+    "keep alive": "SUCCESS",
+    # A host does not learn which subsystems exist.
+    "connect to an unknown subsystem": "INVALID_HOST",
+    # The controller may just have ended, and Linux must then connect again.
+    "connect a queue of an unknown controller": "INVALID_PARAMETERS, retry",
+    "connect a queue of another host": "INVALID_PARAMETERS, retry",
+}
 
 
 def test_answers_equal_those_of_nvmet(own_cluster, workspace):

@@ -16,9 +16,10 @@ from harness.workspace import Workspace
 
 pytestmark = pytest.mark.soak("nvme-kernels")
 
+BOOT_SERVICE = "sed -n 's/^ExecStart=//p' /etc/systemd/system/nacre-nvme.service | sh"
 PATH_FAILURE = (
     r"error recovery|Reconnecting in|failed to connect socket|Failed reconnect attempt|Successfully reconnected"
-    r"|timeout|failed nvme_keep_alive_end_io|failed to send request|receive failed|icresp|no usable path - requeuing"
+    r"|timeout|keep_?alive|failed to send request|receive failed|icresp|no usable path - requeuing"
 )
 
 
@@ -119,9 +120,11 @@ def test_printed_script_gives_a_disk_for_ext4(site, guest):
     wait_until("the disk has grown", lambda: int(guest.sh(f"blockdev --getsize64 {disk}")) == 96 * MIB)
     guest.sh(f"resize2fs {disk}; umount /mnt")
 
-    # A boot runs connect-all.
-    guest.sh("nvme disconnect-all; nvme connect-all")
+    guest.disconnect()
+    guest.sh(BOOT_SERVICE)
     guest.wait_for_paths(3)
+    # The service runs again and again, and must add no paths.
+    guest.sh(BOOT_SERVICE)
     assert guest.sh("cat /sys/class/nvme/*/ctrl_loss_tmo").split() == ["off"] * 3
     (listed,) = json.loads(guest.sh("nvme list -o json"))["Devices"]
     assert (listed["ModelNumber"], listed["PhysicalSize"]) == ("Nacre", 96 * MIB)
@@ -277,13 +280,13 @@ def test_tls_with_a_replaced_key(site, guest):
         guest.wait_for_paths(3)
     guest.assert_clean_log(PATH_FAILURE)
 
-    # This is what nvme-cli's udev rule and service do during a boot.
-    guest.sh("nvme disconnect-all; keyctl clear %:.nvme; nvme tls --import --keyfile /etc/nvme/tls-keys")
-    guest.sh("nvme connect-all")
+    # During a boot, nvme-cli's udev rule imports the keys.
+    guest.disconnect()
+    guest.sh("keyctl clear %:.nvme; nvme tls --import --keyfile /etc/nvme/tls-keys")
+    guest.sh(BOOT_SERVICE)
     guest.wait_for_paths(3)
     (key,) = keys_in_use()
-    guest.sh("nvme disconnect-all")
-    guest.assert_clean_log()
+    guest.disconnect()
 
     guest.fails(re.sub(r" --tls\b", "", line.text))
     assert "is not allowed" in guest.sh("dmesg -c")

@@ -23,7 +23,6 @@ def test_kernel_formats_verifies_and_grows_a_disk(own_images, workspace):
     guest.sh(f"mkfs.ext4 -q {disk}; mount -t ext4 {disk} /mnt; {FIO} --bsrange=4k-128k; umount /mnt")
     images.rbd("resize", "--size", "32M", "disk")
     wait_until("the disk has grown", lambda: int(guest.sh(f"blockdev --getsize64 {disk}")) == 32 * MIB)
-    guest.sh("nvme disconnect-all")
-    guest.assert_clean_log()
+    guest.disconnect()
     images.rbd("export", "disk", workspace / "new")
     workspace.attempt("e2fsck", "-fn", workspace / "new").check_returncode()

@@ -33,7 +33,7 @@ if [ -e /dev/vda ]; then
     mkdir /mnt/initramfs
     mount --bind / /mnt/initramfs
 fi
-mkdir -p $root/etc/nvme $root/etc/modules-load.d $root/stubs
+mkdir -p $root/etc/nvme $root/etc/modules-load.d $root/etc/systemd/system $root/stubs
 touch $root/etc/nvme/discovery.conf
 # The modules are loaded, and neither systemd nor udev runs.
 for name in modprobe systemctl udevadm; do echo '#!/bin/sh' >$root/stubs/$name; done
@@ -162,6 +162,12 @@ class NVMeGuest:
         result.pause = max(job[kind]["lat_ns"]["max"] for kind in ("read", "write")) / 1e9
         print(f"the longest request took {result.pause:.2f} s")
         self.sh(f"umount /mnt; e2fsck -fn {disk}")
+
+    def disconnect(self):
+        """Requires a clean log. Linux may cancel a Keep Alive command of its own while it disconnects."""
+        self.assert_clean_log()
+        self.sh("nvme disconnect-all")
+        self.assert_clean_log("keep_?alive")
 
     def assert_clean_log(self, *expected):
         """Checks the kernel's messages since the last call. The arguments are patterns."""
