@@ -52,8 +52,9 @@ package struct NVMeDisk: Report, Hashable, Sendable {
         (self.pool, self.namespace, self.imageId) = (pool, namespace, imageId)
     }
 
-    /// The NQN. None is a prefix of another, because Linux finds a TLS key by the prefix of its name.
-    package var subsystem: String { "nqn.2026-01.io.nacre:\(uuid)" }
+    /// The NQN. Each attachment has its own, so that a host that is admitted again cannot resume its old writes. None is
+    /// a prefix of another, because Linux finds a TLS key by the prefix of its name.
+    package var subsystem: String { "nqn.2026-01.io.nacre:\(attachment):\(uuid)" }
 }
 
 /// An address at which a gateway serves NVMe.

@@ -76,7 +76,7 @@ package struct NBDConfiguration: Sendable {
     /// allowed.
     fileprivate func requireSafeAddresses(_ logger: Logger) throws(CommandError) {
         warnOfDuplicateSerials(logger)
-        for listener in nvme where !listener.address.isLoopback && !listener.requiresTLS {
+        for listener in nvme where listener.isRemote && !listener.requiresTLS {
             logger.warning(
                 "serving NVMe on \(listener.address) without TLS: everyone who can reach it can pose as a host that has no key"
             )

@@ -10,7 +10,11 @@ package struct NVMeListener: Sendable {
     var address: Endpoint
     /// What hosts connect to, if that is different. Port 0 stands for the listener's port.
     let publicAddress: Endpoint?
-    let requiresTLS: Bool
+    let allowsRemote: Bool
+
+    /// True if other hosts can reach it, perhaps through a proxy.
+    var isRemote: Bool { !address.isLoopback || publicAddress?.isLoopback == false }
+    var requiresTLS: Bool { isRemote && !allowsRemote }
 
     package static let defaultPort: UInt16 = 4420
     /// The report of a gateway has room for these beside its other addresses.
@@ -37,7 +41,7 @@ package struct NVMeListener: Sendable {
                     errno: EINVAL, "no host can connect to \(other.host): give another --nvme-public-addr")
             }
             return NVMeListener(
-                address: address, publicAddress: other, requiresTLS: !address.isLoopback && !allowRemote)
+                address: address, publicAddress: other, allowsRemote: allowRemote)
         }
     }
 

@@ -91,6 +91,11 @@ def test_host_sees_its_own_disks_at_all_gateways(site, workspace):
     assert site.discovered() == set() and site.nacre.json("nvme", "ls") == []
     site.assert_refused(disk["subsystem"])
 
+    # The host may still try to reconnect, with outdated writes.
+    assert site.admit("disk") != disk["subsystem"]
+    site.assert_refused(disk["subsystem"])
+    assert site.nacre.json("nvme", "setup", HOST)["disks"][0]["device"] == disk["device"]
+
 
 def test_disks_follow_their_image(site):
     site.rbd("snap", "create", "disk@s")

@@ -92,9 +92,10 @@ struct AttachmentCommand: AsyncParsableCommand {
                 }
                 try await images.removeAttachment(number, of: spec.image)
                 guard let attachment, attachment.isNVMe else { return }
+                let disk = try await NVMeDisk(attachment, of: info, in: active, cluster)
+                Notice.printMessage("on the host, remove the device with: nvme disconnect --nqn=\(disk.subsystem)")
                 // This needs more rights. A record that stays gives no access, and is removed later.
-                try? await HostAdmission(of: attachment.holder.text, in: cluster)
-                    .forget([NVMeDisk(attachment, of: info, in: active, cluster)])
+                try? await HostAdmission(of: attachment.holder.text, in: cluster).forget([disk])
             }
         }
 

@@ -14,6 +14,7 @@ import Wire
 struct HostAdmission: Sendable {
     private let host: String
     private let cluster: Cluster
+    private let clusterID: UniqueID
     private var monitors: Administration { ClusterConnection(cluster: cluster).silent }
 
     /// Attachments also end with their snapshots and pools. Their records are removed at multiples of this many.
@@ -21,10 +22,11 @@ struct HostAdmission: Sendable {
 
     init(of host: String, in cluster: Cluster) async throws {
         if let refusal = NVMeHost.refusal(ofName: host) { throw CommandError(errno: EINVAL, refusal) }
-        if let refusal = try await cluster.map().level.refusal(of: .attachments, subject: "an NVMe host") {
+        let map = try await cluster.map()
+        if let refusal = map.level.refusal(of: .attachments, subject: "an NVMe host") {
             throw CommandError(errno: EOPNOTSUPP, refusal)
         }
-        (self.host, self.cluster) = (host, cluster)
+        (self.host, self.cluster, clusterID) = (host, cluster, map.cluster)
     }
 
     /// Attaches an image or a snapshot. Nothing changes if the host could not connect afterwards.
@@ -47,7 +49,8 @@ struct HostAdmission: Sendable {
             }
             try await monitors.send(NVMeRequest.admit, ["host": host], input: record.json())
             var row = AttachmentRow(attachment, in: disk.info.header)
-            row.nvme = HostSetup(host: host, key: access.key, gateways: access.gateways, disks: [disk])
+            row.nvme = HostSetup(
+                host: host, cluster: clusterID, key: access.key, gateways: access.gateways, disks: [disk])
             return row
         } catch {
             let error = CommandError(error)
@@ -70,7 +73,8 @@ struct HostAdmission: Sendable {
         }
         let access = try await access(of: known)
         let disks = try await known.disks.concurrentMap { try await AttachedDisk.find($0, of: host, in: cluster) }
-        return HostSetup(host: host, key: access.key, gateways: access.gateways, disks: disks.compactMap(\.self))
+        return HostSetup(
+            host: host, cluster: clusterID, key: access.key, gateways: access.gateways, disks: disks.compactMap(\.self))
     }
 
     private func record() async throws -> NVMeHost { try await monitors.report(NVMeRequest.host, ["host": host]) }

@@ -24,13 +24,16 @@ struct HostSetup: ReadableReport {
     /// The commands that load the driver and the key.
     var prepare = ["modprobe nvme-tcp"]
     var connect: [String]
-    /// The commands that make the host connect at each boot.
+    /// The commands that make the host connect at each boot, and add missing paths later.
     var persist: [String]
+    /// The commands that fail unless all is connected. Those of `connect` also fail for paths that exist already.
+    var check: [String]
 
+    private static let connected = "cat /sys/class/nvme/*/subsysnqn 2>/dev/null"
     private static let discovery = "nqn.2014-08.org.nvmexpress.discovery"
     private static let (keyFile, discoveryFile) = ("/etc/nvme/tls-keys", "/etc/nvme/discovery.conf")
 
-    init(host: String, key: Bytes?, gateways: [Endpoint], disks attached: [AttachedDisk]) {
+    init(host: String, cluster: UniqueID, key: Bytes?, gateways: [Endpoint], disks attached: [AttachedDisk]) {
         (self.host, self.key, self.gateways) = (host, key.map(Self.interchangeFormat), gateways.map(\.description))
         disks = attached.map {
             Disk(
@@ -44,14 +47,61 @@ struct HostSetup: ReadableReport {
         connect = disks.flatMap { disk in
             targets.map { "nvme connect \($0) --nqn=\(disk.subsystem) --hostnqn=\(host) \(options)" }
         }
-        // nvme-cli ignores --hostnqn in this file. udev loads the stored keys when the driver is loaded.
-        let file = Self.discoveryFile
-        persist =
-            targets.map { "sed -i '/^\($0) /d' \(file); echo '\($0) \(options)' >>\(file)" } + [
-                "grep -qxF \(host) /etc/nvme/hostnqn || echo 'to connect at boot, put this NQN into /etc/nvme/hostnqn' >&2",
-                "echo nvme-tcp >/etc/modules-load.d/nvme-tcp.conf", "systemctl enable nvmf-autoconnect",
+        persist = Self.persistence(of: targets.map { "\($0) \(options)" }, host: host, cluster: cluster)
+        check = disks.map {
+            "[ $(\(Self.connected) | grep -cxF \($0.subsystem)) -ge \(targets.count) ] || "
+                + Self.failure("\($0.subsystem) lacks paths: see dmesg and the logs of the gateways")
+        }
+        if let key = self.key {
+            prepare += [
+                "command -v keyctl >/dev/null && systemctl enable --now tlshd || "
+                    + Self.failure("TLS needs the packages ktls-utils and keyutils"),
+                installation(of: key),
             ]
-        if let key = self.key { prepare += ["systemctl enable --now tlshd", installation(of: key)] }
+            // Existing connections do not show that a new key works.
+            check.append(
+                targets.map { "nvme discover \($0) --hostnqn=\(host) --tls >/dev/null || " }.joined()
+                    + Self.failure("no gateway accepts the key: see journalctl -u tlshd"))
+        }
+        prepare += disks.map(Self.disconnectionOfEarlierAttachments)
+    }
+
+    private static func failure(_ message: String) -> String { "{ echo '\(message)' >&2; exit 1; }" }
+
+    /// Linux ignores a namespace while another subsystem has its UUID.
+    private static func disconnectionOfEarlierAttachments(of disk: Disk) -> String {
+        """
+        for old in $(\(connected) | grep -F \(disk.uuid) | grep -vxF \(disk.subsystem)); do
+          nvme disconnect --nqn=$old; nvme disconnect --nqn=\(disk.subsystem)
+        done
+        """
+    }
+
+    /// The service of nvme-cli tries only once, but a host may boot before the gateways. nvme-cli ignores `--hostnqn`
+    /// in its file. udev loads the stored keys when the driver is loaded.
+    private static func persistence(of gateways: [String], host: String, cluster: UniqueID) -> [String] {
+        let (begin, end) = ("# Nacre \(cluster)", "# End of Nacre")
+        return [
+            "touch \(discoveryFile); sed -i '/^\(begin)/,/^\(end)/d' \(discoveryFile)",
+            (["cat >>\(discoveryFile) <<END", begin] + gateways + [end, "END"]).joined(separator: "\n"),
+            """
+            cat >/etc/systemd/system/nacre-nvme.service <<END
+            [Unit]
+            Description=Connect missing NVMe disks and paths
+            Wants=network-online.target
+            After=network-online.target tlshd.service
+            [Service]
+            ExecStartPre=modprobe nvme-tcp
+            ExecStartPre=-udevadm settle --timeout=10
+            ExecStart=nvme connect-all --hostnqn=\(host)
+            Restart=always
+            RestartSec=30
+            [Install]
+            WantedBy=multi-user.target
+            END
+            """,
+            "systemctl enable --now nacre-nvme",
+        ]
     }
 
     /// The host derives a key for each subsystem. The kernel takes any key that it finds, so older ones must go.
@@ -59,7 +109,7 @@ struct HostSetup: ReadableReport {
         """
         for nqn in \(([Self.discovery] + disks.map(\.subsystem)).joined(separator: " ")); do
           name="NVMe1R01 \(host) $nqn "
-          grep -F "$name" /proc/keys | while read -r id _; do keyctl unlink "0x$id" %:.nvme; done
+          grep -F "$name" /proc/keys | while read -r id _; do keyctl unlink "0x$id" %:.nvme || true; done
           (umask 077; touch \(Self.keyFile)); sed -i "/^$name/d" \(Self.keyFile)
           nvme check-tls-key --insert --identity=1 --hostnqn=\(host) --subsysnqn=$nqn --keyfile=\(Self.keyFile) --keydata=\(key)
         done
@@ -76,7 +126,10 @@ struct HostSetup: ReadableReport {
             "# \(Text.clean($0.image)) (attachment \($0.attachment)\($0.readOnly ? ", read-only" : "")): \($0.device)"
         }
         let title = "# Run this as root on the host." + (key == nil ? "" : " It contains the host's secret key.")
-        return [names, [title], prepare, connect, ["# To connect at each boot:"], persist].joined().map { $0 + "\n" }
-            .joined()
+        let parts = [
+            names, [title, "(", "set -e"], prepare, ["set +e"], connect, ["set -e", "# To connect at each boot:"],
+            persist, check, [")"],
+        ]
+        return parts.joined().map { $0 + "\n" }.joined()
     }
 }
