@@ -33,7 +33,7 @@ if [ -e /dev/vda ]; then
     mkdir /mnt/initramfs
     mount --bind / /mnt/initramfs
 fi
-mkdir -p $root/etc/nvme $root/etc/modules-load.d $root/stubs
+mkdir -p $root/etc/nvme $root/etc/systemd/system $root/stubs
 touch $root/etc/nvme/discovery.conf
 # The modules are loaded, and neither systemd nor udev runs.
 for name in modprobe systemctl udevadm; do echo '#!/bin/sh' >$root/stubs/$name; done
@@ -71,7 +71,7 @@ def start_gateway_for_guests(cluster):
     """Returns its address. Guests reach this machine's loopback as 10.0.2.2."""
     address = cluster.workspace.address()
     public = address.replace("127.0.0.1", "10.0.2.2")
-    cluster.start_gateway("nvme", "--nvme-listen", address, "--nvme-public-addr", public)
+    cluster.start_gateway("nvme", "--nvme-listen", address, "--nvme-public-addr", public, "--allow-remote")
     return address
 
 

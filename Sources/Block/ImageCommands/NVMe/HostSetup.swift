@@ -85,7 +85,7 @@ struct HostSetup: ReadableReport {
             "touch \(discoveryFile); sed -i '/^\(begin)/,/^\(end)/d' \(discoveryFile)",
             (["cat >>\(discoveryFile) <<END", begin] + gateways + [end, "END"]).joined(separator: "\n"),
             """
-            cat >/etc/systemd/system/nacre-nvme.service <<END
+            cat >/etc/systemd/system/nvme-nacre.service <<END
             [Unit]
             Description=Connect missing NVMe disks and paths
             Wants=network-online.target
@@ -100,7 +100,7 @@ struct HostSetup: ReadableReport {
             WantedBy=multi-user.target
             END
             """,
-            "systemctl enable --now nacre-nvme",
+            "systemctl enable --now nvme-nacre",
         ]
     }
 
