@@ -236,6 +236,14 @@ def test_refusals_change_nothing(site):
     assert "attachments" not in site.rbd.json("status", "disk") and site.nacre.json("nvme", "ls") == []
 
 
+def test_paths_leave_watches_for_other_clients(site, workspace):
+    for name, more in ("second", 7), ("third", 6):
+        site.start_gateway(name, *(f"--nvme-listen={workspace.address()}" for _ in range(more)))
+    for number in [*range(8), 0]:
+        site.admit("disk", "--read-only", host=host_nqn(number))
+    assert "128 paths" in site.rbd.error("attachment", "add", "--nvme", host_nqn(8), "disk", status=errno.EDQUOT)
+
+
 def test_wildcard_listeners_on_several_hosts(hosts, workspace):
     first, second, client = hosts
     hosts.add_second_network()

@@ -26,8 +26,9 @@ package struct AttachedDisk: Sendable {
         guard let attachment = info.header.listedAttachments.first(where: { $0.number == record.attachment }),
             attachment.holder == Name(host), !attachment.isBeingRemoved
         else { return nil }
+        let pool = try await cluster.map().pools[images.poolID]?.name ?? name.pool
         let spec = try ImageSpec(
-            in: PoolSpec(pool: images.pool.name, namespace: images.namespace), image: info.name,
+            in: PoolSpec(pool: pool, namespace: images.namespace), image: info.name,
             snapshot: info.header.attachableSnapshot(attachment.snapshot)?.name)
         return AttachedDisk(record: record, spec: spec, info: info, attachment: attachment)
     }

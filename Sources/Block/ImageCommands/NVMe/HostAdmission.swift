@@ -19,6 +19,8 @@ struct HostAdmission: Sendable {
 
     /// Attachments also end with their snapshots and pools. Their records are removed at multiples of this many.
     private static let sweepInterval = NVMeHost.maxDisks / 32
+    /// Each path takes one of the watches of the image's header. Commands and other clients need the rest.
+    private static let maxPaths = 128
 
     init(of host: String, in cluster: Cluster) async throws {
         if let refusal = NVMeHost.refusal(ofName: host) { throw CommandError(errno: EINVAL, refusal) }
@@ -35,6 +37,7 @@ struct HostAdmission: Sendable {
         let (images, info) = try await named.leading(to: spec.image)
         try await monitors.send(NVMeRequest.admit, ["host": host], input: .empty)
         let known = try await record(), access = try await access(of: known)
+        try requireWatches(of: info, for: spec, gateways: access.gateways.count)
         if known.disks.count.isMultiple(of: Self.sweepInterval) { try await makeRoom(among: known.disks) }
         let attachment =
             if let snapshot = spec.snapshot {
@@ -78,6 +81,17 @@ struct HostAdmission: Sendable {
     }
 
     private func record() async throws -> NVMeHost { try await monitors.report(NVMeRequest.host, ["host": host]) }
+
+    private func requireWatches(of info: ImageInfo, for spec: ImageSpec, gateways: Int) throws(CommandError) {
+        let others = info.header.listedAttachments.count {
+            $0.isNVMe && ($0.holder != Name(host) || info.header.attachableSnapshot($0.snapshot)?.name != spec.snapshot)
+        }
+        guard (others + 1) * gateways > Self.maxPaths else { return }
+        throw CommandError(
+            errno: EDQUOT,
+            "'\(spec)' would have \(others + 1) attachments at \(gateways) addresses, and an image with its snapshots "
+                + "can have \(Self.maxPaths) paths: attach a clone instead")
+    }
 
     private func makeRoom(among disks: [NVMeDisk]) async throws {
         let ended = await disks.concurrentMap { disk -> NVMeDisk? in

@@ -149,7 +149,7 @@ package struct AttachmentRegistry: Sendable {
         guard known.isReadOnly == isReadOnly else {
             throw RBDError(
                 errno: Errno.exists,
-                "'\(ImageSpec.displayName(known.holder))' has \(label), which is \(known.isReadOnly ? "read-only" : "writable"): "
+                "'\(known.holderLabel)' has \(label), which is \(known.isReadOnly ? "read-only" : "writable"): "
                     + "remove it first")
         }
     }
@@ -160,7 +160,7 @@ package struct AttachmentRegistry: Sendable {
         try requireReusable(writers[0], isReadOnly: false, of: name)
         throw RBDError(
             errno: Errno.busy,
-            "'\(ImageSpec.displayName(writers[0].holder))' may write to image '\(images.displayName(name))', and exclusive-lock allows one "
+            "'\(writers[0].holderLabel)' may write to image '\(images.displayName(name))', and exclusive-lock allows one "
                 + "writer: remove attachment \(writers[0].number) first")
     }
 
@@ -184,7 +184,7 @@ package struct AttachmentRegistry: Sendable {
         guard images.actor == .user, let attachment = header.attachments.all.first else { return }
         throw RBDError(
             errno: Errno.busy,
-            "image '\(images.displayName(name))' is attached to '\(ImageSpec.displayName(attachment.holder))': run 'rbd attachment rm' first"
+            "image '\(images.displayName(name))' is attached to '\(attachment.holderLabel)': run 'rbd attachment rm' first"
         )
     }
 
@@ -280,5 +280,12 @@ extension ImageAttachments {
         let bits = features & ~ImageFeature.attached | (areRequired ? ImageFeature.attached : 0)
         return [KeyValue(ImageNaming.features, ImageNaming.number(bits))]
             + (stored.map { [KeyValue(ImageNaming.attachments, $0)] } ?? [])
+    }
+}
+
+extension ImageAttachment {
+    /// The holder in messages. An NQN is not shortened, because those of hosts differ at the end.
+    fileprivate var holderLabel: String {
+        isNVMe && holder.utf8.allSatisfy { (33...126).contains($0) } ? holder.text : ImageSpec.displayName(holder)
     }
 }
